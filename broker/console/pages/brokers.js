@@ -1,0 +1,140 @@
+// The brokers of the cluster, its problems and the replicas that are moving.
+
+import { html } from '../vendor/preact.js';
+import { UNKNOWN, count, duration, plural, sentence, size, sum } from '../lib/format.js';
+import { useResource } from '../lib/resource.js';
+import { useClusterDenial } from '../lib/session.js';
+import { Button } from '../parts/controls.js';
+import { Command } from '../parts/copy.js';
+import { openDialog } from '../parts/dialog.js';
+import { LoadState, Notice } from '../parts/notices.js';
+import { Facts, Page, Section } from '../parts/page.js';
+import { Table, numbers } from '../parts/table.js';
+import { badge, text } from '../parts/text.js';
+import { Balance, StopBalancing } from './brokers/balance.js';
+import { Drain, Undrain } from './brokers/drain.js';
+
+/** @import { Broker, Cluster, Moves, Reason } from '../lib/types.js' */
+
+const BAD_STATES = ['away', 'lost', 'silent', 'disk_full', 'disk_failed'];
+
+/** @type {Record<string, string>} */
+const DUTIES = { nothing_new: 'no new replicas', follows: 'only follows', drains: 'draining', leaves: 'leaving' };
+
+/** The default of klamm.balance.disk.percent. */
+const DISK_WARNING = 0.8;
+
+export default function Brokers() {
+  /** @type {import('../lib/resource.js').Resource<Cluster>} */
+  const resource = useResource('/v1/cluster', 3);
+  const denied = useClusterDenial('alter');
+  const cluster = resource.data;
+  const actions = cluster && html`
+    <${Button} denied=${cluster.balancing ? denied : undefined}
+      onClick=${() => openDialog(cluster.balancing ? StopBalancing : Balance, {})}>
+      ${cluster.balancing ? 'Stop balancing' : 'Balance'}
+    <//>`;
+  return html`
+    <${Page} title="Brokers" actions=${actions}>
+      <${LoadState} of=${resource} />
+      ${cluster && html`
+        <${Facts} of=${facts(cluster)} />
+        ${cluster.reasons.length > 0 && html`
+          <${Section} title="Problems"><${Notice} tone="warn">${cluster.reasons.map(advice)}<//><//>`}
+        ${cluster.notes.length > 0 && html`<${Notice}>${cluster.notes.map(advice)}<//>`}
+        <${Table} caption="Brokers" columns=${columns(cluster, denied)} rows=${cluster.brokers}
+          id=${(/** @type {Broker} */ row) => row.broker} />
+        ${cluster.moves.replicas_left > 0 && html`
+          <${Section} title="Moves">
+            <${Notice}>
+              <p>${remaining(cluster.moves)}</p>
+              ${cluster.moves.waiting.slice(0, 10).map(({ partition, reason }) => html`
+                <p>${partition} waits: ${text(reason)}</p>`)}
+            <//>
+          <//>`}
+        <${Command} line="klamm cluster status" />`}
+    <//>`;
+}
+
+/** @param {Cluster} cluster */
+function facts({ brokers, votes, controller, balance, balancing, well, reasons }) {
+  return {
+    'Ready': `${count(brokers.filter(({ state }) => state === 'ready').length)} of ${count(brokers.length)}`,
+    'Controller': controller === null ? 'none' : `broker ${controller}`,
+    'Metadata votes': `${votes.reached.length} of ${votes.voters.length}`,
+    'In': `${size(sum(brokers, (row) => row.in_bytes_per_second))}/s`,
+    'Out': `${size(sum(brokers, (row) => row.out_bytes_per_second))}/s`,
+    'Balancer': balancing ? 'running' : balance,
+    'Health': well ? badge('healthy', 'good') : badge(plural(reasons.length, 'problem'), 'warn'),
+  };
+}
+
+/**
+ * A problem and its next step. The broker puts commands in backticks.
+ * @param {Reason} reason
+ */
+function advice(reason) {
+  const parts = sentence(reason.text).split('`');
+  return html`<p>${parts.map((part, index) => (index % 2 ? html`<code>${text(part)}</code>` : text(part)))}</p>`;
+}
+
+/** @param {Moves} moves */
+function remaining({ replicas_left, bytes_left, seconds_left }) {
+  const time = seconds_left ? `, about ${duration(seconds_left)}` : '';
+  return `${plural(replicas_left, 'partition')} left to move: ${size(bytes_left)}${time}`;
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {string} [denied]
+ * @returns {import('../parts/table.js').Column<Broker>[]}
+ */
+function columns({ controller }, denied) {
+  const perSecond = (/** @type {number | null | undefined} */ bytes) => (bytes == null ? UNKNOWN : `${size(bytes)}/s`);
+  function action(/** @type {Broker} */ { broker, duty }) {
+    const [label, dialog] = duty === 'full' ? ['Drain', Drain] : ['Undrain', Undrain];
+    return duty && html`
+      <${Button} kind="small" label="${label} broker ${broker}" denied=${denied}
+        onClick=${() => openDialog(dialog, { broker })}>${label}<//>`;
+  }
+  return [
+    {
+      name: 'Broker',
+      sort: ({ broker }) => broker,
+      cell: ({ broker, address, rack }) => html`
+        <b>Broker ${broker}</b> ${broker === controller && badge('controller')}<br />
+        <small>${text(address ?? '')}${rack && html` · rack ${text(rack)}`}</small>`,
+    },
+    { name: 'State', kind: 'wraps', sort: ({ state }) => state, cell: stateOf },
+    { name: 'Disk', sort: (row) => row.free_bytes, cell: disk },
+    numbers('Leaders', (row) => row.leads),
+    numbers('Replicas', (row) => row.replicas),
+    numbers('In', (row) => row.in_bytes_per_second, perSecond),
+    numbers('Out', (row) => row.out_bytes_per_second, perSecond),
+    { name: 'Version', cell: ({ version }) => text(version ?? UNKNOWN) },
+    { name: 'Actions', kind: 'actions', cell: action },
+  ];
+}
+
+/** @param {Broker} broker */
+function stateOf(broker) {
+  const { state, duty = 'full', duty_reason, replicas, replicas_left, leaders_left } = broker;
+  const label = duty === 'drains' && replicas === 0 ? 'drained' : DUTIES[duty];
+  const details = [
+    replicas_left > 0 && remaining(broker),
+    leaders_left && `${plural(leaders_left, 'leader')} left to hand over`,
+    duty_reason,
+  ];
+  return html`
+    ${badge(state.replace('_', ' '), state === 'ready' ? 'good' : BAD_STATES.includes(state) ? 'bad' : 'warn')}
+    ${label && html` ${badge(label)}${details.map((line) => line && html`<br /><small>${text(line)}</small>`)}`}`;
+}
+
+/** @param {Broker} broker */
+function disk({ total_bytes, free_bytes }) {
+  if (!total_bytes || free_bytes == null) return UNKNOWN;
+  const used = 1 - free_bytes / total_bytes;
+  return html`
+    <progress aria-hidden="true" class=${used > DISK_WARNING ? 'warn' : ''} value=${used} /> ${count(used * 100)} %
+    <br /><small>${size(free_bytes)} free of ${size(total_bytes)}</small>`;
+}

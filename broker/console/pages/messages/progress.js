@@ -1,0 +1,94 @@
+// Says how far a search is and why it has ended. Only a finished search reports that there are no records.
+
+import { html } from '../../vendor/preact.js';
+import { count, plural, sum } from '../../lib/format.js';
+import { navigate } from '../../lib/route.js';
+import { Failure, Notice } from '../../parts/notices.js';
+import { text } from '../../parts/text.js';
+import { hasConditions } from './query.js';
+
+/**
+ * @import { Search, SearchState } from './search.js'
+ * @import { Topic } from '../../lib/types.js'
+ */
+
+/** The label of the button in each phase. */
+const ACTIONS = {
+  running: 'Stop',
+  hidden: 'Resume',
+  stopped: 'Resume',
+  failed: 'Try again',
+  incomplete: 'Try again',
+  limit: 'Continue',
+  bytes: 'Continue',
+  finished: 'Refresh',
+};
+
+/** @param {{search: Search, state: SearchState, topic: Topic, children: unknown}} props */
+export function Progress({ search, state, topic, children }) {
+  const { phase, plan, found, searched, records, problems } = state;
+  const { isLive, tail } = search.scope;
+  const isRunning = phase === 'running';
+  const showsShare = plan && !isLive && !tail;
+  const archived = sum(topic.partitions, ({ begin, local_begin }) => (local_begin ?? 0) - (begin ?? 0));
+
+  function act() {
+    if (isRunning) search.stop();
+    else if (phase === 'finished') navigate(location.hash);
+    else search.resume();
+  }
+
+  // Screen readers hear only the status. The figures beside it change several times a second.
+  const figures = [
+    isRunning && `${count(found)} found`,
+    showsShare && `${count(searched)} of ${plural(plan.total, 'offset')} searched`,
+    tail > 0 && !isLive && `the last ${plural(tail, 'offset')} of each partition`,
+    found > records.length && `showing the last ${count(records.length)}`,
+  ];
+  return html`
+    <div class="row">
+      <b role="status" class=${isLive && isRunning ? 'live' : ''}>${status(search, state)}</b>
+      ${showsShare && phase !== 'finished' && html`
+        <progress aria-label="Search progress" max=${plan.total || 1} value=${searched} />`}
+      <small>${figures.filter(Boolean).join(' · ')}</small>
+      <button class=${isRunning || phase === 'finished' ? 'small' : 'small primary'} onClick=${act}>
+        ${ACTIONS[phase]}
+      </button>
+      <div class="row last">${children}</div>
+    </div>
+    ${plan?.archived ? html`
+      <${Notice} role="status">
+        About ${plural(plan.archived, 'record')} of this search are only in the archive. Reading them takes
+        about ${plural(plan.archive_requests, 'request')} to the store.
+      <//>` : tail > 0 && archived > 0 && html`
+      <small>About ${plural(archived, 'older record')} are only in the archive. Searches include them.</small>`}
+    ${problems.length > 0 && html`
+      <${Notice} tone="warn" role="status">
+        ${problems.slice(0, 5).map(({ partition, broker, error }) => html`
+          <p>
+            <b>Partition ${partition}${broker != null && ` on broker ${broker}`} cannot be read:</b> ${text(error)}
+          </p>`)}
+        ${problems.length > 5 && html`<p>The same goes for ${plural(problems.length - 5, 'other partition')}.</p>`}
+      <//>`}
+    <${Failure} error=${state.error} />`;
+}
+
+/**
+ * @param {Search} search
+ * @param {SearchState} state
+ */
+function status({ scope }, { phase, found, plan }) {
+  const records = plural(found, 'record');
+  switch (phase) {
+    case 'running': return scope.isLive ? 'Live: waiting for new records' : 'Searching…';
+    case 'hidden': return 'Paused while the tab is hidden';
+    case 'stopped': return `Stopped: ${records} so far`;
+    case 'failed': return `Failed: ${records} so far`;
+    case 'limit': return `Paused after ${records}`;
+    case 'bytes': return `Paused after reading 1 GiB: ${records} so far`;
+    case 'incomplete': return `Incomplete: ${records} in the partitions that could be read`;
+  }
+  if (found) return scope.tail ? `Newest ${records}` : `Finished: ${records} found`;
+  if (hasConditions(scope.conditions)) return 'Finished: no records match';
+  return scope.tail && !plan?.total ? 'No records yet' : 'Finished: no records in this range';
+}

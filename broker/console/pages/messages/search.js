@@ -1,0 +1,135 @@
+// Runs a search as a series of streamed requests, each of which continues at the cursor of the one before.
+
+import { pathOf, queryString, streamLines } from '../../lib/api.js';
+import { isVisible } from '../../lib/resource.js';
+import { Store } from '../../lib/store.js';
+import { ROWS_MAX } from './query.js';
+
+/**
+ * @import { KafkaRecord, PlanEvent, ProblemEvent, ProgressEvent } from '../../lib/types.js'
+ * @typedef {object} SearchState
+ * @property {'running' | 'hidden' | 'stopped' | 'failed' | NonNullable<ProgressEvent['reason']>} phase
+ * @property {KafkaRecord[]} records The last `ROWS_MAX`, in the order of their arrival.
+ * @property {number} found Includes the records that were dropped.
+ * @property {number} searched Offsets, in all runs.
+ * @property {ProblemEvent[]} problems Those of the last run.
+ * @property {PlanEvent} [plan] That of the first run.
+ * @property {Error} [error]
+ */
+
+const BYTES_PER_RUN = 2 ** 30;
+const PREVIEW_BYTES = 512;
+
+/** The shortest time between two updates of the page, in milliseconds. */
+const UPDATE_INTERVAL = 200;
+
+export class Search {
+  /** @type {SearchState} */
+  #state = { phase: 'running', records: [], found: 0, searched: 0, problems: [] };
+  /** @type {string?} */
+  #cursor = null;
+  /**
+   * The last offset received from each partition. A resumed run repeats the records after its cursor.
+   * @type {Map<number, number>}
+   */
+  #received = new Map();
+  #running = new AbortController();
+  #timer = 0;
+
+  /** The state for the page, which follows the real one within `UPDATE_INTERVAL`. */
+  shown = new Store(this.#state);
+
+  /**
+   * @param {string} topic
+   * @param {import('./query.js').Scope} scope
+   */
+  constructor(topic, scope) {
+    this.path = pathOf('topics', topic, '/records');
+    this.scope = scope;
+  }
+
+  /** Starts the search, which pauses while the tab is hidden. Returns a function that ends it. */
+  start() {
+    const unwatch = isVisible.watch(() => {
+      if (['running', 'hidden'].includes(this.#state.phase)) this.resume();
+    });
+    this.resume();
+    return () => {
+      unwatch();
+      this.stop();
+    };
+  }
+
+  stop() {
+    this.#running.abort();
+    this.#show({ phase: 'stopped' });
+  }
+
+  async resume() {
+    this.#running.abort();
+    if (!isVisible.value) return this.#show({ phase: 'hidden' });
+    const { signal } = (this.#running = new AbortController());
+    this.#show({ phase: 'running', problems: [], error: undefined });
+    try {
+      for await (const lines of streamLines(this.#nextRequest(), signal)) {
+        if (signal.aborted) return;
+        this.#receive(lines);
+        if (this.#state.phase !== 'running') return;
+      }
+      throw new Error('the response ended before the search did');
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#running.abort();
+      this.#show({ phase: 'failed', error: /** @type {Error} */ (error) });
+    }
+  }
+
+  #nextRequest() {
+    const { conditions, range, isLive } = this.scope;
+    return this.path + queryString({
+      ...conditions,
+      ...(this.#cursor ? { cursor: this.#cursor } : range),
+      follow: isLive,
+      limit: isLive ? null : ROWS_MAX,
+      max_bytes: BYTES_PER_RUN,
+      preview: PREVIEW_BYTES,
+      decode: true,
+      events: true,
+    });
+  }
+
+  /** @param {(KafkaRecord | PlanEvent | ProgressEvent | ProblemEvent)[]} lines */
+  #receive(lines) {
+    const state = { ...this.#state };
+    const fresh = [];
+    for (const line of lines) {
+      if (!('event' in line)) {
+        if (line.offset <= (this.#received.get(line.partition) ?? -1)) continue;
+        this.#received.set(line.partition, line.offset);
+        fresh.push(line);
+      } else if (line.event === 'problem') {
+        state.problems = [...state.problems.filter(({ partition }) => partition !== line.partition), line];
+      } else if (line.event === 'plan') {
+        this.#cursor = line.cursor;
+        state.plan ??= line;
+      } else {
+        this.#cursor = line.cursor;
+        state.searched = Math.max(0, (state.plan?.total ?? 0) - (line.total - line.searched));
+        if (line.reason) state.phase = line.cursor || line.reason === 'incomplete' ? line.reason : 'finished';
+      }
+    }
+    if (fresh.length) state.records = [...state.records, ...fresh].slice(-ROWS_MAX);
+    state.found += fresh.length;
+    this.#state = state;
+    if (state.phase === 'running') this.#timer ||= setTimeout(() => this.#show({}), UPDATE_INTERVAL);
+    else this.#show({});
+  }
+
+  /** @param {Partial<SearchState>} changes */
+  #show(changes) {
+    clearTimeout(this.#timer);
+    this.#timer = 0;
+    this.#state = { ...this.#state, ...changes };
+    this.shown.set(this.#state);
+  }
+}

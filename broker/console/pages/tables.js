@@ -1,0 +1,130 @@
+// How fresh the archive and the table of each topic are, and the definitions for query engines.
+
+import { html } from '../vendor/preact.js';
+import { pathOf, queryString } from '../lib/api.js';
+import { klamm } from '../lib/command.js';
+import { count, duration, size, sum } from '../lib/format.js';
+import { useResource } from '../lib/resource.js';
+import { link } from '../lib/route.js';
+import { Checkbox, Field, useFields } from '../parts/controls.js';
+import { Command, Copy } from '../parts/copy.js';
+import { Dialog, openDialog } from '../parts/dialog.js';
+import { LoadState, Notice } from '../parts/notices.js';
+import { Empty, Facts, Page } from '../parts/page.js';
+import { Table, numbers } from '../parts/table.js';
+import { badge, text } from '../parts/text.js';
+
+/**
+ * @import { Archive, ArchiveTask, ArchivedPartition } from '../lib/types.js'
+ * @typedef {{topic: string, partitions: ArchivedPartition[], tables: ArchiveTask[]}} Row
+ */
+
+const ENGINES = [
+  ['duckdb', 'DuckDB'],
+  ['athena', 'Athena'],
+  ['trino', 'Trino'],
+  ['glue', 'Glue'],
+  ['cloudformation', 'CloudFormation'],
+];
+
+/** @type {import('../parts/table.js').Column<Row>[]} */
+const COLUMNS = [
+  {
+    name: 'Topic',
+    sort: ({ topic }) => topic,
+    cell: ({ topic }) => html`<a href=${link(['topics', topic])}>${text(topic)}</a>`,
+  },
+  numbers('Archived records', (row) => sum(row.partitions, ({ log, start }) => Math.max(0, log.end - start))),
+  { name: 'Archive', cell: ({ partitions }) => freshness(partitions.map(({ log }) => log)) },
+  { name: 'Table', cell: ({ tables }) => (tables.length ? freshness(tables) : html`<small>not enabled</small>`) },
+  { name: 'Troubles', kind: 'wraps', cell: troubles },
+  {
+    name: 'Actions',
+    kind: 'actions',
+    cell: ({ topic, tables }) => tables.length > 0 && html`
+      <button class="small" aria-label="Show DDL of ${topic}" onClick=${() => openDialog(Definition, { topic })}>
+        Show DDL
+      </button>`,
+  },
+];
+
+export default function Tables() {
+  /** @type {import('../lib/resource.js').Resource<{brokers: Archive[]}>} */
+  const resource = useResource('/v1/archive');
+  const brokers = resource.data?.brokers ?? [];
+  const rows = byTopic(brokers.flatMap(({ partitions }) => partitions));
+  const place = brokers.find(({ archive }) => archive)?.archive;
+  const settings = ['remote.storage.enable=true', 'klamm.table.enable=true'];
+  return html`
+    <${Page} title="Tables">
+      <${LoadState} of=${resource} />
+      ${brokers.map(({ broker, trouble }) => trouble && html`
+        <${Notice} tone="bad"><b>Broker ${broker} cannot use the archive:</b> ${text(trouble)}<//>`)}
+      ${rows.length > 0 && html`
+        <${Facts} of=${{
+          'Archived topics': count(rows.length),
+          'Tables': count(rows.filter(({ tables }) => tables.length).length),
+          "Requests at S3's prices": `$${sum(brokers, (one) => one.requests.dollars_per_month).toFixed(2)} a month`,
+          'Archive': text(place ?? 'none'),
+        }} />
+        <${Table} caption="Archived topics" columns=${COLUMNS} rows=${rows}
+          id=${(/** @type {Row} */ row) => row.topic} />
+        <${Command} line="klamm tier status" />`}
+      ${resource.data && !rows.length && html`
+        <${Empty} title="No archived topics">
+          <p>
+            Brokers can copy a topic to S3 or a directory, and keep it there as a Parquet table for DuckDB, Athena and
+            Trino. ${!place && 'First set klamm.archive.url on all brokers. '}To enable both for a topic:
+          </p>
+          <${Command} line=${klamm('config set topic', ['TOPIC', ...settings])} />
+        <//>`}
+    <//>`;
+}
+
+/**
+ * @param {ArchivedPartition[]} all
+ * @returns {Row[]}
+ */
+function byTopic(all) {
+  return [...Map.groupBy(all, ({ topic }) => topic)]
+    .map(([topic, partitions]) => ({ topic, partitions, tables: partitions.flatMap(({ table }) => table ?? []) }))
+    .sort((a, b) => (a.topic < b.topic ? -1 : 1));
+}
+
+/** @param {ArchiveTask[]} tasks */
+function freshness(tasks) {
+  const backlog = sum(tasks, (task) => task.backlog_bytes);
+  if (!backlog) return badge('up to date', 'good');
+  const waits = Math.max(...tasks.map((task) => task.waits_ms));
+  return html`${duration(waits / 1000)} behind <small>${size(backlog)}</small>`;
+}
+
+/** @param {Row} row */
+function troubles({ partitions }) {
+  const all = partitions.flatMap(({ log, table, reading }) => [log, table, reading])
+    .flatMap((task) => task?.trouble ?? []);
+  if (!all.length) return html`<small>none</small>`;
+  return [...new Set(all)].slice(0, 3).map((trouble) => html`<p>${badge('trouble', 'bad')} ${text(trouble)}</p>`);
+}
+
+/** @param {{topic: string}} props */
+function Definition({ topic }) {
+  const [options, bind] = useFields({ engine: 'duckdb', errors: false });
+  /** @type {import('../lib/resource.js').Resource<{definition: string}>} */
+  const resource = useResource(pathOf('tables', topic) + queryString(options), 0);
+  const definition = resource.data?.definition;
+  return html`
+    <${Dialog} title="DDL of ${topic}" kind="panel">
+      <div class="stack">
+        <${Field} label="Engine" options=${ENGINES} ...${bind('engine')} />
+        <div class="bar">
+          <${Checkbox} label="Table of the records that could not become rows" ...${bind('errors')} />
+          ${definition && html`<${Copy} what="DDL" content=${definition} />`}
+        </div>
+        <${LoadState} of=${resource} />
+        ${definition && html`
+          <pre class="block" role="group" aria-label="DDL" tabindex="0">${text(definition, true)}</pre>`}
+        <${Command} line=${klamm('table ddl', [topic], options)} />
+      </div>
+    <//>`;
+}

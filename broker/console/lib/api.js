@@ -67,7 +67,8 @@ export async function request(method, path, options) {
 }
 
 /**
- * Yields the objects of a response with one JSON object per line, in batches as they arrive.
+ * Yields the objects of a response with one JSON object per line, in batches as they arrive. A response that is cut
+ * just ends, so callers have to check that it is complete.
  * @param {string} path
  * @param {AbortSignal} [signal]
  * @returns {AsyncGenerator<any[]>}
@@ -77,10 +78,8 @@ export async function* streamLines(path, signal) {
   const reader = /** @type {ReadableStream} */ (body).pipeThrough(new TextDecoderStream()).getReader();
   let unfinished = '';
   for (;;) {
-    const { done, value } = await reader.read().catch(() => {
-      throw new ApiError(0, { error: 'the connection to the broker was lost' });
-    });
-    if (done) return;
+    const { value } = await reader.read().catch(() => ({ value: undefined }));
+    if (value === undefined) return;
     const lines = value.split('\n');
     lines[0] = unfinished + lines[0];
     unfinished = lines.pop() ?? '';

@@ -12,9 +12,10 @@ import { CONTROLS } from './format.js';
  */
 export function klamm(words, names = [], options = {}) {
   const flags = Object.entries(options).flatMap(([name, values]) => [values].flat().flatMap((value) => {
-    if (value === true) return `--${name}`;
+    const flag = name.length === 1 ? `-${name}` : `--${name}`;
+    if (value === true) return flag;
     if (!value && value !== 0) return [];
-    return `--${name}${String(value).startsWith('-') ? '=' : ' '}${quote(String(value))}`;
+    return `${flag}${String(value).startsWith('-') ? '=' : ' '}${quote(String(value))}`;
   }));
   const quoted = names.map((name) => quote(String(name)));
   const looksLikeOption = names.some((name) => String(name).startsWith('-'));

@@ -53,19 +53,21 @@ export default function TopicPage({ name }) {
     <${Page} title=${name} parent="Topics" actions=${actions}>
       <${LoadState} of=${resource} />
       ${topic && html`
-        <${Facts} of=${{
-          'Records (about)': count(topic.records),
-          'Size': size(topic.bytes),
-          'Records/s': decimal(rate(topic, earlier?.data, earlier?.seconds)),
-          'Partitions': count(topic.partitions.length),
-          'Replicas': count(topic.replication),
-          'Health': health(topic),
-        }} />
-        <nav class="tabs" aria-label="Topic">
-          ${TABS.map(({ path, label }) => html`
-            <a href=${link(path ? ['topics', name, path] : ['topics', name])}
-              aria-current=${path === current.path ? 'page' : undefined}>${label}</a>`)}
-        </nav>
+        <div class="bar ruled">
+          <nav class="tabs" aria-label="Topic">
+            ${TABS.map(({ path, label }) => html`
+              <a href=${link(path ? ['topics', name, path] : ['topics', name])}
+                aria-current=${path === current.path ? 'page' : undefined}>${label}</a>`)}
+          </nav>
+          <${Facts} of=${{
+            'Records (about)': count(topic.records),
+            'Size': size(topic.bytes),
+            'Records/s': decimal(rate(topic, earlier?.data, earlier?.seconds)),
+            'Partitions': count(topic.partitions.length),
+            'Replicas': count(topic.replication),
+            'Health': health(topic),
+          }} />
+        </div>
         <${current.content} topic=${topic} />`}
     <//>`;
 }

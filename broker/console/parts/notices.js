@@ -54,7 +54,7 @@ export function LoadState({ of: { data, error } }) {
   }
   return html`
     ${!data && !error && html`<p class="loading">Loading…</p>`}
-    ${error?.status !== 0 && html`<${Failure} error=${error} />`}
+    ${(error?.status !== 0 || !data) && html`<${Failure} error=${error} />`}
     ${!!data?.unreachable?.length && html`
       <${Notice} tone="warn" role="status">
         ${data.unreachable.map(({ broker, reason }) => html`

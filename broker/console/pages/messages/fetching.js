@@ -35,7 +35,7 @@ async function read({ topic, partition, offset }, preview, signal) {
   const query = queryString({ partition, from: offset, until: offset + 1, preview, decode: Boolean(preview) });
   const records = [];
   for await (const lines of streamLines(pathOf('topics', topic, '/records') + query, signal)) records.push(...lines);
-  if (records[0]?.offset !== offset) throw new Error('this record is no longer in the topic');
+  if (records[0]?.offset !== offset) throw new Error('the record has not arrived; it may have expired');
   return records[0];
 }
 

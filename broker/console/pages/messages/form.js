@@ -46,7 +46,7 @@ export function SearchForm({ topic, query, invalid }) {
     <form class="search stack" role="search" aria-label="Records" onSubmit=${submits(() => search(isLive))}>
       <div class="fields">
         <${Field} label="Key" placeholder="The exact key" ...${bind('key')} />
-        <${Field} label="Text" placeholder="In key, value or headers" ...${bind('text')} />
+        <${Field} label="Text" placeholder="Anywhere" ...${bind('text')} />
         <${Field} label="Partition" kind="short" options=${[['', 'All'], ...partitions]} ...${bind('partition')} />
         <${Field} label="Range" kind="short" options=${ranges} ...${bind('range')} />
         ${fields.range === 'times' && html`

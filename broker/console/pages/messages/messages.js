@@ -6,7 +6,7 @@ import { httpOption, klamm } from '../../lib/command.js';
 import { link, route } from '../../lib/route.js';
 import { denial } from '../../lib/session.js';
 import { useStore } from '../../lib/store.js';
-import { Command } from '../../parts/copy.js';
+import { Command, Copy } from '../../parts/copy.js';
 import { Notice, announce } from '../../parts/notices.js';
 import { download } from './fetching.js';
 import { SearchForm, filterError } from './form.js';
@@ -31,7 +31,7 @@ function Browser({ topic }) {
   useLayoutEffect(() => search.start(), [search]);
   const state = useStore(search.shown);
   const { conditions, range, isLive } = search.scope;
-  const invalid = filterError(state.error);
+  const invalid = conditions.filter ? filterError(state.error) : undefined;
 
   function exportAll() {
     download(name, `/records${queryString({ ...conditions, ...range, download: true })}`)
@@ -44,6 +44,7 @@ function Browser({ topic }) {
     <${SearchForm} topic=${topic} query=${query} invalid=${invalid} />
     ${!invalid && html`
       <${Progress} search=${search} state=${state} topic=${topic}>
+        <${Copy} what="as command" content=${command} />
         <button class="small" title="Save all records of this search as JSON lines" onClick=${exportAll}>Export</button>
         <a class="button small" href=${link(['replays'], { topic: name, ...times })}>Replay…</a>
       <//>

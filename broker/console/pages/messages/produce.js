@@ -4,7 +4,7 @@ import { html, useState } from '../../vendor/preact.js';
 import { pathOf, request } from '../../lib/api.js';
 import { klamm, quote } from '../../lib/command.js';
 import { navigate } from '../../lib/route.js';
-import { Field, useFields } from '../../parts/controls.js';
+import { Field } from '../../parts/controls.js';
 import { Dialog, FormDialog } from '../../parts/dialog.js';
 import { Failure } from '../../parts/notices.js';
 import { useRecord } from './fetching.js';
@@ -43,7 +43,10 @@ export function Produce({ topic, original }) {
   const [headers, setHeaders] = useState(() => (original?.headers ?? []).map((header) => (
     { name: header.key, draft: draftOf(header.value, header.value_base64) }
   )));
-  const [{ partition }, bind] = useFields({ partition: String(original?.partition ?? '') });
+  const [chosen, choose] = useState(/** @type {string?} */ (null));
+  // A copy stays in the partition of its original, unless it has another key.
+  const hasSameKey = original && key.content === draftOf(original.key, original.key_base64).content;
+  const partition = chosen ?? (hasSameKey ? String(original.partition) : '');
 
   const body = {
     ...fieldOf('key', key),
@@ -53,7 +56,12 @@ export function Produce({ topic, original }) {
   };
   const drafts = [key, value, ...headers.map(({ draft }) => draft)];
   const isShort = drafts.every(({ content }) => content.length < COMMAND_LENGTH);
-  const produce = klamm('produce', [topic.topic], { format: 'json', file: !isShort && 'record.json' });
+  const produce = klamm('produce', [topic.topic], {
+    format: 'json',
+    file: !isShort && 'record.json',
+    // The broker maps keys to partitions as Java does.
+    X: !partition && key.encoding !== 'null' && 'partitioner=murmur2_random',
+  });
 
   async function send() {
     const sent = await request('POST', pathOf('topics', topic.topic, '/records'), { body });
@@ -83,7 +91,8 @@ export function Produce({ topic, original }) {
       onSubmit=${send} command=${isShort ? `printf '%s\\n' ${quote(JSON.stringify(body))} | ${produce}` : produce}>
       <div class="fields">
         <${DraftFields} label="Key" draft=${key} onChange=${setKey} />
-        <${Field} label="Partition" kind="tiny" options=${partitions} ...${bind('partition')} />
+        <${Field} label="Partition" kind="tiny" options=${partitions} value=${partition}
+          onInput=${(/** @type {FieldEvent} */ event) => choose(event.currentTarget.value)} />
       </div>
       <div class="fields"><${DraftFields} label="Value" rows="9" draft=${value} onChange=${setValue} /></div>
       ${headerFields}
@@ -104,7 +113,7 @@ function DraftFields({ label, rows, draft, onChange }) {
     onChange({ encoding: isNull ? 'text' : draft.encoding, content: event.currentTarget.value });
   };
   return html`
-    <${Field} label=${label} kind="mono" rows=${rows} value=${isNull ? '' : draft.content}
+    <${Field} label=${label} kind=${rows ? 'mono long' : 'mono'} rows=${rows} value=${isNull ? '' : draft.content}
       placeholder=${isNull ? 'null' : ''} onInput=${type} />
     <${Field} label=${html`<span class="unseen">${label} </span>Encoding`} kind="tiny" options=${ENCODINGS}
       value=${draft.encoding}

@@ -42,7 +42,9 @@ export function Progress({ search, state, topic, children }) {
   const figures = [
     isRunning && `${count(found)} found`,
     showsShare && `${count(searched)} of ${plural(plan.total, 'offset')} searched`,
-    tail > 0 && !isLive && `the last ${plural(tail, 'offset')} of each partition`,
+    tail > 0 && !isLive && `up to ${tail} per partition`,
+    tail > 0 && archived > 0 && `about ${count(archived)} older ones are only in the archive`,
+    state.hasSkipped && 'records came too fast, and some were skipped',
     found > records.length && `showing the last ${count(records.length)}`,
   ];
   return html`
@@ -56,12 +58,11 @@ export function Progress({ search, state, topic, children }) {
       </button>
       <div class="row last">${children}</div>
     </div>
-    ${plan?.archived ? html`
+    ${!!plan?.archived && html`
       <${Notice} role="status">
-        About ${plural(plan.archived, 'record')} of this search are only in the archive. Reading them takes
+        This search covers about ${plural(plan.archived, 'record')} that only the archive has. That takes
         about ${plural(plan.archive_requests, 'request')} to the store.
-      <//>` : tail > 0 && archived > 0 && html`
-      <small>About ${plural(archived, 'older record')} are only in the archive. Searches include them.</small>`}
+      <//>`}
     ${problems.length > 0 && html`
       <${Notice} tone="warn" role="status">
         ${problems.slice(0, 5).map(({ partition, broker, error }) => html`

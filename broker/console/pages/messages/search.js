@@ -14,11 +14,16 @@ import { ROWS_MAX } from './query.js';
  * @property {number} searched Offsets, in all runs.
  * @property {ProblemEvent[]} problems Those of the last run.
  * @property {PlanEvent} [plan] That of the first run.
+ * @property {boolean} [hasSkipped]
  * @property {Error} [error]
  */
 
 const BYTES_PER_RUN = 2 ** 30;
 const PREVIEW_BYTES = 512;
+
+/** A live view that gets this many records within `QUICK_RUN` milliseconds pauses, and skips to the newest ones. */
+const LIVE_RECORDS_PER_RUN = 2000;
+const QUICK_RUN = 1000;
 
 /** The shortest time between two updates of the page, in milliseconds. */
 const UPDATE_INTERVAL = 200;
@@ -35,6 +40,7 @@ export class Search {
   #received = new Map();
   #running = new AbortController();
   #timer = 0;
+  #wasCut = false;
 
   /** The state for the page, which follows the real one within `UPDATE_INTERVAL`. */
   shown = new Store(this.#state);
@@ -71,12 +77,7 @@ export class Search {
     const { signal } = (this.#running = new AbortController());
     this.#show({ phase: 'running', problems: [], error: undefined });
     try {
-      for await (const lines of streamLines(this.#nextRequest(), signal)) {
-        if (signal.aborted) return;
-        this.#receive(lines);
-        if (this.#state.phase !== 'running') return;
-      }
-      throw new Error('the response ended before the search did');
+      while (await this.#run(signal));
     } catch (error) {
       if (signal.aborted) return;
       this.#running.abort();
@@ -84,13 +85,48 @@ export class Search {
     }
   }
 
+  /**
+   * Makes one request. Resolves to whether another one follows.
+   * @param {AbortSignal} signal
+   */
+  async #run(signal) {
+    const started = performance.now();
+    /** @type {ProgressEvent | undefined} */
+    let end;
+    let hasAnswered = false;
+    for await (const lines of streamLines(this.#nextRequest(), signal)) {
+      signal.throwIfAborted();
+      hasAnswered = true;
+      end = this.#receive(lines) ?? end;
+    }
+    signal.throwIfAborted();
+    const wasQuick = performance.now() - started < QUICK_RUN;
+    if (!end) {
+      // The broker cuts a response when the login expires. The next request then asks for a new one.
+      if (hasAnswered && (!wasQuick || !this.#wasCut)) return (this.#wasCut = true);
+      throw new Error('the connection to the broker was lost');
+    }
+    this.#wasCut = false;
+    if (!this.scope.isLive || end.reason !== 'limit') {
+      this.#show({ phase: end.cursor || end.reason === 'incomplete' ? end.reason : 'finished' });
+      return false;
+    }
+    if (wasQuick) {
+      this.#cursor = null;
+      this.#show({ hasSkipped: true });
+      await new Promise((resolve) => setTimeout(resolve, QUICK_RUN));
+    }
+    return true;
+  }
+
   #nextRequest() {
-    const { conditions, range, isLive } = this.scope;
+    const { conditions, range, isLive, tail } = this.scope;
+    const from = this.#state.hasSkipped ? `-${tail || 1}` : range.from;
     return this.path + queryString({
       ...conditions,
-      ...(this.#cursor ? { cursor: this.#cursor } : range),
+      ...(this.#cursor ? { cursor: this.#cursor } : { ...range, from }),
       follow: isLive,
-      limit: isLive ? null : ROWS_MAX,
+      limit: isLive ? LIVE_RECORDS_PER_RUN : ROWS_MAX,
       max_bytes: BYTES_PER_RUN,
       preview: PREVIEW_BYTES,
       decode: true,
@@ -98,10 +134,14 @@ export class Search {
     });
   }
 
-  /** @param {(KafkaRecord | PlanEvent | ProgressEvent | ProblemEvent)[]} lines */
+  /**
+   * Returns the end event, if it is among the lines.
+   * @param {(KafkaRecord | PlanEvent | ProgressEvent | ProblemEvent)[]} lines
+   */
   #receive(lines) {
     const state = { ...this.#state };
     const fresh = [];
+    let end;
     for (const line of lines) {
       if (!('event' in line)) {
         if (line.offset <= (this.#received.get(line.partition) ?? -1)) continue;
@@ -115,14 +155,14 @@ export class Search {
       } else {
         this.#cursor = line.cursor;
         state.searched = Math.max(0, (state.plan?.total ?? 0) - (line.total - line.searched));
-        if (line.reason) state.phase = line.cursor || line.reason === 'incomplete' ? line.reason : 'finished';
+        if (line.event === 'end') end = line;
       }
     }
     if (fresh.length) state.records = [...state.records, ...fresh].slice(-ROWS_MAX);
     state.found += fresh.length;
     this.#state = state;
-    if (state.phase === 'running') this.#timer ||= setTimeout(() => this.#show({}), UPDATE_INTERVAL);
-    else this.#show({});
+    this.#timer ||= setTimeout(() => this.#show({}), UPDATE_INTERVAL);
+    return end;
   }
 
   /** @param {Partial<SearchState>} changes */

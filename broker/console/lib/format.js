@@ -6,6 +6,7 @@ export const UNKNOWN = '–';
 
 /** Characters that are invisible, or that reorder the text around them. */
 export const CONTROLS = /([\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\ufeff]+)/gu;
+export const CONTROLS_IN_LINES = /((?:(?![\n\t])[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\ufeff])+)/gu;
 
 /** The browser's time zone, in which all times are shown. Looking it up is slow, so the first page does not. */
 export function zone() {

@@ -3,7 +3,7 @@
 /**
  * @typedef {{broker: number, reason: string}} Unreachable
  * @typedef {{user: string?, signed_in: boolean, can_sign_in: boolean, authorizer: boolean, may: string[],
- *   broker: number, cluster: string?, version: string}} Session
+ *   broker: number?, cluster: string?, version: string?}} Session
  */
 
 /**
@@ -62,7 +62,7 @@
 /**
  * @typedef {{name: string, user: string, state: string, reason: string?,
  *   request: {topic: string, to: string, from?: string | number, until?: string | number},
- *   progress: {position: number, end: number, copied: number}?}} Replay
+ *   progress: {position?: number, end?: number, copied: number}?}} Replay
  * @typedef {{end: number, backlog_bytes: number, waits_ms: number, trouble: string?}} ArchiveTask
  * @typedef {{topic: string, partition: number, start: number, log: ArchiveTask, table: ArchiveTask?,
  *   reading: {trouble: string}?}} ArchivedPartition

@@ -103,10 +103,11 @@ function bound(given, otherwise) {
 
 /** @param {Replay} replay */
 function stateOf({ name, state, reason, progress }) {
-  const share = progress && progress.position / Math.max(1, progress.end);
-  const detail = progress ? `${count(100 * (share ?? 0))} %, ${plural(progress.copied, 'record')} copied` : reason;
+  const share = progress?.end ? (progress.position ?? 0) / progress.end : null;
+  const detail = reason ?? (progress && `${plural(progress.copied, 'record')} copied`);
   return html`
-    ${badge(state, TONES[state])} ${progress && html`<progress aria-label="Progress of ${name}" value=${share} />`}
+    ${badge(state, TONES[state])}
+    ${share !== null && html` <progress aria-label="Progress of ${name}" value=${share} /> ${count(100 * share)} %`}
     ${detail && html`<br /><small>${text(detail)}</small>`}`;
 }
 

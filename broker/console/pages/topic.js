@@ -61,7 +61,7 @@ export default function TopicPage({ name }) {
           </nav>
           <${Facts} of=${{
             'Records (about)': count(topic.records),
-            'Size': size(topic.bytes),
+            'On disk': size(topic.bytes),
             'Records/s': decimal(rate(topic, earlier?.data, earlier?.seconds)),
             'Partitions': count(topic.partitions.length),
             'Replicas': count(topic.replication),

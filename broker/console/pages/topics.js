@@ -30,7 +30,7 @@ const COLUMNS = [
       <a href=${link(['topics', topic])}>${text(topic)}</a> ${internal && badge('internal')}`,
   },
   numbers('Records (about)', (row) => row.records),
-  numbers('Size', (row) => row.bytes, size),
+  numbers('Size on disk', (row) => row.bytes, size),
   numbers('Records/s', (row) => row.rate, decimal),
   numbers('Partitions', (row) => row.partitions),
   numbers('Replicas', (row) => row.replication),

@@ -24,7 +24,7 @@ export function Button({ denied, onClick, kind, label, children }) {
       onClick=${denied ? () => setExplains(true) : () => onClick()} onBlur=${() => setExplains(false)}>
       ${children}
     </button>
-    ${explains && denied && html`<small role="alert">${denied}</small>`}`;
+    ${explains && denied && html`<div class="toast" role="alert"><p>${denied}</p></div>`}`;
 }
 
 /**

@@ -33,12 +33,12 @@ export function Header() {
 
 export function Footer() {
   const current = useStore(session);
-  const facts = current && [
+  const facts = current?.version ? [
     `Klamm ${current.version}`,
     `served by broker ${current.broker}`,
     current.cluster && `cluster ${current.cluster}`,
-  ];
-  return html`<footer>${facts?.filter(Boolean).join(' · ')}</footer>`;
+  ] : [];
+  return html`<footer>${facts.filter(Boolean).join(' · ')}</footer>`;
 }
 
 function Account() {

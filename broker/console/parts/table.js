@@ -1,6 +1,6 @@
 // A table that can be sorted, and that shows long lists in parts.
 
-import { html, useState } from '../vendor/preact.js';
+import { html, useLayoutEffect, useRef, useState } from '../vendor/preact.js';
 import { count } from '../lib/format.js';
 
 /** @import { View } from '../vendor/preact.js' */
@@ -40,6 +40,13 @@ export function Table({ caption, columns, rows, id, empty = 'None.' }) {
   const sort = columns.find(({ name }) => name === order.name)?.sort;
   const sorted = sort ? rows.toSorted((a, b) => order.sign * compare(sort(a), sort(b))) : rows;
 
+  // If the focused button has gone with its row, the keyboard continues at the table.
+  const box = useRef(/** @type {HTMLElement?} */ (null));
+  const hadFocus = box.current?.contains(document.activeElement);
+  useLayoutEffect(() => {
+    if (hadFocus && document.activeElement === document.body) box.current?.focus({ preventScroll: true });
+  });
+
   function heading(/** @type {Column<T>} */ { name, kind, sort }) {
     const isSorted = name === order.name;
     const direction = order.sign > 0 ? 'ascending' : 'descending';
@@ -55,7 +62,7 @@ export function Table({ caption, columns, rows, id, empty = 'None.' }) {
     index ? html`<td class=${kind}>${cell(row)}</td>` : html`<th scope="row" class=${kind}>${cell(row)}</th>`
   ));
   return html`
-    <div class="table" role="group" aria-label=${caption} tabindex="0">
+    <div ref=${box} class="table" role="group" aria-label=${caption} tabindex="0">
       <table>
         <caption class="unseen">${caption}</caption>
         <thead><tr>${columns.map(heading)}</tr></thead>

@@ -1,7 +1,10 @@
 // Shows text that others have written: names, records and messages of the broker.
 
 import { html } from '../vendor/preact.js';
-import { CONTROLS, escapeControls } from '../lib/format.js';
+import { CONTROLS, CONTROLS_IN_LINES, escapeControls } from '../lib/format.js';
+
+/** More parts would make the page slow, so their escapes are not highlighted. */
+const PARTS_MAX = 2000;
 
 /**
  * Isolates text from its surroundings, so that it cannot reorder them, and makes control characters visible.
@@ -10,12 +13,11 @@ import { CONTROLS, escapeControls } from '../lib/format.js';
  */
 export function text(content, keepsLines = false) {
   // `split` puts the runs of control characters at the odd indexes.
-  const parts = content.split(CONTROLS).map((part, index) => {
-    if (index % 2 === 0 || (keepsLines && /^[\n\t]+$/.test(part))) return part;
-    const lineBreak = keepsLines && part.includes('\n') && '\n';
-    return html`<span class="control">${escapeControls(part)}</span>${lineBreak}`;
-  });
-  return html`<bdi>${parts}</bdi>`;
+  const parts = content.split(keepsLines ? CONTROLS_IN_LINES : CONTROLS)
+    .map((part, index) => (index % 2 ? escapeControls(part) : part));
+  if (parts.length > PARTS_MAX) return html`<bdi>${parts.join('')}</bdi>`;
+  const marked = parts.map((part, index) => (index % 2 ? html`<span class="control">${part}</span>` : part));
+  return html`<bdi>${marked}</bdi>`;
 }
 
 /**

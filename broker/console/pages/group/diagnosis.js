@@ -47,7 +47,7 @@ export function memberName(group, id) {
  */
 function headline({ partitions, lag_seconds }, lag) {
   if (!partitions.length) return 'The group has no partitions and no committed offsets.';
-  if (!lag) return partitions.every((row) => row.lag === 0) && html`<b>The group has consumed everything.</b>`;
+  if (!lag) return !partitions.some(hasUnknownLag) && html`<b>The group has consumed everything.</b>`;
   const age = lag_seconds !== null && ` The oldest of them is ${duration(lag_seconds)} old.`;
   return html`<b>The group is ${plural(lag, 'record')} behind.</b>${age}`;
 }
@@ -77,7 +77,7 @@ function lostRecords({ partitions }) {
 
 /** @param {Group} group */
 function unknownLag({ partitions }) {
-  const unknown = partitions.filter((row) => row.lag === null);
+  const unknown = partitions.filter(hasUnknownLag);
   const reason = unknown.every((row) => row.committed === null) ? 'nothing is committed' : 'offsets are unavailable';
   return unknown.length > 0 && `The lag of ${names(unknown)} is unknown, because ${reason}.`;
 }
@@ -120,6 +120,14 @@ function trend(group, lag, earlier) {
   if (growth === 0) return `The lag is not changing.${stuck}`;
   return `The lag is shrinking by ${decimal(-growth)} records per second, and will be gone in about `
     + `${duration(lag / -growth)}.`;
+}
+
+/**
+ * An empty partition needs no committed offset.
+ * @param {GroupPartition} row
+ */
+function hasUnknownLag({ lag, begin, end }) {
+  return lag === null && (end === null || end !== begin);
 }
 
 /** @param {GroupPartition[]} rows */

@@ -30,7 +30,8 @@ export function filterError(error) {
 export function SearchForm({ topic, query, invalid }) {
   const [fields, bind, change] = useFields(fieldsOf(query));
   const [showsHelp, setShowsHelp] = useState(false);
-  useLayoutEffect(() => change(fieldsOf(query)), [query]);
+  // Running the same search again keeps what was typed since.
+  useLayoutEffect(() => change(fieldsOf(query)), [JSON.stringify(query)]);
 
   const isLive = Boolean(query.live);
   const search = (/** @type {boolean} */ live) => navigate(link(['topics', topic.topic], { ...queryOf(fields), live }));

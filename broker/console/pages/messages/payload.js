@@ -3,12 +3,14 @@
 import { html } from '../../vendor/preact.js';
 import { text } from '../../parts/text.js';
 
-/** @import { View } from '../../vendor/preact.js' */
-
 const SUMMARY_LENGTH = 240;
 
 /** Deeper levels are not indented further, or the output could grow with the square of the input. */
-const DEPTH_MAX = 24;
+const DEPTH_MAX = 16;
+
+/** With more tokens, colours and then lines would make the page slow. */
+const COLOURED_TOKENS_MAX = 4000;
+const INDENTED_TOKENS_MAX = 25_000;
 
 /** A string (which may be cut), an empty object or list, punctuation, or any other word. */
 const JSON_TOKEN = /"(?:[^"\\]|\\.?)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/gs;
@@ -58,16 +60,22 @@ export function hexDump(bytes) {
  */
 export function indentedJson(json) {
   const tokens = json.match(JSON_TOKEN) ?? [];
+  if (tokens.length > INDENTED_TOKENS_MAX) return text(json, true);
   let depth = 0;
   const newLine = () => `\n${'  '.repeat(Math.max(0, Math.min(depth, DEPTH_MAX)))}`;
-  return tokens.map(/** @returns {View} */ (token, index) => {
+  const pieces = tokens.map((token) => {
     switch (token) {
       case '{': case '[': depth += 1; return token + newLine();
       case '}': case ']': depth -= 1; return newLine() + token;
       case ',': return token + newLine();
       case ':': return ': ';
+      default: return token;
     }
-    const kind = tokens[index + 1] === ':' ? 'name' : token.startsWith('"') ? 'string' : 'literal';
-    return html`<span class="json-${kind}">${text(token)}</span>`;
+  });
+  if (tokens.length > COLOURED_TOKENS_MAX) return text(pieces.join(''), true);
+  return pieces.map((piece, index) => {
+    if (piece !== tokens[index]) return piece;
+    const kind = tokens[index + 1] === ':' ? 'name' : piece.startsWith('"') ? 'string' : 'literal';
+    return html`<span class="json-${kind}">${text(piece, true)}</span>`;
   });
 }

@@ -42,8 +42,8 @@ export function Progress({ search, state, topic, children }) {
   const figures = [
     isRunning && `${count(found)} found`,
     showsShare && `${count(searched)} of ${plural(plan.total, 'offset')} searched`,
-    tail > 0 && !isLive && `up to ${tail} per partition`,
-    tail > 0 && archived > 0 && `about ${count(archived)} older ones are only in the archive`,
+    tail > 0 && found > 0 && !isLive && `up to ${tail} per partition`,
+    tail > 0 && archived > 0 && `about ${count(archived)} are only in the archive`,
     state.hasSkipped && 'records came too fast, and some were skipped',
     found > records.length && `showing the last ${count(records.length)}`,
   ];

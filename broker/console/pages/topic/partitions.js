@@ -3,7 +3,7 @@
 import { html } from '../../vendor/preact.js';
 import { pathOf, request } from '../../lib/api.js';
 import { klamm } from '../../lib/command.js';
-import { plural, size } from '../../lib/format.js';
+import { UNKNOWN, plural, size } from '../../lib/format.js';
 import { link } from '../../lib/route.js';
 import { denial } from '../../lib/session.js';
 import { Button, Field, useFields } from '../../parts/controls.js';
@@ -29,7 +29,7 @@ export function Partitions({ topic }) {
     numbers('Begin', (row) => row.begin),
     numbers('On disk from', (row) => row.local_begin),
     numbers('End', (row) => row.end),
-    numbers('Size', (row) => row.bytes, size),
+    numbers('Size on disk', (row) => row.bytes, size),
   ];
   return html`
     <div class="bar">
@@ -43,7 +43,8 @@ export function Partitions({ topic }) {
 }
 
 /** @param {Partition} partition */
-function inSync({ replicas, isr }) {
+function inSync({ leader, replicas, isr }) {
+  if (leader === null) return UNKNOWN;
   const missing = replicas.filter((replica) => !isr.includes(replica));
   return missing.length ? badge(`not on broker ${missing.join(', ')}`, 'warn') : badge('all', 'good');
 }

@@ -1,0 +1,275 @@
+// The responses of the HTTP API (docs/http-api.md), with the fields that the console uses.
+
+export interface Unreachable {
+  broker: number;
+  reason: string;
+}
+
+export interface Session {
+  user: string | null;
+  signed_in: boolean;
+  can_sign_in: boolean;
+  authorizer: boolean;
+  may: string[];
+  broker: number | null;
+  cluster: string | null;
+  version: string | null;
+}
+
+export interface TopicBase {
+  topic: string;
+  replication: number;
+  under_replicated: number;
+  without_leader: number;
+  internal: boolean;
+  records: number | null;
+  appended: number | null;
+  bytes: number | null;
+  may: string[];
+}
+
+export interface TopicSummary extends TopicBase {
+  partitions: number;
+}
+
+export interface Topic extends TopicBase {
+  partitions: Partition[];
+  configs: Config[] | null;
+  unreachable: Unreachable[];
+}
+
+export interface Partition {
+  partition: number;
+  leader: number | null;
+  replicas: number[];
+  isr: number[];
+  begin: number | null;
+  local_begin: number | null;
+  end: number | null;
+  bytes: number | null;
+}
+
+export interface Config {
+  name: string;
+  value: string | null;
+  source: string;
+  read_only: boolean;
+  sensitive: boolean;
+}
+
+export interface Header {
+  key: string;
+  value?: string | null;
+  value_base64?: string;
+}
+
+export interface KafkaRecord {
+  topic: string;
+  partition: number;
+  offset: number;
+  timestamp: number | null;
+  key?: string | null;
+  key_base64?: string;
+  value?: string | null;
+  value_base64?: string;
+  headers: Header[];
+  key_bytes?: number | null;
+  value_bytes?: number | null;
+  archived?: boolean;
+  format?: string | null;
+  schema?: number | null;
+  decoded?: string | null;
+  problem?: string | null;
+  truncated?: boolean;
+}
+
+export interface PlanEvent {
+  event: 'plan';
+  total: number;
+  archived: number;
+  archive_requests: number;
+  cursor: string;
+}
+
+export interface ProgressEvent {
+  event: 'progress' | 'end';
+  searched: number;
+  total: number;
+  cursor: string | null;
+  reason?: 'finished' | 'limit' | 'bytes' | 'incomplete';
+}
+
+export interface ProblemEvent {
+  event: 'problem';
+  partition: number;
+  broker: number | null;
+  error: string;
+}
+
+export interface GroupBase {
+  group: string;
+  state: string;
+  kind: string;
+  assignor: string | null;
+  topics: string[];
+  lag: number | null;
+  lag_seconds: number | null;
+  may: string[];
+}
+
+export interface GroupSummary extends GroupBase {
+  members: number;
+}
+
+export interface Group extends GroupBase {
+  members: Member[];
+  partitions: GroupPartition[];
+  unreachable: Unreachable[];
+}
+
+export interface Member {
+  member: string;
+  client_id: string;
+  host: string;
+}
+
+export interface GroupPartition {
+  topic: string;
+  partition: number;
+  committed: number | null;
+  begin?: number | null;
+  end: number | null;
+  lag: number | null;
+  lag_seconds?: number | null;
+  member: string | null;
+}
+
+export interface Reset {
+  topic: string;
+  partition: number;
+  committed: number | null;
+  new: number;
+  end: number;
+}
+
+export interface Reason {
+  code: string;
+  text: string;
+}
+
+export interface Moves {
+  replicas_left: number;
+  bytes_left: number;
+  seconds_left: number | null;
+  waiting: { partition: string; reason: string }[];
+}
+
+export interface Broker extends Moves {
+  broker: number;
+  state: string;
+  duty?: string;
+  duty_reason?: string | null;
+  address?: string | null;
+  rack?: string | null;
+  version?: string | null;
+  leads?: number;
+  leaders_left?: number;
+  replicas?: number;
+  total_bytes?: number | null;
+  free_bytes?: number | null;
+  in_bytes_per_second?: number | null;
+  out_bytes_per_second?: number | null;
+}
+
+export interface Cluster {
+  well: boolean;
+  reasons: Reason[];
+  notes: Reason[];
+  controller: number | null;
+  balance: string;
+  votes: { voters: number[]; reached: number[] };
+  balancing: boolean;
+  brokers: Broker[];
+  moves: Moves;
+}
+
+export interface Move {
+  partition: string;
+  from: number[];
+  to: number[];
+  bytes: number;
+  goal: string;
+}
+
+export interface BalancePlan extends Moves {
+  moves: Move[];
+  hints: string[];
+}
+
+export interface Percentiles {
+  count: number;
+  p50: number | null;
+  p99: number | null;
+  'p99.9': number | null;
+}
+
+export interface Series {
+  name: string;
+  hour: Percentiles;
+  points: (Percentiles & { time: number })[];
+}
+
+export interface Latency {
+  broker: number;
+  now: number;
+  step_seconds: number;
+  series: Series[];
+}
+
+export interface Replay {
+  name: string;
+  user: string;
+  state: string;
+  reason: string | null;
+  request: { topic: string; to: string; from?: string | number; until?: string | number };
+  progress: { position?: number; end?: number; copied: number } | null;
+}
+
+export interface ArchiveTask {
+  end: number;
+  backlog_bytes: number;
+  waits_ms: number;
+  trouble: string | null;
+}
+
+export interface ArchivedPartition {
+  topic: string;
+  partition: number;
+  start: number;
+  log: ArchiveTask;
+  table: ArchiveTask | null;
+  reading: { trouble: string } | null;
+}
+
+export interface Archive {
+  broker: number;
+  archive: string | null;
+  trouble: string | null;
+  partitions: ArchivedPartition[];
+  requests: { dollars_per_month: number };
+}
+
+export interface Credential {
+  user: string;
+  mechanism: string;
+}
+
+export interface Acl {
+  principal: string;
+  permission: string;
+  operation: string;
+  resource: string;
+  name: string;
+  pattern: string;
+  host: string;
+}

@@ -64,7 +64,7 @@ function ThemeSwitch() {
   const onInput = (/** @type {import('./controls.js').FieldEvent} */ event) => setTheme(event.currentTarget.value);
   return html`
     <select class="small quiet" aria-label="Theme" value=${theme} onInput=${onInput}>
-      <option value="auto">Auto theme</option>
+      <option value="auto">Auto</option>
       <option value="light">Light</option>
       <option value="dark">Dark</option>
     </select>`;

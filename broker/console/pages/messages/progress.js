@@ -50,12 +50,12 @@ export function Progress({ search, state, topic, children }) {
   return html`
     <div class="row">
       <b role="status" class=${isLive && isRunning ? 'live' : ''}>${status(search, state)}</b>
-      ${showsShare && phase !== 'finished' && html`
-        <progress aria-label="Search progress" max=${plan.total || 1} value=${searched} />`}
-      <small>${figures.filter(Boolean).join(' · ')}</small>
       <button class=${isRunning || phase === 'finished' ? 'small' : 'small primary'} onClick=${act}>
         ${ACTIONS[phase]}
       </button>
+      ${showsShare && phase !== 'finished' && html`
+        <progress aria-label="Search progress" max=${plan.total || 1} value=${searched} />`}
+      <small>${figures.filter(Boolean).join(' · ')}</small>
       <div class="row last">${children}</div>
     </div>
     ${!!plan?.archived && html`

@@ -4,8 +4,10 @@
 //! plans of older brokers, values that are not split have a column of their own.
 
 mod avro;
+mod decoder;
 mod frame;
 mod json;
+mod json_text;
 mod protobuf;
 mod scalar;
 mod typed;
@@ -19,8 +21,10 @@ use crate::fault::Fault;
 use crate::lineage::FIRST_PAYLOAD_ID;
 use crate::schema::{Edition, TableSchema};
 use crate::value::Value;
+pub use decoder::{Decoded, Decoder, FramedValue, NotDecoded, SchemaKind};
 pub use frame::SchemaId;
-pub(crate) use json::{COLUMN_TYPE, IGNORE_CASE, RawJson, RawKind};
+pub(crate) use json::{COLUMN_TYPE, IGNORE_CASE};
+pub use json::{RawJson, RawKind};
 use typed::Typed;
 pub use typed::{InvalidJsonSchema, JsonSchema, RegisteredSchema};
 

@@ -23,7 +23,7 @@
 //!     builder.finish()
 //! }
 //! ```
-//! [`redrive()`] tries to convert errors again.
+//! [`redrive()`] tries to convert errors again. A [`Decoder`] shows single values as JSON.
 //!
 //! The caller writes each [`TableFile`] under its key unless the key exists. [`SchemaChanged`]
 //! means that typed values need other columns: the group first agrees on them, and a new plan for
@@ -68,7 +68,10 @@ pub use config::{KeyFormat, TableConfig, ValueFormat};
 pub use definition::{Engine, NoFolder, TableDefinition};
 pub use file::TableFile;
 pub use firehose::{FirehoseImport, NotFirehose};
-pub use format::{InvalidJsonSchema, JsonSchema, RegisteredSchema, SchemaId};
+pub use format::{
+    Decoded, Decoder, FramedValue, InvalidJsonSchema, JsonSchema, NotDecoded, RawJson, RawKind,
+    RegisteredSchema, SchemaId, SchemaKind,
+};
 pub use layout::{TableFileName, day_of, hour_of};
 pub use plan::{AbortedProducer, TablePlan};
 pub use plan_note::PlanNote;

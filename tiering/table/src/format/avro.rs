@@ -9,6 +9,7 @@ mod parse;
 
 use bytes::Bytes;
 
+use super::json_text::JsonText;
 use crate::column::{Column, ColumnKind};
 use crate::value::Value;
 
@@ -75,6 +76,11 @@ impl AvroType {
             value @ Value::Struct(_) if matches!(self, Self::Record(_)) => Ok(value),
             value => Ok(Value::Struct(vec![value])),
         }
+    }
+
+    /// Decodes all of `bytes` and writes them as JSON. A union is written as its chosen branch.
+    pub(super) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
+        decode::write_json(self, bytes, out)
     }
 
     fn kind(&self) -> ColumnKind {

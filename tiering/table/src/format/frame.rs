@@ -44,7 +44,7 @@ impl fmt::Display for SchemaId {
 }
 
 /// The schema id of a record, with its value.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Frame {
     pub(super) id: SchemaId,
     /// The bytes after the id.

@@ -23,7 +23,7 @@ use serde_json::Value as Json;
 use crate::column::{Column, ColumnKind};
 use crate::schema::RowRules;
 use crate::value::Value;
-pub(crate) use raw::{RawJson, RawKind};
+pub use raw::{RawJson, RawKind};
 use read::SchemaReader;
 
 /// The type that a schema gives to a value.

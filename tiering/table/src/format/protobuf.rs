@@ -14,8 +14,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::json_text::JsonText;
 use crate::column::{Column, ColumnKind};
-use crate::value::Value;
+use crate::value::{VALUES_MAX, Value};
 pub(crate) use describe::Files;
 pub(crate) use wire::take_varint;
 
@@ -81,7 +82,14 @@ impl Message {
 
     /// Decodes a message into the values of [`columns`](Self::columns).
     pub(crate) fn decode(&self, bytes: Bytes) -> Result<Value, String> {
-        decode::decode(self, bytes)
+        // The same plan must always yield the same rows, so tables cannot get a new limit.
+        decode::decode(self, bytes, usize::MAX)
+    }
+
+    /// Decodes a message and writes it as an object.
+    pub(super) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
+        let value = decode::decode(self, bytes, VALUES_MAX)?;
+        out.value(&value, &ColumnKind::Struct(self.columns()))
     }
 }
 

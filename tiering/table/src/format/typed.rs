@@ -35,6 +35,22 @@ pub struct RegisteredSchema {
     pub references: Vec<String>,
 }
 
+impl RegisteredSchema {
+    /// Parses the schema and its references as Protobuf.
+    pub(super) fn protobuf_files(&self, rules: RowRules) -> Result<Files, String> {
+        let mut files = Files::default();
+        for file in self.references.iter().chain([&self.schema]) {
+            match BASE64_STANDARD.decode(file) {
+                Ok(descriptor) => files.add(descriptor.into())?,
+                Err(error) if rules == RowRules::Original => return Err(error.to_string()),
+                // Some registries return text instead of descriptors.
+                Err(_) => files.add_text(file)?,
+            }
+        }
+        Ok(files)
+    }
+}
+
 /// One schema for all values of a topic, which then have no schema id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JsonSchema(Arc<Json>);
@@ -209,18 +225,7 @@ impl Source {
     ) -> Result<Self, String> {
         Ok(match format {
             ValueFormat::Avro => Self::Avro(AvroType::parse(&schema.schema, &schema.references)?),
-            ValueFormat::Protobuf => {
-                let mut files = Files::default();
-                for file in schema.references.iter().chain([&schema.schema]) {
-                    match BASE64_STANDARD.decode(file) {
-                        Ok(descriptor) => files.add(descriptor.into())?,
-                        Err(error) if rules == RowRules::Original => return Err(error.to_string()),
-                        // Some registries return text instead of descriptors.
-                        Err(_) => files.add_text(file)?,
-                    }
-                }
-                Self::Protobuf(files)
-            }
+            ValueFormat::Protobuf => Self::Protobuf(schema.protobuf_files(rules)?),
             _ => Self::Json(parse_schema(&schema.schema)?),
         })
     }

@@ -3,20 +3,18 @@
 use bytes::Bytes;
 
 use super::{AvroType, TimestampUnit, real_branches};
+use crate::format::json_text::JsonText;
 use crate::format::scalar;
 use crate::value::{VALUES_MAX, Value};
 
 /// Decodes one value, which must take up all the bytes.
 pub(super) fn decode(kind: &AvroType, bytes: Bytes) -> Result<Value, String> {
-    let mut input = Input {
-        bytes,
-        left: VALUES_MAX,
-    };
-    let value = input.take(kind)?;
-    match input.bytes.len() {
-        0 => Ok(value),
-        left => Err(format!("{left} bytes are left over")),
-    }
+    Input::read_all(bytes, |input| input.take(kind))
+}
+
+/// Like [`decode`], but writes JSON instead of building a tree.
+pub(super) fn write_json(kind: &AvroType, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
+    Input::read_all(bytes, |input| input.write(kind, out))
 }
 
 struct Input {
@@ -27,11 +25,57 @@ struct Input {
 }
 
 impl Input {
-    fn take(&mut self, kind: &AvroType) -> Result<Value, String> {
+    fn read_all<T>(
+        bytes: Bytes,
+        read: impl FnOnce(&mut Self) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let left = VALUES_MAX;
+        let mut input = Self { bytes, left };
+        let value = read(&mut input)?;
+        match input.bytes.len() {
+            0 => Ok(value),
+            left => Err(format!("{left} bytes are left over")),
+        }
+    }
+
+    fn count_value(&mut self) -> Result<(), String> {
         self.left = self
             .left
             .checked_sub(1)
             .ok_or("it comes to too many values")?;
+        Ok(())
+    }
+
+    fn write(&mut self, kind: &AvroType, out: &mut JsonText) -> Result<(), String> {
+        match kind {
+            AvroType::Array(element) => out.array(|out| {
+                self.take_blocks(|input| input.write(element, out))
+                    .map(drop)
+            })?,
+            AvroType::Map(value) => out.object(|out| {
+                let entries = self.take_blocks(|input| {
+                    out.name(&input.take_sized()?)?;
+                    input.write(value, out)
+                });
+                entries.map(drop)
+            })?,
+            AvroType::Record(fields) => out.object(|out| {
+                fields.iter().try_for_each(|(name, field)| {
+                    out.name(name.as_bytes())?;
+                    self.write(field, out)
+                })
+            })?,
+            AvroType::Union(branches) => {
+                let branch = self.take_branch(branches)?;
+                self.write(branch, out)?;
+            }
+            scalar => return out.value(&self.take(scalar)?, &scalar.kind()),
+        }
+        self.count_value()
+    }
+
+    fn take(&mut self, kind: &AvroType) -> Result<Value, String> {
+        self.count_value()?;
         Ok(match kind {
             AvroType::Null => Value::Null,
             AvroType::Boolean => Value::Boolean(self.take_byte()? != 0),
@@ -78,10 +122,7 @@ impl Input {
     /// Decodes the value of a union: the value itself if there is only one branch besides null,
     /// otherwise a struct in which only the field of the chosen branch is not null.
     fn take_union(&mut self, branches: &[(String, AvroType)]) -> Result<Value, String> {
-        let branch = usize::try_from(self.take_long()?).ok();
-        let (_, kind) = branch
-            .and_then(|it| branches.get(it))
-            .ok_or("a union has no such branch")?;
+        let kind = self.take_branch(branches)?;
         let value = self.take(kind)?;
         let real = real_branches(branches);
         if real.len() < 2 || *kind == AvroType::Null {
@@ -97,12 +138,23 @@ impl Input {
         Ok(Value::Struct(fields))
     }
 
+    fn take_branch<'a>(
+        &mut self,
+        branches: &'a [(String, AvroType)],
+    ) -> Result<&'a AvroType, String> {
+        let branch = usize::try_from(self.take_long()?).ok();
+        let (_, kind) = branch
+            .and_then(|it| branches.get(it))
+            .ok_or("a union has no such branch")?;
+        Ok(kind)
+    }
+
     /// Decodes blocks of elements. Each block starts with its number of elements; a block of 0 ends
     /// the list.
-    fn take_blocks(
+    fn take_blocks<T>(
         &mut self,
-        mut take: impl FnMut(&mut Self) -> Result<Value, String>,
-    ) -> Result<Vec<Value>, String> {
+        mut take: impl FnMut(&mut Self) -> Result<T, String>,
+    ) -> Result<Vec<T>, String> {
         let mut values = Vec::new();
         loop {
             let count = self.take_long()?;

@@ -7,31 +7,39 @@ use serde::de::IgnoredAny;
 
 /// A value within valid JSON text, without surrounding white space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RawJson<'a>(&'a str);
+pub struct RawJson<'a>(&'a str);
 
 /// The kind of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RawKind {
+pub enum RawKind {
+    /// `null`.
     Null,
+    /// `true` or `false`.
     Boolean,
+    /// A number of any size.
     Number,
+    /// A string.
     Text,
+    /// An array.
     Array,
+    /// An object.
     Object,
 }
 
 impl<'a> RawJson<'a> {
     /// Checks that the whole text is valid JSON.
-    pub(crate) fn parse(text: &'a str) -> Result<Self, serde_json::Error> {
+    pub fn parse(text: &'a str) -> Result<Self, serde_json::Error> {
         serde_json::from_str::<IgnoredAny>(text)?;
         Ok(Self(text.trim_matches(is_space)))
     }
 
-    pub(crate) fn as_str(self) -> &'a str {
+    /// The value as it was written.
+    pub fn as_str(self) -> &'a str {
         self.0
     }
 
-    pub(crate) fn kind(self) -> RawKind {
+    /// The kind of the value.
+    pub fn kind(self) -> RawKind {
         match self.0.as_bytes()[0] {
             b'n' => RawKind::Null,
             b't' | b'f' => RawKind::Boolean,
@@ -43,7 +51,7 @@ impl<'a> RawJson<'a> {
     }
 
     /// The text of a string. `None` if it is not valid Unicode, such as half of a surrogate pair.
-    pub(crate) fn text(self) -> Option<Cow<'a, str>> {
+    pub fn text(self) -> Option<Cow<'a, str>> {
         let inner = &self.0[1..self.0.len() - 1];
         match inner.contains('\\') {
             false => Some(Cow::Borrowed(inner)),
@@ -52,7 +60,7 @@ impl<'a> RawJson<'a> {
     }
 
     /// The elements of an array.
-    pub(crate) fn elements(self) -> impl Iterator<Item = Self> {
+    pub fn elements(self) -> impl Iterator<Item = Self> {
         let mut rest = Rest::inside(self);
         std::iter::from_fn(move || rest.take())
     }
@@ -64,7 +72,7 @@ impl<'a> RawJson<'a> {
     }
 
     /// The field of an object with this name. The last one counts if the name is repeated.
-    pub(crate) fn field(self, name: &str) -> Option<Self> {
+    pub fn field(self, name: &str) -> Option<Self> {
         let object = Some(self).filter(|json| json.kind() == RawKind::Object)?;
         let is_wanted = |known: Self| known.text().is_some_and(|known| known == name);
         let fields = object.entries().filter(|(known, _)| is_wanted(*known));

@@ -7,16 +7,36 @@ use super::{Field, Kind, Message};
 use crate::format::scalar;
 use crate::value::{VALUES_MAX, Value};
 
-pub(super) fn decode(message: &Message, bytes: Bytes) -> Result<Value, String> {
-    take_message(message, bytes, &mut { VALUES_MAX })
+/// Decodes a message whose lists and maps have at most `elements_max` elements in all.
+pub(super) fn decode(
+    message: &Message,
+    bytes: Bytes,
+    elements_max: usize,
+) -> Result<Value, String> {
+    let mut left = Left {
+        fields: VALUES_MAX,
+        elements: elements_max,
+    };
+    take_message(message, bytes, &mut left)
 }
 
-/// Decodes one message. `left` is the number of values that may still be decoded, because a few
-/// bytes can stand for a message with many fields.
-fn take_message(message: &Message, mut bytes: Bytes, left: &mut usize) -> Result<Value, String> {
+/// Numbers of values that may still be decoded.
+struct Left {
+    /// A few bytes can stand for a message with many fields.
+    fields: usize,
+    /// An element may take a single byte, but much more memory.
+    elements: usize,
+}
+
+fn spend(left: &mut usize, count: usize) -> Result<(), String> {
     *left = left
-        .checked_sub(message.fields.len())
+        .checked_sub(count)
         .ok_or("it comes to too many values")?;
+    Ok(())
+}
+
+fn take_message(message: &Message, mut bytes: Bytes, left: &mut Left) -> Result<Value, String> {
+    spend(&mut left.fields, message.fields.len())?;
     let mut values: Vec<_> = message.fields.iter().map(absent).collect();
     while let Some((number, wire)) = take_field(&mut bytes)? {
         // Fields unknown to this schema were added by a newer one.
@@ -64,8 +84,9 @@ fn take_element(
     kind: &Kind,
     wire: Wire,
     values: &mut Vec<Value>,
-    left: &mut usize,
+    left: &mut Left,
 ) -> Result<(), String> {
+    spend(&mut left.elements, 1)?;
     if let Kind::Map(entry) = kind {
         values.push(take_entry(entry, wire, left)?);
         return Ok(());
@@ -79,6 +100,7 @@ fn take_element(
         return Ok(());
     }
     while !packed.is_empty() {
+        spend(&mut left.elements, 1)?;
         let wire = match kind {
             Kind::Fixed64 | Kind::SFixed64 | Kind::Double => {
                 Wire::Fixed64(take_array(&mut packed)?)
@@ -99,7 +121,7 @@ fn is_packable(kind: &Kind) -> bool {
     !is_sized
 }
 
-fn take(kind: &Kind, wire: Wire, left: &mut usize) -> Result<Value, String> {
+fn take(kind: &Kind, wire: Wire, left: &mut Left) -> Result<Value, String> {
     Ok(match (kind, wire) {
         (Kind::Boolean, Wire::Varint(value)) => Value::Boolean(value != 0),
         (Kind::Int32, Wire::Varint(value)) => Value::Int(value as i32),
@@ -145,7 +167,7 @@ fn plain(kind: &Kind) -> Field {
 }
 
 /// Decodes an entry of a map. Its key becomes text, whatever its type.
-fn take_entry(entry: &(Kind, Kind), wire: Wire, left: &mut usize) -> Result<Value, String> {
+fn take_entry(entry: &(Kind, Kind), wire: Wire, left: &mut Left) -> Result<Value, String> {
     let Wire::Sized(mut bytes) = wire else {
         return Err("an entry of a map is no message".to_owned());
     };

@@ -1,0 +1,266 @@
+//! Shows single values with a schema id as JSON, for searches. Tables are not involved.
+//!
+//! A topic need not say which kind of schema its values have, so the kind is detected from the text
+//! of the schema.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use klamm_model::record_batch::Record;
+use serde_json::Value as Json;
+
+use super::avro::AvroType;
+use super::frame::{Frame, SchemaId, take_path};
+use super::json_text::JsonText;
+use super::protobuf::{Files, Message};
+use super::{RegisteredSchema, check_json};
+use crate::column::ColumnKind;
+use crate::fault::Fault;
+use crate::schema::{Edition, RowRules};
+use crate::value::Value;
+
+/// Nothing that is decoded here is stored, so the newest rules apply.
+const RULES: RowRules = RowRules::Lenient(Edition::Level7);
+
+/// A value that names a schema, in its first bytes or in a header.
+#[derive(Clone, Debug)]
+pub struct FramedValue(Frame);
+
+impl FramedValue {
+    /// The value of a record; `None` if it names no schema.
+    pub fn of(record: &Record) -> Option<Self> {
+        Frame::of(record, RULES).map(Self)
+    }
+
+    /// The id of the schema.
+    pub fn id(&self) -> SchemaId {
+        self.0.id
+    }
+
+    /// Whether the id is in a header. Otherwise any binary value might only look like this one.
+    pub fn has_id_in_header(&self) -> bool {
+        self.0.value.is_some()
+    }
+}
+
+/// Decodes the values of one schema.
+#[derive(Debug)]
+pub struct Decoder(Parsed);
+
+#[derive(Debug)]
+enum Parsed {
+    Avro(AvroType),
+    /// A text such as `{"type": "string"}`, which is valid in both languages.
+    AvroOrJson(AvroType),
+    Json,
+    /// The files, and the messages that were resolved, by their position.
+    Protobuf(Files, BTreeMap<Vec<usize>, Result<Message, String>>),
+}
+
+/// The resolved messages that a decoder keeps. Each can have thousands of fields.
+const MESSAGES_MAX: usize = 16;
+
+/// The language of a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SchemaKind {
+    /// Avro.
+    Avro,
+    /// JSON Schema. Values are not checked against it.
+    Json,
+    /// Protobuf.
+    Protobuf,
+}
+
+/// A decoded value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decoded {
+    /// The language of its schema.
+    pub kind: SchemaKind,
+    /// Valid JSON.
+    pub json: String,
+}
+
+/// The reason why a schema cannot be used, or why a value does not fit it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(transparent)]
+pub struct NotDecoded(#[from] Fault);
+
+impl Decoder {
+    /// Parses a schema of any kind.
+    pub fn new(schema: &RegisteredSchema) -> Result<Self, NotDecoded> {
+        Ok(Self(parse(schema).map_err(Fault::UnusableSchema)?))
+    }
+
+    /// Decodes a value that names this decoder's schema.
+    pub fn decode(&mut self, value: FramedValue) -> Result<Decoded, NotDecoded> {
+        let Frame {
+            mut rest, value, ..
+        } = value.0;
+        Ok(match &mut self.0 {
+            Parsed::Avro(schema) => avro(schema, value.unwrap_or(rest)),
+            Parsed::AvroOrJson(schema) => {
+                let bytes = value.unwrap_or(rest);
+                avro(schema, bytes.clone()).or_else(|fault| json(&bytes).map_err(|_| fault))
+            }
+            Parsed::Json => json(&value.unwrap_or(rest)),
+            Parsed::Protobuf(files, messages) => {
+                let path = take_path(&mut rest).ok_or(Fault::NoSchemaId)?;
+                if messages.len() >= MESSAGES_MAX && !messages.contains_key(&path) {
+                    messages.pop_last();
+                }
+                let message = messages.entry(path);
+                match message.or_insert_with_key(|path| files.message(path)) {
+                    Ok(message) => written(SchemaKind::Protobuf, |out| {
+                        message.write_json(value.unwrap_or(rest), out)
+                    }),
+                    Err(why) => Err(Fault::UnusableSchema(why.clone())),
+                }
+            }
+        }?)
+    }
+}
+
+fn parse(schema: &RegisteredSchema) -> Result<Parsed, String> {
+    /// The types that JSON Schema does not have.
+    const ONLY_AVRO: [&str; 10] = [
+        "record", "error", "enum", "fixed", "map", "int", "long", "float", "double", "bytes",
+    ];
+    let avro = AvroType::parse(&schema.schema, &schema.references);
+    let Ok(json) = serde_json::from_str::<Json>(&schema.schema) else {
+        // The name of an Avro type may come without quotes.
+        return avro.map(Parsed::Avro).or_else(|_| {
+            let files = schema.protobuf_files(RULES)?;
+            Ok(Parsed::Protobuf(files, BTreeMap::new()))
+        });
+    };
+    let has_avro_type = ONLY_AVRO.iter().any(|name| json["type"] == *name);
+    if json.is_string() || json.is_array() || has_avro_type {
+        return avro.map(Parsed::Avro);
+    }
+    Ok(match avro {
+        Ok(avro) if json.get("$schema").is_none() => Parsed::AvroOrJson(avro),
+        _ => Parsed::Json,
+    })
+}
+
+fn avro(schema: &AvroType, bytes: Bytes) -> Result<Decoded, Fault> {
+    written(SchemaKind::Avro, |out| match schema {
+        // For the type `bytes`, Java clients write the bytes alone, without their length.
+        AvroType::Bytes => out.value(&Value::Bytes(bytes), &ColumnKind::Binary),
+        schema => schema.write_json(bytes, out),
+    })
+}
+
+fn json(bytes: &[u8]) -> Result<Decoded, Fault> {
+    check_json(bytes)?;
+    Ok(Decoded {
+        kind: SchemaKind::Json,
+        json: String::from_utf8_lossy(bytes).into_owned(),
+    })
+}
+
+fn written(
+    kind: SchemaKind,
+    write: impl FnOnce(&mut JsonText) -> Result<(), String>,
+) -> Result<Decoded, Fault> {
+    let mut out = JsonText::default();
+    write(&mut out).map_err(Fault::NotDecodable)?;
+    let json = out.finish();
+    Ok(Decoded { kind, json })
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_model::{Offset, Timestamp};
+
+    use super::*;
+
+    fn decode(schema: &str, value: &[u8]) -> Result<Decoded, NotDecoded> {
+        let record = Record {
+            offset: Offset::ZERO,
+            timestamp: Timestamp(0),
+            key: None,
+            value: Some([b"\0\0\0\0\x07", value].concat().into()),
+            headers: Vec::new(),
+        };
+        let schema = RegisteredSchema {
+            schema: schema.to_owned(),
+            references: Vec::new(),
+        };
+        Decoder::new(&schema)?.decode(FramedValue::of(&record).expect("it has an id"))
+    }
+
+    fn check(schema: &str, value: &[u8], kind: SchemaKind, json: &str) {
+        let json = json.to_owned();
+        assert_eq!(decode(schema, value), Ok(Decoded { kind, json }));
+    }
+
+    fn check_refused(schema: &str, value: &[u8], expected: &str) {
+        let refused = decode(schema, value).expect_err("refused").to_string();
+        assert!(refused.contains(expected), "{refused}");
+    }
+
+    #[test]
+    fn the_kind_of_a_schema_is_detected_from_its_text() {
+        use SchemaKind::{Avro, Json, Protobuf};
+        check(r#""long""#, b"\x03", Avro, "-2");
+        check("long", b"\x03", Avro, "-2");
+        check(r#"{"type": "string"}"#, b"\x02a", Avro, r#""a""#);
+        check(r#"{"type": "string"}"#, br#""a""#, Json, r#""a""#);
+        check(r#"{"type": "object"}"#, b"{ }", Json, "{ }");
+        check("true", b"1", Json, "1");
+        let file = "message M { optional int32 a = 1; }";
+        check(file, b"\0\x08\x05", Protobuf, r#"{"a":5}"#);
+    }
+
+    #[test]
+    fn avro_values_are_shown_with_their_logical_types() {
+        let schema = r#"{"type": "record", "name": "R", "fields": [
+            {"name": "either", "type": ["null", "int", "string"]},
+            {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2}},
+            {"name": "day", "type": {"type": "int", "logicalType": "date"}},
+            {"name": "time", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+            {"name": "lists", "type": {"type": "map", "values": {"type": "array", "items": "int"}}},
+            {"name": "bytes", "type": "bytes"},
+            {"name": "float", "type": "float"}]}"#;
+        let value = b"\x04\x02[\x02\xfb\x02\x02\x02\x02k\x04\x02\x04\0\0\x02\xff\0\0\xc0\x7f";
+        let json = concat!(
+            r#"{"either":"[","price":-0.05,"day":"1970-01-02","time":"1970-01-01T00:00:00.001Z","#,
+            r#""lists":{"k":[1,2]},"bytes":"/w==","float":"NaN"}"#
+        );
+        check(schema, value, SchemaKind::Avro, json);
+    }
+
+    #[test]
+    fn a_protobuf_value_names_its_message() {
+        let file = r#"syntax = "proto3"; message First {} message Second {
+            map<int32, string> names = 1; repeated uint64 ids = 2; First first = 3; }"#;
+        let value = b"\x02\x02\x0a\x05\x08\x01\x12\x01a\x12\x02\x01\x02";
+        let json = r#"{"names":{"1":"a"},"ids":[1,2],"first":null}"#;
+        check(file, value, SchemaKind::Protobuf, json);
+        check(file, b"\0", SchemaKind::Protobuf, "{}");
+        check_refused(file, b"\x02\x04", "no such message");
+    }
+
+    #[test]
+    fn a_failure_names_its_reason() {
+        check_refused(r#""string""#, b"\x04a", "cut short");
+        check_refused(r#"{"type": "object"}"#, b"{", "not JSON");
+        let list = r#"{"type": "record", "name": "L", "fields": [{"name": "next", "type": "L"}]}"#;
+        check_refused(list, b"", "L contains itself");
+    }
+
+    #[test]
+    fn a_small_value_cannot_take_much_memory() {
+        let many = b"\xfe\xff\xff\xff\x0f";
+        let array = |items: &str| format!(r#"{{"type": "array", "items": {items}}}"#);
+        check_refused(&array(r#""null""#), many, "too many values");
+        let name = "n".repeat(10_000);
+        let wide = format!(r#"{{"type": "enum", "name": "E", "symbols": ["{name}"]}}"#);
+        let symbols = [&many[..], &[0; 10_000]].concat();
+        check_refused(&array(&wide), &symbols, "larger than 64 MiB");
+        let packed = [&b"\0\x0a\x80\x80\x40"[..], &vec![0; 1 << 20]].concat();
+        let file = "message M { repeated int32 a = 1; }";
+        check_refused(file, &packed, "too many values");
+    }
+}

@@ -1,0 +1,143 @@
+//! Writes decoded values as JSON for people to read.
+//!
+//! | kind | JSON |
+//! |---|---|
+//! | decimal | a number with all its digits |
+//! | date, timestamp | `"2026-11-25"`, `"2026-11-25T10:00:00.250Z"` |
+//! | bytes | a string in base 64 |
+//! | numbers that JSON lacks | `"NaN"`, `"inf"`, `"-inf"` |
+
+use std::fmt::Debug;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use chrono::{DateTime, NaiveDate, SecondsFormat};
+
+use crate::column::ColumnKind;
+use crate::value::Value;
+
+/// The maximum size of the text. The names of fields take no space in a value, so a few bytes could
+/// stand for gigabytes.
+const BYTES_MAX: usize = 64 << 20;
+
+/// JSON that is being written. Commas are added where they are needed.
+#[derive(Debug, Default)]
+pub(super) struct JsonText(Vec<u8>);
+
+type Written = Result<(), String>;
+
+impl JsonText {
+    pub(super) fn finish(self) -> String {
+        String::from_utf8(self.0).expect("only text was written")
+    }
+
+    pub(super) fn array(&mut self, elements: impl FnOnce(&mut Self) -> Written) -> Written {
+        self.token("[")?;
+        elements(self)?;
+        self.0.push(b']');
+        Ok(())
+    }
+
+    pub(super) fn object(&mut self, fields: impl FnOnce(&mut Self) -> Written) -> Written {
+        self.token("{")?;
+        fields(self)?;
+        self.0.push(b'}');
+        Ok(())
+    }
+
+    /// Writes the name of the field whose value follows.
+    pub(super) fn name(&mut self, name: &[u8]) -> Written {
+        self.string(name)?;
+        self.0.push(b':');
+        Ok(())
+    }
+
+    pub(super) fn value(&mut self, value: &Value, kind: &ColumnKind) -> Written {
+        match (value, kind) {
+            (Value::Null, _) => self.token("null"),
+            (Value::Boolean(value), _) => self.token(&value.to_string()),
+            (Value::Int(days), ColumnKind::Date) => {
+                let date = NaiveDate::from_epoch_days(*days).expect("dates were checked");
+                self.string(date.to_string().as_bytes())
+            }
+            (Value::BigInt(micros), ColumnKind::Timestamp) => {
+                let time = DateTime::from_timestamp_micros(*micros).expect("times were checked");
+                self.string(time.to_rfc3339_opts(SecondsFormat::AutoSi, true).as_bytes())
+            }
+            (Value::Int(number), _) => self.token(&number.to_string()),
+            (Value::BigInt(number), _) => self.token(&number.to_string()),
+            (Value::Float(number), _) => self.float(number, number.is_finite()),
+            (Value::Double(number), _) => self.float(number, number.is_finite()),
+            (Value::Decimal(digits), ColumnKind::Decimal { scale, .. }) => {
+                self.token(&decimal(*digits, usize::from(*scale)))
+            }
+            (Value::Bytes(text), ColumnKind::Text) => self.string(text),
+            (Value::Bytes(bytes), _) => self.string(BASE64_STANDARD.encode(bytes).as_bytes()),
+            (Value::List(values), ColumnKind::List(element)) => self.array(|out| {
+                let mut values = values.iter();
+                values.try_for_each(|value| out.value(value, &element.kind))
+            }),
+            (Value::List(entries), ColumnKind::Map(entry)) => self.object(|out| {
+                let [_, values] = entry.kind.entry();
+                let mut entries = entries.iter();
+                entries.try_for_each(|entry| out.entry(entry, &values.kind))
+            }),
+            (Value::Struct(values), ColumnKind::Struct(fields)) => self.object(|out| {
+                values.iter().zip(fields).try_for_each(|(value, field)| {
+                    out.name(field.name.as_bytes())?;
+                    out.value(value, &field.kind)
+                })
+            }),
+            (Value::Decimal(_) | Value::List(_) | Value::Struct(_), _) => Err(UNFIT.to_owned()),
+        }
+    }
+
+    fn entry(&mut self, entry: &Value, kind: &ColumnKind) -> Written {
+        let Value::Struct(entry) = entry else {
+            return Err(UNFIT.to_owned());
+        };
+        let [Value::Bytes(key), value] = &entry[..] else {
+            return Err(UNFIT.to_owned());
+        };
+        self.name(key)?;
+        self.value(value, kind)
+    }
+
+    fn float(&mut self, number: &dyn Debug, is_finite: bool) -> Written {
+        // Unlike `Display`, `Debug` uses an exponent instead of hundreds of zeros.
+        let text = format!("{number:?}");
+        match is_finite {
+            true => self.token(&text),
+            false => self.string(text.as_bytes()),
+        }
+    }
+
+    fn string(&mut self, text: &[u8]) -> Written {
+        let text = std::str::from_utf8(text).map_err(|_| "a text is not UTF-8")?;
+        self.token("")?;
+        serde_json::to_writer(&mut self.0, text).map_err(|error| error.to_string())
+    }
+
+    /// Starts a value or a name.
+    fn token(&mut self, text: &str) -> Written {
+        if self.0.len() > BYTES_MAX {
+            return Err(format!("its JSON is larger than {} MiB", BYTES_MAX >> 20));
+        }
+        if !matches!(self.0.last(), None | Some(b'[' | b'{' | b':')) {
+            self.0.push(b',');
+        }
+        self.0.extend(text.as_bytes());
+        Ok(())
+    }
+}
+
+/// Descriptors can describe types that no `.proto` file can, such as a map of maps.
+const UNFIT: &str = "a value does not fit its type";
+
+fn decimal(digits: i128, scale: usize) -> String {
+    let sign = if digits < 0 { "-" } else { "" };
+    let digits = format!("{:01$}", digits.unsigned_abs(), scale + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - scale);
+    let point = if scale > 0 { "." } else { "" };
+    format!("{sign}{whole}{point}{fraction}")
+}

@@ -1,0 +1,15 @@
+//! The text forms that the command line and the HTTP API share, so that both give the same result
+//! for the same input. Pure.
+//!
+//! Start with [`record`]: a record as a line of JSON, in both directions. [`time`] parses and
+//! formats times, and [`partitioner`] finds the partition of a key.
+//!
+//! The crate depends on no other crate of Klamm, because the command line is an ordinary client.
+#![forbid(unsafe_code)]
+
+pub mod record;
+
+pub mod assignment;
+pub mod json;
+pub mod partitioner;
+pub mod time;

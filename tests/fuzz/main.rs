@@ -12,6 +12,8 @@ mod damage;
 mod files;
 mod frames;
 mod identity;
+mod queries;
+mod search;
 mod targets;
 
 use std::alloc::System;

@@ -1,0 +1,123 @@
+//! Converts values to JSON if they have a schema, and names the format of all others.
+
+use std::sync::Arc;
+
+use klamm_coordinator::OFFSETS_TOPIC;
+use klamm_model::record_batch::Record;
+use klamm_table::{Decoded, FramedValue, RawJson, SchemaId, SchemaKind};
+use klamm_view::record::Content;
+
+use crate::offsets;
+use crate::registry::{Registry, Schemas};
+
+/// Decodes the values of one topic.
+#[derive(Debug)]
+pub(crate) enum Decoders {
+    /// The topic is `__consumer_offsets`, whose values begin with a zero byte but have no schema id.
+    Offsets,
+    Registry(Registry),
+}
+
+/// The result of decoding a value.
+#[derive(Debug, Default)]
+pub(crate) struct Decoding {
+    /// The schema that the value names.
+    pub(crate) schema: Option<SchemaId>,
+    /// The format and the JSON, or the problem. `None` if there is nothing to decode.
+    pub(crate) result: Option<Result<(Format, String), String>>,
+}
+
+/// The format of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    Json,
+    Text,
+    Avro,
+    Protobuf,
+    Offsets,
+    Binary,
+}
+
+impl Decoders {
+    pub(crate) fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
+        match topic {
+            OFFSETS_TOPIC => Self::Offsets,
+            _ => Self::Registry(Registry::new(schemas)),
+        }
+    }
+
+    pub(crate) fn decode(&mut self, record: &Record) -> Decoding {
+        match self {
+            Self::Offsets => Decoding {
+                schema: None,
+                result: Some(offsets::to_json(record).map(|json| (Format::Offsets, json))),
+            },
+            Self::Registry(registry) => match FramedValue::of(record).filter(has_possible_id) {
+                None => Decoding::default(),
+                Some(value) => Decoding {
+                    schema: Some(value.id()),
+                    result: Some(registry.decode(value).map(with_format)),
+                },
+            },
+        }
+    }
+}
+
+/// Registries count from 1. Small numbers of 64 bits, a common binary value, seem to have the id 0.
+fn has_possible_id(value: &FramedValue) -> bool {
+    !matches!(value.id(), SchemaId::Number(..=0))
+}
+
+fn with_format(decoded: Decoded) -> (Format, String) {
+    let format = match decoded.kind {
+        SchemaKind::Avro => Format::Avro,
+        SchemaKind::Json => Format::Json,
+        SchemaKind::Protobuf => Format::Protobuf,
+    };
+    (format, decoded.json)
+}
+
+impl Decoding {
+    pub(crate) fn json(&self) -> Option<&str> {
+        let (_, json) = self.result.as_ref()?.as_ref().ok()?;
+        Some(json)
+    }
+}
+
+impl Format {
+    /// The format of a value that was not decoded, `None` for a tombstone. Also returns the problem
+    /// of text that only looks like a JSON object.
+    pub(crate) fn of(value: Content<'_>) -> (Option<Self>, Option<String>) {
+        let text = match value {
+            Content::Null => return (None, None),
+            Content::Text(text) if !text.bytes().any(is_unprintable) => text,
+            Content::Text(_) | Content::Binary(_) => return (Some(Self::Binary), None),
+        };
+        match RawJson::parse(text) {
+            Ok(_) => (Some(Self::Json), None),
+            Err(error) => {
+                let is_meant = text.trim_start().starts_with('{');
+                let problem = is_meant.then(|| format!("the value is not JSON: {error}"));
+                (Some(Self::Text), problem)
+            }
+        }
+    }
+
+    /// The name in the HTTP API.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Json => "json",
+            Self::Text => "text",
+            Self::Avro => "avro",
+            Self::Protobuf => "protobuf",
+            Self::Offsets => "offsets",
+            Self::Binary => "binary",
+        }
+    }
+}
+
+/// Short binary values are often valid UTF-8, but they contain these bytes, and text does not.
+fn is_unprintable(byte: u8) -> bool {
+    const ESCAPE: u8 = 0x1b;
+    byte < b' ' && !byte.is_ascii_whitespace() && byte != ESCAPE
+}

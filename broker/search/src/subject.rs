@@ -1,0 +1,64 @@
+//! A record while it is examined. Decoding and parsing happen on first use, and only once.
+
+use std::cell::OnceCell;
+
+use klamm_model::record_batch::Record;
+use klamm_table::RawJson;
+
+use crate::decoding::Decoding;
+
+/// See the [module](self).
+pub(crate) struct Subject<'a> {
+    pub(crate) partition: i32,
+    pub(crate) record: &'a Record,
+    /// The caller owns the result, because `value_json` borrows from it.
+    decoding: &'a dyn Fn() -> &'a Decoding,
+    key_json: OnceCell<Option<RawJson<'a>>>,
+    value_json: OnceCell<Option<RawJson<'a>>>,
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn new(
+        partition: i32,
+        record: &'a Record,
+        decoding: &'a dyn Fn() -> &'a Decoding,
+    ) -> Self {
+        Self {
+            partition,
+            record,
+            decoding,
+            key_json: OnceCell::new(),
+            value_json: OnceCell::new(),
+        }
+    }
+
+    /// The value as JSON text, if it has a schema and could be decoded.
+    pub(crate) fn decoded(&self) -> Option<&'a str> {
+        (self.decoding)().json()
+    }
+
+    /// The key, if it is JSON.
+    pub(crate) fn key_json(&self) -> Option<RawJson<'a>> {
+        *self
+            .key_json
+            .get_or_init(|| parse(self.record.key.as_deref()?))
+    }
+
+    /// The decoded value, or the value itself if it is JSON.
+    pub(crate) fn value_json(&self) -> Option<RawJson<'a>> {
+        *self.value_json.get_or_init(|| match self.decoded() {
+            Some(json) => RawJson::parse(json).ok(),
+            None => parse(self.record.value.as_deref()?),
+        })
+    }
+}
+
+/// The timestamp of a record, unless it has the number that stands for none.
+pub(crate) fn timestamp(record: &Record) -> Option<i64> {
+    const NONE: i64 = -1;
+    Some(record.timestamp.millis()).filter(|millis| *millis != NONE)
+}
+
+fn parse(bytes: &[u8]) -> Option<RawJson<'_>> {
+    RawJson::parse(std::str::from_utf8(bytes).ok()?).ok()
+}

@@ -12,6 +12,7 @@ mod java_files;
 mod manners;
 mod records;
 mod replay;
+mod search;
 mod topics;
 mod users;
 
@@ -58,8 +59,12 @@ impl World {
     /// A broker with permissions. The first listener is for administrators, and users log in at the
     /// second one.
     fn secured() -> Self {
+        Self::secured_with(&[])
+    }
+
+    fn secured_with(settings: &[(&str, &str)]) -> Self {
         const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-        Self::with(&[
+        let security = [
             (
                 "listeners",
                 "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",
@@ -67,7 +72,8 @@ impl World {
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
             ("authorizer.class.name", AUTHORIZER),
             ("super.users", "User:ANONYMOUS"),
-        ])
+        ];
+        Self::with(&[&security[..], settings].concat())
     }
 
     /// The address where users log in.

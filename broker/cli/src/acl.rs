@@ -1,7 +1,8 @@
-//! `klamm acl`: lists and changes access control lists, copies them from another cluster, and shows
-//! which ones are missing.
+//! `klamm acl`: lists, changes and checks access control lists, copies them from another cluster,
+//! and shows which ones are missing.
 
 pub(crate) mod binding;
+mod check;
 mod copy;
 mod report;
 mod terms;
@@ -11,6 +12,7 @@ use rdkafka::types::RDKafkaErrorCode;
 use serde_json::Value;
 
 use self::binding::{Binding, Pattern};
+use self::check::Check;
 use self::copy::Copy;
 use self::report::Report;
 use self::terms::Terms;
@@ -39,6 +41,7 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm acl add --user alice --topic orders- --prefix --allow read,write\n  \
     klamm acl add --user monitoring --cluster --allow describe --host 10.0.0.0/8\n  \
     klamm acl remove --user alice --dry-run\n  \
+    klamm acl check --user alice --operation write --topic orders\n  \
     klamm acl copy --from kafka1:9092 --from-config old.properties --dry-run\n  \
     klamm acl report /var/log/klamm/audit.log\n\n\
     Without a matching ACL, only super users are allowed anything. Deny overrides allow.";
@@ -62,6 +65,10 @@ enum Action {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Shows whether a user may do something, and by which rule (Klamm only).
+    ///
+    /// The exit code is 1 if the operation is not allowed.
+    Check(Check),
     /// Copies all ACLs from another cluster.
     ///
     /// Nothing is removed or changed in the target, so the command can be repeated.
@@ -112,6 +119,7 @@ impl Acl {
                     false => remove(&cluster, &filters, &mut printer),
                 }
             }
+            Action::Check(check) => check.run(connection, &mut printer),
             Action::Copy(copy) => copy.run(connection, &mut printer),
             Action::Report(report) => report.run(&mut printer),
         }

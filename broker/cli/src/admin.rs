@@ -1,34 +1,29 @@
 //! A client for the admin port of Klamm's brokers, for everything that Kafka's protocol does not
 //! cover.
 
+mod client;
 mod login;
 mod operations;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
 use ureq::http::StatusCode;
-use ureq::http::header::AUTHORIZATION;
 
-use self::login::Properties;
+pub(crate) use self::client::{Answer, Client, HttpOptions, encoded, with_query};
 use crate::clock;
-use crate::connection::{Connection, duration, pair};
+use crate::connection::Connection;
 use crate::error::CliError;
-use crate::output::{Output, note};
-use crate::properties;
+use crate::output::note;
 
 /// Interval for checking whether a job is finished.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Limit for the size of an answer; larger answers are errors.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
-
-/// The size of a connection's buffers, and so the limit for a line of the header.
-const BUFFER_BYTES: usize = 16 << 10;
 
 /// Options of every command that uses the admin port.
 #[derive(Clone, Debug, Args)]
@@ -46,60 +41,24 @@ pub(crate) struct Admin {
         value_delimiter = ','
     )]
     admin: Vec<String>,
-    /// A file of client properties with user, password and certificates (sasl.username, sasl.password,
-    /// ssl.ca.location), as for Kafka's protocol
-    #[arg(long, global = true, value_name = "FILE")]
-    client_config: Option<PathBuf>,
-    /// A client property; repeatable, and overrides the file
-    #[arg(short = 'X', global = true, value_name = "KEY=VALUE", value_parser = pair)]
-    property: Vec<(String, String)>,
-    /// Longest wait for an answer, such as 10s or 2m
-    #[arg(long, global = true, value_name = "TIME", default_value = "15s", value_parser = duration)]
-    pub(crate) timeout: Duration,
-    /// Output for people (table), or one JSON object per line for programs (json)
-    #[arg(short, long, global = true, value_enum, default_value = "table")]
-    pub(crate) output: Output,
+    #[command(flatten)]
+    pub(crate) options: HttpOptions,
     /// Created for the first request.
     #[arg(skip)]
     client: OnceCell<Client>,
 }
 
-/// The HTTP client, with the properties for logins.
-#[derive(Clone)]
-struct Client {
-    agent: ureq::Agent,
-    properties: Properties,
-}
-
-impl Client {
-    /// Adds name and password to a request, if there are any.
-    fn log_in<B>(&self, request: ureq::RequestBuilder<B>, url: &str) -> ureq::RequestBuilder<B> {
-        match self.properties.authorization(url) {
-            Some(login) => request.header(AUTHORIZATION, login),
-            None => request,
-        }
-    }
-}
-
-impl std::fmt::Debug for Client {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Client").finish_non_exhaustive()
-    }
-}
-
 impl Admin {
     /// A client for these ports, with the properties, timeout and output format of `connection`.
     pub(crate) fn at(ports: Vec<String>, connection: &Connection) -> Result<Self, CliError> {
-        let properties = connection.properties()?;
-        let pairs = properties.config_map().into_iter();
         Ok(Self {
             admin: ports,
-            client_config: None,
-            property: pairs
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                .collect(),
-            timeout: connection.timeout,
-            output: connection.output,
+            options: HttpOptions {
+                client_config: None,
+                property: connection.property_pairs()?,
+                timeout: connection.timeout,
+                output: connection.output,
+            },
             client: OnceCell::new(),
         })
     }
@@ -188,15 +147,11 @@ impl Admin {
 
     /// Sends a GET request to this port.
     pub(crate) fn get_from(&self, port: &str, path: &str) -> Result<String, CliError> {
-        let (client, url) = (self.client()?, url(port, path));
-        let request = client.log_in(client.agent.get(&url), &url);
-        self.read(port, request.call())
+        self.read(port, self.client()?.get(port, path))
     }
 
     fn post(&self, port: &str, path: &str, body: &str) -> Result<Answer, CliError> {
-        let (client, url) = (self.client()?, url(port, path));
-        let request = client.log_in(client.agent.post(&url), &url);
-        Ok(request.send(body))
+        Ok(self.client()?.post(port, path, body))
     }
 
     fn first<T>(&self, ask: impl Fn(&str) -> Result<T, CliError>) -> Result<T, CliError> {
@@ -214,20 +169,8 @@ impl Admin {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
-        let pairs = properties::with(self.client_config.as_deref(), &self.property)?;
-        let properties = Properties(pairs);
-        let mut config = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            // Each request fills new buffers with zeros. With the default of 128 KiB, a command
-            // that waits takes a processor from the broker for 3 ms, five times a second.
-            .input_buffer_size(BUFFER_BYTES)
-            .output_buffer_size(BUFFER_BYTES)
-            .timeout_global(Some(self.timeout));
-        if self.admin.iter().any(|port| port.starts_with("https://")) {
-            config = config.tls_config(properties.tls()?);
-        }
-        let agent = config.build().into();
-        Ok(self.client.get_or_init(|| Client { agent, properties }))
+        let client = Client::new(&self.options, &self.admin, Some(self.options.timeout))?;
+        Ok(self.client.get_or_init(|| client))
     }
 
     fn read(&self, port: &str, answer: Answer) -> Result<String, CliError> {
@@ -257,14 +200,24 @@ fn refusal(port: &str, why: &str) -> CliError {
     }
 }
 
-/// The response to a request, or why there is none.
-type Answer = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
-
-/// The URL of a path on a port, which is `HOST:PORT` or a URL itself.
-fn url(port: &str, path: &str) -> String {
-    match port.contains("://") {
-        true => format!("{}{path}", port.trim_end_matches('/')),
-        false => format!("http://{port}{path}"),
+/// Reports the brokers out of `total` that did not answer.
+pub(crate) fn verdict(mut silent: Vec<CliError>, total: usize) -> Result<(), CliError> {
+    let failed = silent.len();
+    if failed == total
+        && let Some(error) = silent.pop()
+    {
+        return Err(error);
+    }
+    for error in &silent {
+        note(&error.to_string());
+    }
+    match failed {
+        0 => Ok(()),
+        _ => Err(CliError::Partly {
+            failed: failed as u64,
+            total: total as u64,
+            what: "brokers did not answer",
+        }),
     }
 }
 

@@ -57,7 +57,7 @@ impl Archive {
                 ));
             }
         }
-        let mut printer = Printer::new(self.admin.output);
+        let mut printer = Printer::new(self.admin.options.output);
         printer.rows(
             COLUMNS,
             &rows,

@@ -77,6 +77,15 @@ impl Connection {
         Ok(config)
     }
 
+    /// The names and values of the [`properties`](Self::properties), with their passwords.
+    pub(crate) fn property_pairs(&self) -> Result<Vec<(String, String)>, CliError> {
+        let config = self.properties()?;
+        // The map itself has placeholders instead of passwords.
+        let names = config.config_map().into_keys();
+        let pairs = names.filter_map(|name| Some((name.to_owned(), config.get(name)?.to_owned())));
+        Ok(pairs.collect())
+    }
+
     /// A connection with exactly these properties, which another process has determined.
     pub(crate) fn of(property: Vec<(String, String)>, timeout: Duration) -> Self {
         Self {

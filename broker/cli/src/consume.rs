@@ -11,7 +11,7 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Offset, TopicPartitionList};
 
-use self::template::Template;
+pub(crate) use self::template::Template;
 use crate::cluster::{self, Cluster, Partition, Watch};
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -187,9 +187,7 @@ impl Consume {
         message: &BorrowedMessage<'_>,
     ) -> Result<(), CliError> {
         if printer.is_json() {
-            let mut line = record::to_json(message).to_string();
-            line.push('\n');
-            printer.raw(line.as_bytes())?;
+            printer.raw(&record::json_line(message))?;
         } else {
             printer.raw(&self.format.fill(message))?;
         }

@@ -1,11 +1,12 @@
 //! `klamm group`: lists and describes consumer groups, and resets their offsets.
 
-mod assignment;
+mod age;
 mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
+use klamm_view::assignment;
 use rdkafka::TopicPartitionList;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::groups::{GroupInfo, GroupList, GroupMemberInfo};
@@ -80,6 +81,7 @@ const LAGS: &[Column] = &[
     ("COMMITTED", "committed"),
     ("END", "end"),
     ("LAG", "lag"),
+    ("SECONDS", "lag_seconds"),
     ("MEMBER", "member"),
 ];
 const MEMBERS: &[Column] = &[
@@ -197,19 +199,27 @@ fn describe(cluster: &Cluster, name: &str, printer: &mut Printer) -> Result<(), 
     })?;
     let group = find(cluster, &list, name)?;
     let owners = owners(group);
-    let (lags, total) = lags(cluster, name, &owners)?;
+    let Lags {
+        rows: lags,
+        total,
+        seconds,
+    } = lags(cluster, name, &owners)?;
     let members: Vec<_> = group.members().iter().map(member).collect();
     let mut object = summary(group);
     object["lag"] = json!(total);
+    object["lag_seconds"] = json!(seconds);
     if printer.is_json() {
         object["members"] = Value::Array(members);
         object["partitions"] = Value::Array(lags);
         return printer.say(&object, "");
     }
     let state = group.state();
-    let behind = match total {
-        Some(total) => format!("{total} records behind"),
-        None => "lag unknown".to_owned(),
+    let behind = match (total, seconds) {
+        (Some(total), Some(seconds @ 1..)) => {
+            format!("{total} records behind, the oldest is {seconds} s old")
+        }
+        (Some(total), _) => format!("{total} records behind"),
+        (None, _) => "lag unknown".to_owned(),
     };
     printer.title(&format!("Group {name}: {state}, {behind}"))?;
     printer.rows(LAGS, &lags, "It has committed no offsets.")?;
@@ -252,13 +262,21 @@ fn owners(group: &GroupInfo) -> BTreeMap<Partition, String> {
         .collect()
 }
 
-/// The lag of each partition of the topics that the group reads or has committed offsets for, and
-/// the total lag, if it is known.
+/// How far a group is behind. `None` means unknown.
+struct Lags {
+    /// One for each partition of the topics that the group reads or has committed offsets for.
+    rows: Vec<Value>,
+    /// Number of records in all partitions.
+    total: Option<i64>,
+    /// The largest lag in seconds among the partitions with a committed offset.
+    seconds: Option<i64>,
+}
+
 fn lags(
     cluster: &Cluster,
     group: &str,
     owners: &BTreeMap<Partition, String>,
-) -> Result<(Vec<Value>, Option<i64>), CliError> {
+) -> Result<Lags, CliError> {
     let all: Vec<Partition> = cluster
         .topics()
         .flat_map(|topic| {
@@ -273,15 +291,18 @@ fn lags(
     let shown = all.into_iter().filter(|(topic, _)| topics.contains(topic));
     let shown: Vec<Partition> = shown.collect();
     let bounds = cluster.known_bounds(&shown);
+    let ages = age::lag_seconds(cluster, group, &committed, &bounds);
     let rows = shown.iter().map(|partition| {
         let committed = committed.get(partition).copied();
-        let end = bounds.get(partition).map(|(_, end)| *end);
+        let (begin, end) = bounds.get(partition).copied().unzip();
         json!({
             "topic": partition.0,
             "partition": partition.1,
             "committed": committed,
+            "begin": begin,
             "end": end,
             "lag": lag(committed, end),
+            "lag_seconds": ages.get(partition),
             "member": owners.get(partition),
         })
     });
@@ -290,7 +311,12 @@ fn lags(
         unread(committed.get(partition).copied(), bounds)
     });
     let total = unread.sum::<Option<i64>>();
-    Ok((rows.collect(), total.filter(|_| !committed.is_empty())))
+    let is_complete = ages.len() == committed.len();
+    Ok(Lags {
+        rows: rows.collect(),
+        total: total.filter(|_| !committed.is_empty()),
+        seconds: ages.values().max().copied().filter(|_| is_complete),
+    })
 }
 
 fn lag(committed: Option<i64>, end: Option<i64>) -> Option<i64> {

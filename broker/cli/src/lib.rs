@@ -3,9 +3,9 @@
 //! generator that measures a cluster.
 //!
 //! It is an ordinary client built on librdkafka and knows nothing of Klamm's internals: everything
-//! it shows comes over the wire protocol or from the `admin` port of Klamm's brokers. (Only `demo`
-//! knows how to start brokers.) The `klamm` binary offers these [`Command`]s beside its own, and
-//! passes in the functions of other crates that they need ([`Outside`]).
+//! it shows comes over the wire protocol, or over HTTP from Klamm's brokers (`admin`, `search`).
+//! Only `demo` knows how to start brokers. The `klamm` binary offers these [`Command`]s beside its
+//! own, and passes in the functions of other crates that they need ([`Outside`]).
 //!
 //! Start with [`Command::run`]. Each command has a module. `cluster` is a cluster that has
 //! answered, `output` prints, `error` maps failures to exit codes. `bench` is a small program of
@@ -32,7 +32,6 @@ mod error;
 mod files;
 mod group;
 mod interrupt;
-mod json;
 mod lines;
 #[cfg(test)]
 mod mock;
@@ -45,10 +44,10 @@ mod reassign;
 mod record;
 mod recover;
 mod replay;
+mod search;
 mod table;
 mod text;
 mod tier;
-mod timestamp;
 mod topic;
 mod user;
 
@@ -69,6 +68,8 @@ pub enum Command {
     Produce(produce::Produce),
     /// Reads records from a topic and prints them as text or JSON.
     Consume(consume::Consume),
+    /// Finds records by key, text or a filter on their fields (Klamm only).
+    Search(Box<search::Search>),
     /// Lists and describes consumer groups, resets their offsets, deletes them.
     Group(group::Group),
     /// Shows and changes the settings of topics and brokers.
@@ -133,6 +134,7 @@ impl Command {
             Self::Topic(topic) => topic.run(),
             Self::Produce(produce) => produce.run(),
             Self::Consume(consume) => consume.run(),
+            Self::Search(search) => search.run(),
             Self::Group(group) => group.run(),
             Self::Config(config) => config.run(),
             Self::Acl(acl) => acl.run(),

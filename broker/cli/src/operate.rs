@@ -3,6 +3,7 @@
 //! The brokers do the work. These commands only say what is wanted and watch the progress, so they
 //! can be interrupted and repeated at any time.
 
+mod latency;
 mod show;
 pub(crate) mod waiting;
 
@@ -34,8 +35,9 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm cluster status\n  \
     klamm cluster drain 3 --remove\n  \
     klamm cluster health --before-stop self --wait 10m\n  \
-    klamm cluster balance --dry-run\n\n\
-    Any broker's admin port will do. `self` is the broker at that port.\n\n\
+    klamm cluster balance --dry-run\n  \
+    klamm cluster latency --admin broker1:9644,broker2:9644,broker3:9644\n\n\
+    Any broker's admin port will do, except for `latency`. `self` is the broker at that port.\n\n\
     Exit codes: 0 done or healthy · 1 rejected or unhealthy · 2 wrong usage · 3 no answer or no \
     controller · 4 still in progress · 130 interrupted";
 
@@ -49,6 +51,8 @@ enum Action {
         #[arg(value_parser = broker)]
         broker: Option<String>,
     },
+    /// Shows the latencies of the last hour, for each broker in --admin.
+    Latency,
     /// Moves everything off a broker.
     Drain(Drain),
     /// Gives a broker its full duty back, and cancels unfinished moves away from it.
@@ -156,7 +160,7 @@ fn broker(text: &str) -> Result<String, String> {
 impl Operate {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let admin = &self.admin;
-        let printer = &mut Printer::new(admin.output);
+        let printer = &mut Printer::new(admin.options.output);
         match self.action {
             Action::Status => show::status(printer, &admin.query("/cluster")?),
             Action::Brokers { broker: None } => {
@@ -165,6 +169,7 @@ impl Operate {
             Action::Brokers { broker: Some(id) } => {
                 show::brokers(printer, &[admin.query(&path_of(&id))?])
             }
+            Action::Latency => latency::run(admin, printer),
             Action::Drain(drain) => drain.run(admin, printer),
             Action::Undrain { broker } => {
                 let state = set_duty(admin, &broker, &json!({"duty": "full"}))?;

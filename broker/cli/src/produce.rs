@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use klamm_view::record::Input;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -20,7 +21,7 @@ use crate::error::{CliError, words};
 use crate::interrupt::Interrupt;
 use crate::lines::{Lines, Next};
 use crate::output::{Printer, note};
-use crate::record::{NewRecord, sent_timestamp};
+use crate::record::{self, sent_timestamp};
 
 /// `klamm produce`.
 #[derive(Debug, Args)]
@@ -261,11 +262,11 @@ impl Produce {
     }
 
     /// The record in a line; `None` for an empty line between JSON objects.
-    fn record(&self, line: &[u8]) -> Result<Option<NewRecord>, String> {
+    fn record(&self, line: &[u8]) -> Result<Option<Input>, String> {
         let mut record = match self.format {
-            Format::Line => NewRecord::of_line(line, self.key_separator.as_deref())?,
+            Format::Line => record::of_line(line, self.key_separator.as_deref())?,
             Format::Json if line.trim_ascii().is_empty() => return Ok(None),
-            Format::Json => NewRecord::of_json(line)?,
+            Format::Json => Input::parse(line)?,
         };
         record.partition = self.partition.or(record.partition);
         let ours = self.headers.iter();
@@ -279,7 +280,7 @@ impl Produce {
     fn enqueue(
         &self,
         producer: &BaseProducer<Deliveries>,
-        record: &NewRecord,
+        record: &Input,
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
         let mut waiting = base_record(&self.topic, record);
@@ -340,7 +341,7 @@ fn partitions(metadata: &Metadata) -> Result<usize, String> {
     }
 }
 
-fn base_record<'a>(topic: &'a str, record: &'a NewRecord) -> BaseRecord<'a, [u8], [u8]> {
+fn base_record<'a>(topic: &'a str, record: &'a Input) -> BaseRecord<'a, [u8], [u8]> {
     let mut base = BaseRecord::to(topic);
     base.key = record.key.as_deref();
     base.payload = record.value.as_deref();

@@ -83,7 +83,7 @@ const COLUMNS: &[Column] = &[
 
 impl Reassign {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let (admin, printer) = (&self.admin, &mut Printer::new(self.admin.output));
+        let (admin, printer) = (&self.admin, &mut Printer::new(self.admin.options.output));
         let usage = |text: &str| Err(CliError::Usage(text.to_owned()));
         match (&self.action, &self.topic, &self.file) {
             (Some(Action::List), None, None) => list(printer, &admin.query(PATH)?),

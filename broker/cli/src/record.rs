@@ -2,16 +2,13 @@
 
 use std::str::FromStr;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use klamm_view::record::{Content, Input, Line};
+use klamm_view::time;
 use rdkafka::message::{Headers as _, Message};
-use serde_json::{Map, Value, json};
 
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::error::CliError;
-use crate::json::{Fields, fields, payload};
 use crate::output::note;
-use crate::timestamp;
 
 /// Where to start in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +31,7 @@ impl FromStr for Position {
         match text {
             "beginning" => Ok(Self::Beginning),
             "end" => Ok(Self::End),
-            time => timestamp::parse(time)
+            text => time::parse(text)
                 .map(Self::Time)
                 .map_err(|problem| format!("{problem}; or beginning, end, an offset")),
         }
@@ -81,9 +78,9 @@ pub(crate) fn check_end(
     let what = format!("offset {offset}");
     let mut why = format!("{topic}-{partition} ends at {end}");
     if others + 1 == ends.len()
-        && let Some(time) = timestamp::likely(offset)
+        && let Some(time) = time::likely(offset)
     {
-        let time = timestamp::format(time);
+        let time = time::format(time);
         why.push_str(&format!("; did you mean the time {time}?"));
         return Err(CliError::Refused { what, why });
     }
@@ -96,40 +93,23 @@ pub(crate) fn check_end(
     Ok(())
 }
 
-/// A record as one JSON object. Binary data is encoded in base 64, in a field with the suffix
-/// `_base64`.
-pub(crate) fn to_json(message: &impl Message) -> Value {
-    let mut object = Map::new();
-    object.insert("topic".into(), json!(message.topic()));
-    object.insert("partition".into(), json!(message.partition()));
-    object.insert("offset".into(), json!(message.offset()));
-    object.insert("timestamp".into(), json!(message.timestamp().to_millis()));
-    insert(&mut object, "key", message.key());
-    insert(&mut object, "value", message.payload());
+/// A record as one line of JSON.
+pub(crate) fn json_line(message: &impl Message) -> Vec<u8> {
     let headers = message.headers().into_iter().flat_map(|all| all.iter());
-    let headers = headers.map(|header| {
-        let mut object = Map::new();
-        object.insert("key".into(), json!(header.key));
-        insert(&mut object, "value", header.value);
-        Value::Object(object)
-    });
-    object.insert("headers".into(), headers.collect());
-    Value::Object(object)
-}
-
-fn insert(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
-    match bytes.map(std::str::from_utf8) {
-        None => object.insert(name.to_owned(), Value::Null),
-        Some(Ok(text)) => object.insert(name.to_owned(), json!(text)),
-        Some(Err(_)) => object.insert(
-            format!("{name}_base64"),
-            json!(STANDARD.encode(bytes.unwrap_or_default())),
-        ),
+    let headers = headers.map(|header| (header.key, Content::of(header.value)));
+    let line = Line {
+        topic: message.topic(),
+        partition: message.partition(),
+        offset: message.offset(),
+        timestamp: message.timestamp().to_millis(),
+        key: Content::of(message.key()),
+        value: Content::of(message.payload()),
+        headers: headers.collect(),
     };
+    let mut out = Vec::new();
+    line.write(&mut out);
+    out
 }
-
-/// Name and value of a header. The value may be null.
-pub(crate) type Header = (String, Option<Vec<u8>>);
 
 /// The closest timestamp that librdkafka sends as given: it replaces 0 with the current time, but
 /// 0 is what devices without a clock report.
@@ -140,120 +120,27 @@ pub(crate) fn sent_timestamp(millis: i64) -> i64 {
     }
 }
 
-/// A record to be written.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct NewRecord {
-    pub(crate) key: Option<Vec<u8>>,
-    /// `None` is a tombstone.
-    pub(crate) value: Option<Vec<u8>>,
-    pub(crate) headers: Vec<Header>,
-    pub(crate) partition: Option<i32>,
-    /// Milliseconds since 1970.
-    pub(crate) timestamp: Option<i64>,
-}
-
-impl NewRecord {
-    /// A line: the value, or key and value with `separator` between them.
-    ///
-    /// # Errors
-    /// The separator is missing.
-    pub(crate) fn of_line(line: &[u8], separator: Option<&str>) -> Result<Self, String> {
-        let Some(separator) = separator else {
-            return Ok(Self {
-                value: Some(line.to_vec()),
-                ..Self::default()
-            });
-        };
-        let width = separator.len();
-        let at = line
-            .windows(width.max(1))
-            .position(|window| window == separator.as_bytes())
-            .ok_or_else(|| format!("the key separator {separator:?} is missing"))?;
-        Ok(Self {
-            key: Some(line[..at].to_vec()),
-            value: Some(line[at + width..].to_vec()),
-            ..Self::default()
-        })
-    }
-
-    /// Parses a JSON object with the fields that [`to_json`] writes. `topic` and `offset` are
-    /// ignored, so that consumed records can be produced again. A key or value that is not a JSON
-    /// string is sent as written.
-    ///
-    /// # Errors
-    /// The line is not such an object, or has other fields but no value. Without that check, a line
-    /// of data or a misspelt name would become a tombstone.
-    pub(crate) fn of_json(line: &[u8]) -> Result<Self, String> {
-        const KNOWN: [&str; 9] = [
-            "key",
-            "key_base64",
-            "value",
-            "value_base64",
-            "headers",
-            "partition",
-            "timestamp",
-            "topic",
-            "offset",
-        ];
-        let object = fields(line)?;
-        let unknown = object.keys().find(|name| !KNOWN.contains(&name.as_str()));
-        let has_value = object.contains_key("value") || object.contains_key("value_base64");
-        if let Some(unknown) = unknown.filter(|_| !has_value) {
-            return Err(format!(
-                "there is no field \"value\", but an unknown one, {unknown:?}; to send whole lines \
-                 as values, leave out --format json"
-            ));
-        }
-        Ok(Self {
-            key: bytes(&object, "key")?,
-            value: bytes(&object, "value")?,
-            headers: headers(&object)?,
-            partition: number(&object, "partition")?,
-            timestamp: number(&object, "timestamp")?,
-        })
-    }
-}
-
-fn bytes(object: &Fields<'_>, name: &str) -> Result<Option<Vec<u8>>, String> {
-    let encoded = format!("{name}_base64");
-    let in_base64 = object
-        .get(&encoded)
-        .filter(|text| text.get().starts_with('"'));
-    match (in_base64, object.get(name)) {
-        (Some(text), _) => {
-            let decoded = payload(text)?.map(|text| STANDARD.decode(text)).transpose();
-            decoded.map_err(|error| format!("{encoded}: {error}"))
-        }
-        (None, value) => value.map_or(Ok(None), |value| payload(value)),
-    }
-}
-
-fn headers(object: &Fields<'_>) -> Result<Vec<Header>, String> {
-    let all = match object.get("headers").map(|headers| headers.get()) {
-        None | Some("null") => return Ok(Vec::new()),
-        Some(all) => all,
+/// A line: the value, or key and value with `separator` between them.
+///
+/// # Errors
+/// The separator is missing.
+pub(crate) fn of_line(line: &[u8], separator: Option<&str>) -> Result<Input, String> {
+    let Some(separator) = separator else {
+        return Ok(Input {
+            value: Some(line.to_vec()),
+            ..Input::default()
+        });
     };
-    let all: Vec<Fields<'_>> = serde_json::from_str(all)
-        .map_err(|_| "headers must be a list of objects with key and value")?;
-    let name = |header: &Fields<'_>| serde_json::from_str(header.get("key")?.get()).ok();
-    all.iter()
-        .map(|header| match name(header) {
-            Some(name) => Ok((name, bytes(header, "value")?)),
-            None => Err("a header must be an object with key and value".to_owned()),
-        })
-        .collect()
-}
-
-fn number<T: TryFrom<i64>>(object: &Fields<'_>, name: &str) -> Result<Option<T>, String> {
-    let text = match object.get(name).map(|number| number.get()) {
-        None | Some("null") => return Ok(None),
-        Some(text) => text,
-    };
-    let number = text.parse::<i64>().ok();
-    number
-        .and_then(|number| T::try_from(number).ok())
-        .map(Some)
-        .ok_or_else(|| format!("{name} must be a whole number, and not {text}"))
+    let width = separator.len();
+    let at = line
+        .windows(width.max(1))
+        .position(|window| window == separator.as_bytes())
+        .ok_or_else(|| format!("the key separator {separator:?} is missing"))?;
+    Ok(Input {
+        key: Some(line[..at].to_vec()),
+        value: Some(line[at + width..].to_vec()),
+        ..Input::default()
+    })
 }
 
 #[cfg(test)]
@@ -279,12 +166,12 @@ mod tests {
 
     #[test]
     fn a_line_is_a_value_or_a_key_and_a_value() {
-        let record = NewRecord::of_line(b"a::b::c", Some("::")).expect("valid");
+        let record = of_line(b"a::b::c", Some("::")).expect("valid");
         assert_eq!(record.key.as_deref(), Some(b"a".as_slice()));
         assert_eq!(record.value.as_deref(), Some(b"b::c".as_slice()));
-        let record = NewRecord::of_line(b"a:b", None).expect("valid");
+        let record = of_line(b"a:b", None).expect("valid");
         assert_eq!((record.key, record.value), (None, Some(b"a:b".to_vec())));
-        assert!(NewRecord::of_line(b"a", Some(":")).is_err());
+        assert!(of_line(b"a", Some(":")).is_err());
     }
 
     #[test]
@@ -303,9 +190,9 @@ mod tests {
             9,
             Some(headers),
         );
-        let text = to_json(&message).to_string();
-        let record = NewRecord::of_json(text.as_bytes()).expect("valid");
-        let expected = NewRecord {
+        let line = json_line(&message);
+        let record = Input::parse(&line).expect("valid");
+        let expected = Input {
             key: None,
             value: Some(vec![0xff, 0]),
             headers: vec![
@@ -316,31 +203,7 @@ mod tests {
             partition: Some(3),
             timestamp: Some(7),
         };
-        assert_eq!(record, expected, "{text}");
-    }
-
-    #[test]
-    fn json_without_a_record_is_refused() {
-        let check = |text: &str| {
-            assert!(NewRecord::of_json(text.as_bytes()).is_err(), "{text}");
-        };
-        check("[]");
-        check("{");
-        check(r#"{"partition": "x"}"#);
-        check(r#"{"headers": {"a": 1}}"#);
-        check(r#"{"value_base64": "%"}"#);
-    }
-
-    #[test]
-    fn json_values_are_sent_unchanged() {
-        let line =
-            br#"{"value": {"id":327267367867168100000, "lat":1.5777777777770001,"b":1,"a":2,"a":3},
-            "key": 1.50, "headers": [{"key": "h", "value": [1 ,2]}]}"#;
-        let record = NewRecord::of_json(line).expect("valid");
-        let value = br#"{"id":327267367867168100000, "lat":1.5777777777770001,"b":1,"a":2,"a":3}"#;
-        assert_eq!(record.value.as_deref(), Some(value.as_slice()));
-        assert_eq!(record.key.as_deref(), Some(b"1.50".as_slice()));
-        assert_eq!(record.headers, [("h".to_owned(), Some(b"[1 ,2]".to_vec()))]);
+        assert_eq!(record, expected);
     }
 
     #[test]

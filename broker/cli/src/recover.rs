@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use klamm_view::time;
 use serde_json::{Value, json};
 
 use crate::admin::Admin;
@@ -12,7 +13,6 @@ use crate::connection::Connection;
 use crate::error::CliError;
 use crate::group;
 use crate::output::{Column, Printer, note};
-use crate::timestamp;
 
 /// `klamm undelete`.
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ pub struct Undelete {
     #[arg(long, value_name = "ID", conflicts_with_all = ["at", "list"])]
     id: Option<String>,
     /// Restore the topic that existed at this time, such as 2026-12-18T18:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = timestamp::parse, conflicts_with = "list")]
+    #[arg(long, value_name = "TIME", value_parser = time::parse, conflicts_with = "list")]
     at: Option<i64>,
     #[command(flatten)]
     admin: Admin,
@@ -160,7 +160,7 @@ impl Recover {
 
 impl Undelete {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let mut printer = Printer::new(self.admin.output);
+        let mut printer = Printer::new(self.admin.options.output);
         let topic = self.topic.map(|topic| format!("&topic={topic}"));
         let topic = topic.unwrap_or_default();
         if self.list {

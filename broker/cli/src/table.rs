@@ -79,7 +79,7 @@ const COLUMNS: &[Column] = &[
 /// Retries the records on each broker, which handles the partitions that it leads.
 fn redrive(admin: &Admin, topic: &str) -> Result<(), CliError> {
     let rows = admin.run_on_leaders("/tables/redriving", topic)?;
-    Printer::new(admin.output).rows(
+    Printer::new(admin.options.output).rows(
         COLUMNS,
         &rows,
         "these brokers lead no partition that has a table",
@@ -131,7 +131,7 @@ impl Table {
                 settings
             }
         };
-        let mut printer = Printer::new(self.admin.output);
+        let mut printer = Printer::new(self.admin.options.output);
         printer.raw(answer.as_bytes())?;
         printer.flush()
     }

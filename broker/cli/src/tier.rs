@@ -3,9 +3,9 @@
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, parse};
+use crate::admin::{Admin, parse, verdict};
 use crate::error::CliError;
-use crate::output::{Column, Printer, note};
+use crate::output::{Column, Printer};
 
 /// `klamm tier`.
 #[derive(Debug, Args)]
@@ -53,7 +53,7 @@ const COSTS: &[Column] = &[
 impl Tier {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let Action::Status { topics } = &self.action;
-        let mut printer = Printer::new(self.admin.output);
+        let mut printer = Printer::new(self.admin.options.output);
         let (mut rows, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
         for port in self.admin.ports() {
             let answer = match self.admin.get_from(port, "/archive") {
@@ -85,27 +85,6 @@ impl Tier {
             }
         }
         verdict(silent, total)
-    }
-}
-
-/// Reports the brokers out of `total` that did not answer.
-fn verdict(mut silent: Vec<CliError>, total: usize) -> Result<(), CliError> {
-    let failed = silent.len();
-    if failed == total
-        && let Some(error) = silent.pop()
-    {
-        return Err(error);
-    }
-    for error in &silent {
-        note(&error.to_string());
-    }
-    match failed {
-        0 => Ok(()),
-        _ => Err(CliError::Partly {
-            failed: failed as u64,
-            total: total as u64,
-            what: "brokers did not answer",
-        }),
     }
 }
 

@@ -5,7 +5,11 @@ use std::fmt;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
+use crate::error::CliError;
 use crate::output::printable;
+
+/// The name of the only resource of the kind cluster.
+pub(super) const CLUSTER_NAME: &str = "kafka-cluster";
 
 /// An ACL, or a filter for ACLs. `None` matches everything in a filter. In an ACL, it is a kind of
 /// resource or an operation that librdkafka does not know.
@@ -70,6 +74,20 @@ pub(crate) enum Operation {
 }
 
 impl Resource {
+    /// Checks that the operation exists for this kind of resource.
+    pub(super) fn check_operation(self, operation: Operation) -> Result<(), CliError> {
+        if self.operations().contains(&operation) {
+            return Ok(());
+        }
+        let operations = self.operations().iter().copied().map(label);
+        Err(CliError::Usage(format!(
+            "the resource {} has no operation {}, only {}",
+            label(self),
+            label(operation),
+            operations.collect::<Vec<_>>().join(", ")
+        )))
+    }
+
     /// The operations that clusters ask for. An ACL for another one would have no effect.
     pub(super) fn operations(self) -> &'static [Operation] {
         use Operation as Op;

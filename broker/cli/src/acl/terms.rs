@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
-use super::binding::{Binding, Operation, Pattern, Permission, Resource, label};
+use super::binding::{Binding, CLUSTER_NAME, Operation, Pattern, Permission, Resource, label};
 use crate::error::CliError;
 
 /// See the [module](self). Names must not be empty: to librdkafka, that would mean all names.
@@ -88,17 +88,8 @@ impl Terms {
                 let text = "'*' already means all names: leave out --prefix";
                 return Err(CliError::Usage(text.to_owned()));
             }
-            let (Some(resource), Some(operation)) = (acl.resource, acl.operation) else {
-                continue;
-            };
-            if !resource.operations().contains(&operation) {
-                let operations = resource.operations().iter().copied().map(label);
-                return Err(CliError::Usage(format!(
-                    "the resource {} has no operation {}, only {}",
-                    label(resource),
-                    label(operation),
-                    operations.collect::<Vec<_>>().join(", ")
-                )));
+            if let (Some(resource), Some(operation)) = (acl.resource, acl.operation) {
+                resource.check_operation(operation)?;
             }
         }
         Ok(acls)
@@ -149,7 +140,7 @@ impl Terms {
         }
         let cluster = self
             .cluster
-            .then_some((Some(Resource::Cluster), Some("kafka-cluster")));
+            .then_some((Some(Resource::Cluster), Some(CLUSTER_NAME)));
         named(Resource::Topic, &self.topic)
             .chain(named(Resource::Group, &self.group))
             .chain(named(Resource::TransactionalId, &self.transactional_id))
@@ -212,7 +203,7 @@ fn or_any<T>(values: Vec<T>, any: T) -> Vec<T> {
 }
 
 /// The principal of a user, who may be named as in Kafka's tools: `User:alice`.
-fn principal(user: &str) -> String {
+pub(super) fn principal(user: &str) -> String {
     match user.starts_with("User:") {
         true => user.to_owned(),
         false => format!("User:{user}"),

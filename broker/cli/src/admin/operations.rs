@@ -1,9 +1,11 @@
 //! Requests under `/cluster`. Any broker answers them, in JSON, and with reasons if it rejects them.
 
 use serde_json::Value;
+use ureq::http::header::AUTHORIZATION;
 use ureq::http::{Method, Request, StatusCode};
 
-use super::{AUTHORIZATION, Admin, receive, refusal, url};
+use super::client::url;
+use super::{Admin, receive, refusal};
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::output::printable;
 

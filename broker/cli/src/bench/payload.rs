@@ -4,12 +4,13 @@ mod table;
 
 use std::path::{Path, PathBuf};
 
+use klamm_view::json;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore as _, SeedableRng as _};
 
 use crate::error::CliError;
+use crate::files;
 use crate::text::Lines;
-use crate::{files, json};
 
 /// A message without its header.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,11 +4,9 @@ use std::str::FromStr;
 
 use rdkafka::message::{Headers as _, Message};
 
-use crate::timestamp;
-
 /// A format such as `%p:%o %s\n`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Template(Vec<Piece>);
+pub(crate) struct Template(Vec<Piece>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
@@ -76,7 +74,7 @@ fn escaped(letter: Option<char>) -> Result<u8, String> {
 
 impl Template {
     /// The record in this format. Keys and values are copied byte for byte.
-    pub(super) fn fill(&self, message: &impl Message) -> Vec<u8> {
+    pub(crate) fn fill(&self, message: &impl Message) -> Vec<u8> {
         let mut out = Vec::new();
         for piece in &self.0 {
             match piece {
@@ -88,7 +86,7 @@ impl Template {
                 Piece::Partition => out.extend(message.partition().to_string().as_bytes()),
                 Piece::Offset => out.extend(message.offset().to_string().as_bytes()),
                 Piece::Timestamp => out.extend(time(message, |ms| ms.to_string()).as_bytes()),
-                Piece::Date => out.extend(time(message, timestamp::format).as_bytes()),
+                Piece::Date => out.extend(time(message, klamm_view::time::format).as_bytes()),
             }
         }
         out

@@ -232,6 +232,7 @@ fn nodes(folder: &Path) -> Result<Vec<Node>, CliError> {
             ("log.dirs", data.display().to_string()),
             ("listeners", format!("PLAINTEXT://{HOST}:{port}")),
             ("klamm.admin.listener", String::new()),
+            ("klamm.http.listeners", String::new()),
             ("klamm.peer.listener", peer.clone()),
             ("klamm.seed.brokers", seeds.clone()),
         ];

@@ -79,7 +79,7 @@ impl Wait {
         let interrupt = Interrupt::catch()?;
         let deadline = self.wait.map(Deadline::after);
         let mut progress = Progress::new();
-        let mut patience = Deadline::after(admin.timeout);
+        let mut patience = Deadline::after(admin.options.timeout);
         loop {
             let step = judge(&state)?;
             if matches!(step, Step::Done) {
@@ -102,7 +102,7 @@ impl Wait {
             clock::sleep(PAUSE);
             // The work survives the restart of a broker or a change of controller, and so does this.
             match admin.query(&work.path) {
-                Ok(newer) => (state, patience) = (newer, Deadline::after(admin.timeout)),
+                Ok(newer) => (state, patience) = (newer, Deadline::after(admin.options.timeout)),
                 Err(error) if error.code() != UNREACHABLE => return Err(error),
                 Err(error) if patience.has_passed() => {
                     let text = format!("{error}\n{}", work.going_on);

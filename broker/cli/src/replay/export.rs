@@ -49,7 +49,7 @@ impl Export {
         };
         let progress = Progress::new(&spans, &spans, false);
         reading.each(progress, &interrupt, |_, message| {
-            printer.raw(format!("{}\n", record::to_json(message)).as_bytes())
+            printer.raw(&record::json_line(message))
         })?;
         printer.flush()?;
         match interrupt.asked() {

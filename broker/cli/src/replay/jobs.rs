@@ -68,7 +68,7 @@ impl Create {
             "{name} is {}: `klamm replay status {name} --follow` shows its progress",
             replay["state"].as_str().unwrap_or("known")
         );
-        Printer::new(self.admin.output).say(&replay, &sentence)
+        Printer::new(self.admin.options.output).say(&replay, &sentence)
     }
 }
 
@@ -79,7 +79,7 @@ impl Change {
         let replay = parse(&answer)?;
         let state = replay["state"].as_str().unwrap_or_default();
         let sentence = format!("{} is {state}", self.name);
-        Printer::new(self.admin.output).say(&replay, &sentence)
+        Printer::new(self.admin.options.output).say(&replay, &sentence)
     }
 }
 
@@ -98,7 +98,7 @@ impl Status {
             name.is_none_or(|name| replay["name"] == name)
         };
         let rows: Vec<_> = known.filter(is_wanted).map(row).collect();
-        Printer::new(self.admin.output).rows(COLUMNS, &rows, "there is no such replay")
+        Printer::new(self.admin.options.output).rows(COLUMNS, &rows, "there is no such replay")
     }
 
     /// The replays by name. The broker that runs a replay reports its progress, so its answer takes
@@ -151,7 +151,7 @@ impl Status {
                 Some("running") => clock::sleep(PAUSE),
                 Some("done") => {
                     bar.finish_and_clear();
-                    let printer = &mut Printer::new(self.admin.output);
+                    let printer = &mut Printer::new(self.admin.options.output);
                     return printer.say(&replay, &format!("{name} is done"));
                 }
                 Some("failed") => {

@@ -3,25 +3,26 @@
 use std::str::FromStr;
 
 use clap::Args;
+use klamm_view::time;
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use regex::bytes::Regex;
 
 use super::source::Span;
+use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::connection::duration;
 use crate::error::CliError;
 use crate::record::check_end;
-use crate::{clock, timestamp};
 
 /// Options that select records.
 #[derive(Debug, Args)]
 pub(super) struct Selection {
     /// Only records with this timestamp or later, such as 2026-12-18T18:00:00Z,
     /// 2026-12-18T19:00:00+01:00, or milliseconds since 1970
-    #[arg(long, value_name = "TIME", value_parser = timestamp::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
     from: Option<i64>,
     /// Only records with an earlier timestamp than this
-    #[arg(long, value_name = "TIME", value_parser = timestamp::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
     until: Option<i64>,
     /// Only records from these offsets on, such as 0:1200,1:900
     #[arg(long, value_name = "PARTITION:OFFSET", value_delimiter = ',')]
@@ -149,7 +150,7 @@ impl Selection {
     /// Refuses offsets that are obviously meant as times, and reports others beyond the end.
     fn check_offsets(&self, cluster: &Cluster, topic: &str) -> Result<(), CliError> {
         // A range may end beyond the end of the partition.
-        let is_time = |at: &&At| timestamp::likely(at.offset).is_some();
+        let is_time = |at: &&At| time::likely(at.offset).is_some();
         let ends = self.until_offset.iter().filter(is_time);
         for at in self.from_offset.iter().chain(ends) {
             let partition = [(topic.to_owned(), at.partition)];

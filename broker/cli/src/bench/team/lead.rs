@@ -96,13 +96,9 @@ fn task(plan: &Plan, connection: &Connection) -> Result<Task, CliError> {
             why: "with several processes, the file of messages is limited to 45 MiB".to_owned(),
         });
     }
-    let config = connection.properties()?;
-    let properties = config.config_map().into_iter();
     Ok(Task {
         plan: plan.clone(),
-        properties: properties
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect(),
+        properties: connection.property_pairs()?,
         timeout: connection.timeout,
         source,
     })

@@ -1,0 +1,119 @@
+//! The HTTP client for the admin port and the HTTP API, with its options. Both take the same logins.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use ureq::http::header::AUTHORIZATION;
+
+use super::login::Properties;
+use crate::connection::{duration, pair};
+use crate::error::CliError;
+use crate::output::Output;
+use crate::properties;
+
+/// The size of a connection's buffers, and so the limit for a line of the header.
+const BUFFER_BYTES: usize = 16 << 10;
+
+/// Options of every command that uses HTTP.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "The brokers")]
+pub(crate) struct HttpOptions {
+    /// A file of client properties with user, password and certificates (sasl.username, sasl.password,
+    /// ssl.ca.location), as for Kafka's protocol
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(super) client_config: Option<PathBuf>,
+    /// A client property; repeatable, and overrides the file
+    #[arg(short = 'X', global = true, value_name = "KEY=VALUE", value_parser = pair)]
+    pub(super) property: Vec<(String, String)>,
+    /// Longest wait for an answer, such as 10s or 2m
+    #[arg(long, global = true, value_name = "TIME", default_value = "15s", value_parser = duration)]
+    pub(crate) timeout: Duration,
+    /// Output for people (table), or one JSON object per line for programs (json)
+    #[arg(short, long, global = true, value_enum, default_value = "table")]
+    pub(crate) output: Output,
+}
+
+/// The HTTP client, with the properties for logins.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub(super) agent: ureq::Agent,
+    pub(super) properties: Properties,
+}
+
+/// The response to a request, or why there is none.
+pub(crate) type Answer = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
+
+impl Client {
+    /// A client for these ports. `timeout` limits a whole request, including its response.
+    pub(crate) fn new(
+        options: &HttpOptions,
+        ports: &[String],
+        timeout: Option<Duration>,
+    ) -> Result<Self, CliError> {
+        let pairs = properties::with(options.client_config.as_deref(), &options.property)?;
+        let properties = Properties(pairs);
+        let mut config = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            // Each request fills new buffers with zeros. With the default of 128 KiB, a command
+            // that waits takes a processor from the broker for 3 ms, five times a second.
+            .input_buffer_size(BUFFER_BYTES)
+            .output_buffer_size(BUFFER_BYTES)
+            .timeout_global(timeout);
+        if ports.iter().any(|port| port.starts_with("https://")) {
+            config = config.tls_config(properties.tls()?);
+        }
+        let agent = config.build().into();
+        Ok(Self { agent, properties })
+    }
+
+    pub(crate) fn get(&self, port: &str, path: &str) -> Answer {
+        let url = url(port, path);
+        self.log_in(self.agent.get(&url), &url).call()
+    }
+
+    pub(super) fn post(&self, port: &str, path: &str, body: &str) -> Answer {
+        let url = url(port, path);
+        self.log_in(self.agent.post(&url), &url).send(body)
+    }
+
+    /// Adds name and password to a request, if there are any.
+    fn log_in<B>(&self, request: ureq::RequestBuilder<B>, url: &str) -> ureq::RequestBuilder<B> {
+        match self.properties.authorization(url) {
+            Some(login) => request.header(AUTHORIZATION, login),
+            None => request,
+        }
+    }
+}
+
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
+/// The URL of a path on a port, which is `HOST:PORT` or a URL itself.
+pub(super) fn url(port: &str, path: &str) -> String {
+    match port.contains("://") {
+        true => format!("{}{path}", port.trim_end_matches('/')),
+        false => format!("http://{port}{path}"),
+    }
+}
+
+/// A path with parameters, whose values may contain any character.
+pub(crate) fn with_query<'a>(
+    path: &str,
+    parameters: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> String {
+    let parameters = parameters.into_iter();
+    let pairs = parameters.map(|(name, value)| format!("{name}={}", encoded(value)));
+    format!("{path}?{}", pairs.collect::<Vec<_>>().join("&"))
+}
+
+/// A segment of a path, or the value of a parameter.
+pub(crate) fn encoded(text: &str) -> PercentEncode<'_> {
+    const ENCODED: &percent_encoding::AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, ENCODED)
+}

@@ -1,0 +1,178 @@
+//! `klamm search`: lets a broker search a topic, and prints the matches while they arrive.
+//!
+//! The broker filters, so only matches cross the network. The command is a client of the HTTP API,
+//! and finds the same records as the console.
+
+mod session;
+mod stream;
+
+use clap::{Args, ValueEnum};
+
+use self::session::Session;
+use self::stream::Stream;
+use crate::admin::{Client, HttpOptions, encoded, with_query};
+use crate::consume::Template;
+use crate::error::CliError;
+use crate::interrupt::Interrupt;
+use crate::output::Printer;
+
+/// `klamm search`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Search {
+    /// The topic to search
+    topic: String,
+    /// Only records with exactly this key
+    #[arg(short, long, allow_hyphen_values = true)]
+    key: Option<String>,
+    /// Only records with this text in key, value or headers, in any case
+    #[arg(short, long, allow_hyphen_values = true)]
+    text: Option<String>,
+    /// Only records for which this expression is true, such as 'value.total > 100'
+    #[arg(long, value_name = "EXPRESSION")]
+    filter: Option<String>,
+    /// Where to start: beginning (default), end, an offset, -N for the last N offsets of each
+    /// partition, or a time such as 2026-11-25T10:00:00Z
+    #[arg(long, value_name = "POSITION", allow_negative_numbers = true)]
+    from: Option<String>,
+    /// Stop before this offset or time [default: the current end]
+    #[arg(long, value_name = "POSITION", conflicts_with = "follow")]
+    until: Option<String>,
+    /// Search only these partitions, such as 0,2
+    #[arg(short, long, value_delimiter = ',')]
+    partition: Vec<u32>,
+    /// Continue with new records until Ctrl-C
+    #[arg(long)]
+    follow: bool,
+    /// Stop after this many matches
+    #[arg(short = 'n', long, value_parser = clap::value_parser!(u64).range(1..))]
+    limit: Option<u64>,
+    /// Continue an earlier search with the same conditions; overrides --from, --until and
+    /// --partition
+    #[arg(long, allow_hyphen_values = true, overrides_with = "cursor")]
+    cursor: Option<String>,
+    /// Print values with a schema (Avro, Protobuf) and those of __consumer_offsets as JSON
+    #[arg(long)]
+    decode: bool,
+    /// Whether to include the records of open and aborted transactions (read_uncommitted)
+    #[arg(long, value_enum, default_value = "read_committed")]
+    isolation: Isolation,
+    /// Format of a printed record: %s value, %k key, %h headers, %t topic, %p partition, %o offset,
+    /// %T timestamp in ms, %D date, %% a percent sign; \n \t \0
+    #[arg(short, long, default_value = r"%s\n")]
+    format: Template,
+    /// The HTTP port (klamm.http.listeners) of any broker as HOST:PORT, or https://HOST:PORT if it has
+    /// TLS
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        env = "KLAMM_HTTP",
+        default_value = "127.0.0.1:8080",
+        help_heading = "The brokers"
+    )]
+    http: String,
+    // Must come last: its help heading applies to all arguments after it.
+    #[command(flatten)]
+    options: HttpOptions,
+}
+
+const EXAMPLES: &str = "Examples:\n  \
+    klamm search orders --key 4711\n  \
+    klamm search orders --text timeout --from 2026-11-25T10:00:00Z --limit 10\n  \
+    klamm search orders --filter 'value.customer.id > 5 && headers.type ~ \"order.*\"'\n  \
+    klamm search orders --from -5 --follow --decode --format '%D %p:%o %k %s\\n'\n\n\
+    Filters compare key, value, value.a.b[0], headers.NAME, partition, offset or timestamp with a\n\
+    JSON literal: == != < <= > >= contains, and ~ for a regular expression. && || ! ( ) combine\n\
+    comparisons. After Ctrl-C or --limit, the command prints the --cursor with which to continue.";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "snake_case")]
+enum Isolation {
+    ReadCommitted,
+    ReadUncommitted,
+}
+
+impl Search {
+    pub(crate) fn run(self) -> Result<(), CliError> {
+        // A search may take hours, so the timeout applies to each line instead.
+        let client = Client::new(&self.options, std::slice::from_ref(&self.http), None)?;
+        let interrupt = Interrupt::catch()?;
+        let stream = Stream::open(client, self.http.clone(), self.path());
+        Session::new(&self, Printer::new(self.options.output)).run(&stream, &interrupt)
+    }
+
+    fn path(&self) -> String {
+        let partitions: Vec<_> = self.partition.iter().map(u32::to_string).collect();
+        let partitions = Some(partitions.join(",")).filter(|list| !list.is_empty());
+        let limit = self.limit.map(|limit| limit.to_string());
+        let is_new = |_: &&str| self.cursor.is_none();
+        let reads_uncommitted = self.isolation == Isolation::ReadUncommitted;
+        let parameters = [
+            ("events", Some("true")),
+            ("from", self.from.as_deref().filter(is_new)),
+            ("until", self.until.as_deref().filter(is_new)),
+            ("partition", partitions.as_deref().filter(is_new)),
+            ("cursor", self.cursor.as_deref()),
+            ("key", self.key.as_deref()),
+            ("text", self.text.as_deref()),
+            ("filter", self.filter.as_deref()),
+            ("follow", self.follow.then_some("true")),
+            ("limit", limit.as_deref()),
+            ("decode", self.decode.then_some("true")),
+            ("isolation", reads_uncommitted.then_some("read_uncommitted")),
+        ];
+        let given = parameters
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?)));
+        with_query(
+            &format!("/v1/topics/{}/records", encoded(&self.topic)),
+            given,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches as _};
+
+    use super::*;
+
+    pub(super) fn search(words: &[&str]) -> Search {
+        let command = Search::augment_args(Command::new("klamm").no_binary_name(true));
+        let matches = command.try_get_matches_from([&["t"], words].concat());
+        Search::from_arg_matches(&matches.expect("valid")).expect("valid")
+    }
+
+    #[test]
+    fn options_become_parameters() {
+        let check = |words: &[&str], expected: &str| {
+            let expected = format!("/v1/topics/t/records?events=true{expected}");
+            assert_eq!(search(words).path(), expected);
+        };
+        check(&[], "");
+        check(&["--from", "-5", "--follow"], "&from=-5&follow=true");
+        check(&["-p", "0,2", "--key", "-1"], "&partition=0%2C2&key=-1");
+        check(&["--text", "a+b &\u{fc}"], "&text=a%2Bb%20%26%C3%BC");
+        check(
+            &["--isolation", "read_uncommitted"],
+            "&isolation=read_uncommitted",
+        );
+    }
+
+    #[test]
+    fn a_cursor_can_be_appended_to_the_earlier_command() {
+        let words = [
+            "--from=3",
+            "--until=9",
+            "-p=1",
+            "-n=2",
+            "--cursor=a",
+            "--cursor=b",
+        ];
+        assert!(
+            search(&words)
+                .path()
+                .ends_with("?events=true&cursor=b&limit=2")
+        );
+    }
+}

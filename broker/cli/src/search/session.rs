@@ -1,0 +1,378 @@
+//! Handles the lines of one search: prints the records, shows the progress, and keeps the cursor.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use klamm_view::json::{self, Fields};
+use klamm_view::record::Input;
+use rdkafka::Timestamp;
+use rdkafka::message::{Header, OwnedHeaders, OwnedMessage};
+use serde_json::Value;
+use ureq::http::StatusCode;
+
+use super::Search;
+use super::stream::{Received, Stream};
+use crate::clock::Deadline;
+use crate::error::{CliError, FAILED, PARTLY, UNREACHABLE};
+use crate::interrupt::Interrupt;
+use crate::output::{Printer, note, printable, quoted};
+
+/// Longest wait for a line before checking for an interrupt.
+const TURN: Duration = Duration::from_millis(100);
+/// Number of values whose decoding problem is reported.
+const UNDECODED_TOLD: u64 = 5;
+
+/// See the [module](self).
+pub(super) struct Session<'a> {
+    search: &'a Search,
+    printer: Printer,
+    /// Hidden until the search begins, and whenever standard error is not a terminal.
+    bar: ProgressBar,
+    /// The position of the last event. `None` before the first one, and if nothing is left.
+    cursor: Option<String>,
+    /// Whether records were printed after the last event. The cursor would repeat them.
+    is_past_cursor: bool,
+    /// Number of partitions that could not be read.
+    problems: u64,
+    /// Number of printed values that could not be decoded.
+    undecoded: u64,
+    has_ended: bool,
+}
+
+impl<'a> Session<'a> {
+    pub(super) fn new(search: &'a Search, printer: Printer) -> Self {
+        Self {
+            search,
+            printer,
+            bar: ProgressBar::hidden(),
+            cursor: None,
+            is_past_cursor: false,
+            problems: 0,
+            undecoded: 0,
+            has_ended: false,
+        }
+    }
+
+    pub(super) fn run(mut self, stream: &Stream, interrupt: &Interrupt) -> Result<(), CliError> {
+        let read = self.read(stream, interrupt);
+        self.bar.finish_and_clear();
+        // If the output has failed, the cursor is past records that nobody has seen.
+        if matches!(read, Err(CliError::Stream(_))) {
+            return read;
+        }
+        self.printer.flush()?;
+        if let Some(cursor) = &self.cursor {
+            note(&format!(
+                "to continue, repeat the command with --cursor {}",
+                quoted(cursor)
+            ));
+        }
+        read.and_then(|()| self.verdict())
+    }
+
+    fn read(&mut self, stream: &Stream, interrupt: &Interrupt) -> Result<(), CliError> {
+        let timeout = self.search.options.timeout;
+        let mut patience = Deadline::after(timeout);
+        // After an interrupt, the next event is at most a second away, and its cursor is exact.
+        while !self.has_ended && (self.is_past_cursor || !interrupt.asked()) {
+            match self.next(stream)? {
+                Some(received) => {
+                    self.handle(received)?;
+                    patience = Deadline::after(timeout);
+                }
+                None if patience.has_passed() => {
+                    let what = format!("the search at {}", self.search.http);
+                    let seconds = timeout.as_secs();
+                    return Err(CliError::TimedOut { what, seconds });
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The next part of the response. Flushes the output before waiting for one.
+    fn next(&mut self, stream: &Stream) -> Result<Option<Received>, CliError> {
+        if let Some(received) = stream.next(Duration::ZERO) {
+            return Ok(Some(received));
+        }
+        self.printer.flush()?;
+        Ok(stream.next(TURN))
+    }
+
+    fn handle(&mut self, received: Received) -> Result<(), CliError> {
+        let line = match received {
+            Received::Line(line) => line,
+            Received::Refused(status, body) => return Err(refusal(self.search, status, &body)),
+            Received::Closed(why) => {
+                let bootstrap = format!("the HTTP port {}", self.search.http);
+                return Err(CliError::Unreachable { bootstrap, why });
+            }
+        };
+        let fields = json::fields(&line).map_err(not_understood)?;
+        match fields.contains_key("event") {
+            true => self.event(&fields),
+            false => self.print(&line, &fields),
+        }
+    }
+
+    fn event(&mut self, fields: &Fields<'_>) -> Result<(), CliError> {
+        let number = |name| field(fields, name).as_u64().unwrap_or(0);
+        // The bar is drawn on a line of its own, so no record may be half written.
+        self.printer.flush()?;
+        match text(fields, "event").as_deref() {
+            Some("plan") => {
+                if let Some(estimate) = estimate(number("archived"), number("archive_requests")) {
+                    note(&estimate);
+                }
+                self.bar = bar();
+            }
+            Some("progress") => self.bar.set_message(progress(
+                number("searched"),
+                number("total"),
+                number("matched"),
+            )),
+            Some("problem") => {
+                self.problems += 1;
+                let why = printable(&text(fields, "error").unwrap_or_default());
+                self.note(&format!("partition {}: {why}", number("partition")));
+            }
+            Some("end") => self.has_ended = true,
+            // Newer brokers may have more events.
+            _ => {}
+        }
+        if fields.contains_key("cursor") {
+            self.cursor = text(fields, "cursor");
+            self.is_past_cursor = false;
+        }
+        Ok(())
+    }
+
+    fn print(&mut self, line: &[u8], fields: &Fields<'_>) -> Result<(), CliError> {
+        if !self.is_past_cursor {
+            // The next event draws the bar again, below the records.
+            self.bar.finish_and_clear();
+            self.bar = bar();
+            self.is_past_cursor = true;
+        }
+        if self.printer.is_json() {
+            return self.printer.raw(line);
+        }
+        if let Some(problem) = text(fields, "problem") {
+            self.undecoded += 1;
+            if self.undecoded <= UNDECODED_TOLD {
+                let (partition, offset) = (field(fields, "partition"), field(fields, "offset"));
+                self.printer.flush()?;
+                self.note(&format!(
+                    "partition {partition}, offset {offset}: {}",
+                    printable(&problem)
+                ));
+            }
+        }
+        let message = message(&self.search.topic, line, fields).map_err(not_understood)?;
+        self.printer.raw(&self.search.format.fill(&message))
+    }
+
+    fn note(&self, text: &str) {
+        self.bar.suspend(|| note(text));
+    }
+
+    fn verdict(&self) -> Result<(), CliError> {
+        if self.problems > 0 {
+            let why = "the search is incomplete: not all partitions could be read";
+            return Err(CliError::rejected(PARTLY, why.to_owned()));
+        }
+        // Ctrl-C is the normal way to end a search that follows.
+        match self.has_ended || self.search.follow {
+            true => Ok(()),
+            false => Err(CliError::Interrupted(
+                "not all records were searched".to_owned(),
+            )),
+        }
+    }
+}
+
+fn field(fields: &Fields<'_>, name: &str) -> Value {
+    let parsed = fields.get(name).map(|raw| serde_json::from_str(raw.get()));
+    parsed.and_then(Result::ok).unwrap_or_default()
+}
+
+fn text(fields: &Fields<'_>, name: &str) -> Option<String> {
+    serde_json::from_str(fields.get(name)?.get()).ok()
+}
+
+/// The record in a line, with its decoded value if it has one.
+fn message(topic: &str, line: &[u8], fields: &Fields<'_>) -> Result<OwnedMessage, String> {
+    let record = Input::parse(line)?;
+    let place = record.partition.zip(field(fields, "offset").as_i64());
+    let (partition, offset) = place.ok_or("a record has no partition or no offset")?;
+    let headers = record
+        .headers
+        .iter()
+        .fold(OwnedHeaders::new(), |headers, (key, value)| {
+            let value = value.as_deref();
+            headers.insert(Header { key, value })
+        });
+    Ok(OwnedMessage::new(
+        text(fields, "decoded")
+            .map(String::into_bytes)
+            .or(record.value),
+        record.key,
+        topic.to_owned(),
+        record
+            .timestamp
+            .map_or(Timestamp::NotAvailable, Timestamp::CreateTime),
+        partition,
+        offset,
+        Some(headers),
+    ))
+}
+
+/// A line that appears with its first message.
+fn bar() -> ProgressBar {
+    let style = ProgressStyle::with_template("{wide_msg}").expect("the template is valid");
+    ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_style(style)
+}
+
+fn progress(searched: u64, total: u64, matched: u64) -> String {
+    // A search that follows grows beyond its plan.
+    let total = total.max(searched);
+    format!("{searched} of {total} offsets searched, {matched} found")
+}
+
+fn estimate(archived: u64, requests: u64) -> Option<String> {
+    (archived > 0).then(|| {
+        format!("{archived} offsets are only in the archive; searching them takes about {requests} requests")
+    })
+}
+
+fn not_understood(why: String) -> CliError {
+    CliError::Refused {
+        what: "the response is not that of a search; is this the HTTP port of a broker".to_owned(),
+        why,
+    }
+}
+
+fn refusal(search: &Search, status: StatusCode, body: &str) -> CliError {
+    let body: Value = serde_json::from_str(body).unwrap_or_default();
+    let Some(error) = body["error"].as_str().map(printable) else {
+        return not_understood(format!("status {status}"));
+    };
+    let number = |name: &str| usize::try_from(body[name].as_u64()?).ok();
+    // The place of an error outside the filter is empty.
+    let place = number("position")
+        .zip(number("length"))
+        .filter(|place| *place != (0, 0));
+    match (status, search.filter.as_deref().zip(place)) {
+        (StatusCode::BAD_REQUEST, Some((filter, (position, length)))) => {
+            CliError::Usage(format!("{error}\n{}", underlined(filter, position, length)))
+        }
+        (StatusCode::BAD_REQUEST, None) => CliError::Usage(error),
+        (StatusCode::UNAUTHORIZED, _) => {
+            let hint = "set sasl.username and sasl.password with --client-config or -X; passwords for \
+                        other machines need https://";
+            CliError::rejected(FAILED, format!("{error}\n{hint}"))
+        }
+        (StatusCode::SERVICE_UNAVAILABLE, _) => CliError::rejected(UNREACHABLE, error),
+        _ => CliError::rejected(FAILED, error),
+    }
+}
+
+/// The filter on one line, and carets under its mistake.
+fn underlined(filter: &str, position: usize, length: usize) -> String {
+    let filter = filter.replace(char::is_control, " ");
+    let characters = filter.chars().count();
+    let position = position.min(characters);
+    let carets = "^".repeat(length.min(characters - position).max(1));
+    format!("  {filter}\n  {}{carets}", " ".repeat(position))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::Output;
+    use crate::search::tests::search;
+
+    #[test]
+    fn the_mistake_in_a_filter_is_underlined() {
+        let check = |filter: &str, place: &str, expected: &str| {
+            let body = format!(r#"{{"error": "wrong", {place}}}"#);
+            let error = refusal(
+                &search(&["--filter", filter]),
+                StatusCode::BAD_REQUEST,
+                &body,
+            );
+            assert_eq!((error.code(), error.to_string().as_str()), (2, expected));
+        };
+        check(
+            "\u{fc}\nand",
+            r#""position": 2, "length": 3"#,
+            "wrong\n  \u{fc} and\n    ^^^",
+        );
+        check(
+            "key",
+            r#""position": 3, "length": 0"#,
+            "wrong\n  key\n     ^",
+        );
+        check("key", r#""position": 0, "length": 0"#, "wrong");
+    }
+
+    #[test]
+    fn the_status_of_a_refusal_selects_the_exit_code() {
+        let check = |status: StatusCode, body: &str, code: u8, expected: &str| {
+            let error = refusal(&search(&[]), status, body);
+            assert_eq!(error.code(), code, "{status}");
+            assert!(error.to_string().contains(expected), "{error}");
+        };
+        let body = r#"{"error": "no"}"#;
+        check(StatusCode::NOT_FOUND, body, 1, "no");
+        check(StatusCode::UNAUTHORIZED, body, 1, "sasl.username");
+        check(StatusCode::SERVICE_UNAVAILABLE, body, 3, "no");
+        check(StatusCode::NOT_FOUND, "<html>", 1, "is this the HTTP port");
+    }
+
+    #[test]
+    fn events_decide_the_cursor_and_the_exit_code() {
+        let check = |words: &[&str], events: &[&str], cursor: Option<&str>, code: u8| {
+            let search = search(words);
+            let mut session = Session::new(&search, Printer::new(Output::Json));
+            for event in events {
+                session
+                    .handle(Received::Line(event.as_bytes().to_vec()))
+                    .expect("valid");
+            }
+            let found = session.verdict().map_or_else(|error| error.code(), |()| 0);
+            assert_eq!(
+                (session.cursor.as_deref(), found),
+                (cursor, code),
+                "{events:?}"
+            );
+        };
+        let plan = r#"{"event": "plan", "cursor": "a"}"#;
+        let problem = r#"{"event": "problem", "partition": 1, "error": "offline"}"#;
+        let end = r#"{"event": "end", "cursor": null}"#;
+        check(&[], &[plan, r#"{"event": "new"}"#, end], None, 0);
+        check(&[], &[plan], Some("a"), 130);
+        check(&["--follow"], &[plan], Some("a"), 0);
+        check(
+            &[],
+            &[plan, problem, r#"{"event": "end", "cursor": "b"}"#],
+            Some("b"),
+            4,
+        );
+    }
+
+    #[test]
+    fn a_decoded_value_is_printed_instead_of_its_bytes() {
+        let line = br#"{"headers": [{"key": "h", "value": "1"}], "key": "k", "offset": 9,
+            "partition": 3, "timestamp": null, "value_base64": "/w==", "decoded": "{\"a\":1}"}"#;
+        let message = message("t", line, &json::fields(line).expect("valid")).expect("valid");
+        let printed = search(&["--format", "%t-%p:%o %T %h %k %s"])
+            .format
+            .fill(&message);
+        assert_eq!(
+            String::from_utf8_lossy(&printed),
+            r#"t-3:9 - h=1 k {"a":1}"#
+        );
+    }
+}

@@ -44,6 +44,21 @@ fn all_arrived(result: &Value) {
 }
 
 #[test]
+fn every_process_gets_the_password() {
+    let world = World::secured_with(&[
+        ("super.users", "User:alice"),
+        (
+            "klamm.initial.users",
+            "alice=SCRAM-SHA-512=[password=secret]",
+        ),
+    ]);
+    let words = [SMALL, &["--processes=2", "--output=json"]].concat();
+    let did = world.run_as("alice", "secret", &words);
+    assert_eq!(did.code, 0, "{}", did.err);
+    all_arrived(&serde_json::from_str(&did.out).expect("JSON"));
+}
+
+#[test]
 fn several_processes_produce_one_load() {
     let world = World::start();
     let clients = ["--processes=3", "--producers=4", "--consumers=9"];

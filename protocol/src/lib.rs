@@ -11,6 +11,7 @@
 
 pub mod api;
 pub mod api_versions;
+pub mod client;
 mod delete_groups_response;
 pub mod error_code;
 mod fetch_request;

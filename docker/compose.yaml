@@ -4,6 +4,7 @@
 #
 # Clients on this machine: --bootstrap localhost:19092,localhost:19093,localhost:19094
 # Clients in the brokers' network: --bootstrap broker-1:9092,broker-2:9092,broker-3:9092
+# The console: http://localhost:8080
 
 name: klamm
 
@@ -25,6 +26,7 @@ x-settings: &settings
   KLAMM_MIN_INSYNC_REPLICAS: "2"
   # Health and metrics; the port is not published.
   KLAMM_ADMIN_LISTENER: 0.0.0.0:9644
+  KLAMM_HTTP_LISTENERS: 0.0.0.0:8080
 
 services:
   broker-1:
@@ -35,6 +37,7 @@ services:
     hostname: broker-1
     ports:
       - "127.0.0.1:19092:19092"
+      - "127.0.0.1:8080:8080"
     volumes:
       - broker-1:/data
     environment:

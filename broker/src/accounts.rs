@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use klamm_archive::http_client::WebClient;
 use klamm_data_plane::entropy;
-use klamm_data_plane::net::session::Session;
 use klamm_data_plane::shard::Shard;
+use klamm_gateway::Login;
 use klamm_identity::http::HttpLogin;
 use klamm_identity::oauth::{Jwks, TokenRules};
 use klamm_identity::plain::{CheckedPasswords, PlainUsers};
@@ -89,7 +89,7 @@ impl Accounts {
     ///
     /// # Errors
     /// The reason, which is for the log and never for the client.
-    pub(crate) async fn http_session(&self, login: &HttpLogin) -> Result<Session, String> {
+    pub(crate) async fn http_session(&self, login: &HttpLogin) -> Result<Login, String> {
         let listener = self.listener_with(login.mechanism);
         if listener.is_none() && login.mechanism == Mechanism::OAuthBearer {
             return Err("a token, but no listener has OAUTHBEARER".to_owned());
@@ -98,7 +98,14 @@ impl Accounts {
         let now = self.shard.clock.wall();
         let step = exchange.step(&login.message, &self.of_listener(listener), now);
         match self.complete(&mut exchange, step, listener).await {
-            Step::Done { principal, .. } => Ok(Session::of(principal)),
+            Step::Done {
+                principal,
+                expires_at,
+                ..
+            } => Ok(Login {
+                principal,
+                expires_at,
+            }),
             Step::Refused { reason } => Err(reason.to_string()),
             // With SASL, the client would have to confirm the refusal of its token.
             Step::Challenge(_) => {

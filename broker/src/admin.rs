@@ -2,30 +2,32 @@
 //!
 //! The port has its own thread and runtime, and reads only data that any thread may read at any
 //! time. So it responds even if the data plane hangs. Only this machine can reach the port by
-//! default, and web pages that are open there are kept away (`web_guard`). If there are ACLs,
-//! clients need permissions (`entrance`).
+//! default, and web pages that are open there are kept away (`WebGuard`). If there are ACLs,
+//! clients need permissions (`entrance`). The thread also answers the requests that the gateways of
+//! all brokers pass on (`relay`).
 //!
 //! Invariants: a bug here ends a connection, never the broker. The number of connections, their
 //! duration and the size of requests are bounded, and a new connection pushes out the oldest one if
 //! there are too many.
 
+mod acls;
 mod archive;
 mod cluster;
 mod entrance;
-pub(crate) mod questions;
+mod latency;
 mod replays;
 mod route;
 mod routes;
-mod web_guard;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::TcpListener;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http_body_util::{BodyExt, Either, Full};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -35,22 +37,25 @@ use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::Health;
 use klamm_data_plane::net::handshakes::TlsListener;
-use klamm_model::{Principal, Timestamp};
+use klamm_data_plane::peer::{AdminRequest, AdminResponse};
+use klamm_gateway::http::{self, Accepted, ConnectionError, Peer, Socket, WebGuard};
+use klamm_model::Timestamp;
 use klamm_settings::logging::LogControl;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet};
-use tokio_rustls::TlsAcceptor;
 
-use self::entrance::{Entrance, Peer};
-use self::questions::Questions;
+use self::entrance::Entrance;
 use self::routes::{Answer, Routes};
-use self::web_guard::WebGuard;
+use crate::broker::questions::Questions;
+use crate::relay::Relayed;
 
 /// Concurrent connections; one more pushes out the oldest.
 const CONNECTIONS_MAX: usize = 16;
 /// How long a connection may last, including its one request and response.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
+/// How long a relayed request may take. Its sender gives up earlier.
+const RELAYED_LIMIT: Duration = Duration::from_secs(30);
 /// The longest head of a request; longer ones are refused. This is the smallest limit that hyper
 /// allows.
 const HEAD_BYTES_MAX: usize = 8192;
@@ -71,6 +76,8 @@ pub(crate) struct Subject {
 
 /// Who may use the port, and how.
 pub(crate) struct Protection {
+    /// The name in `klamm.admin.listener`.
+    pub(crate) host: Option<String>,
     /// `None` for plaintext.
     pub(crate) tls: Option<Arc<TlsListener>>,
     /// Whether there is an authorizer. Without one, everybody may do everything.
@@ -80,20 +87,21 @@ pub(crate) struct Protection {
 }
 
 /// Starts the thread, which runs until the process ends, so that the port also responds during a
-/// shutdown. `host` is the name in `klamm.admin.listener`.
+/// shutdown.
 pub(crate) fn start(
-    listener: TcpListener,
-    host: &str,
+    listener: Option<TcpListener>,
+    relayed: mpsc::Receiver<Relayed>,
     subject: Subject,
     protection: Protection,
 ) -> io::Result<()> {
     let Protection {
+        host,
         tls,
         has_authorizer,
         has_open_metrics,
     } = protection;
     let authorizer = has_authorizer.then(|| subject.questions.clone());
-    let entrance = Entrance::new(authorizer, has_open_metrics, subject.clock);
+    let entrance = Entrance::new(authorizer, has_open_metrics);
     let port = Port {
         routes: Routes::new(subject, WebGuard::new(host), entrance),
         tls,
@@ -102,7 +110,14 @@ pub(crate) fn start(
         .enable_all()
         .build()?;
     let thread = std::thread::Builder::new().name("klamm-admin".to_owned());
-    thread.spawn(move || LocalSet::new().block_on(&runtime, serve(listener, port)))?;
+    thread.spawn(move || {
+        let (port, tasks) = (Rc::new(port), LocalSet::new());
+        if let Some(listener) = listener {
+            tasks.spawn_local(serve(listener, port.clone()));
+        }
+        tasks.spawn_local(serve_relayed(relayed, port));
+        runtime.block_on(tasks);
+    })?;
     Ok(())
 }
 
@@ -112,7 +127,7 @@ struct Port {
     tls: Option<Arc<TlsListener>>,
 }
 
-async fn serve(listener: TcpListener, port: Port) {
+async fn serve(listener: TcpListener, port: Rc<Port>) {
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(error) => {
@@ -120,11 +135,10 @@ async fn serve(listener: TcpListener, port: Port) {
             return;
         }
     };
-    let port = Rc::new(port);
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
     loop {
         match listener.accept().await {
-            Ok((stream, client)) => {
+            Ok((stream, _)) => {
                 open.retain(|connection| !connection.is_finished());
                 if open.len() >= CONNECTIONS_MAX
                     && let Some(oldest) = open.pop_front()
@@ -132,11 +146,7 @@ async fn serve(listener: TcpListener, port: Port) {
                     oldest.abort();
                 }
                 // Not spawned with `tasks`: a panic here must not end the process.
-                open.push_back(tokio::task::spawn_local(connection(
-                    stream,
-                    client,
-                    port.clone(),
-                )));
+                open.push_back(tokio::task::spawn_local(connection(stream, port.clone())));
             }
             Err(error) => {
                 tracing::debug!(%error, "the admin port cannot accept connections");
@@ -148,61 +158,66 @@ async fn serve(listener: TcpListener, port: Port) {
 
 /// Serves one request and closes the connection: scrapers connect again anyway, and no client can
 /// occupy a place.
-async fn connection(stream: TcpStream, client: SocketAddr, port: Rc<Port>) {
-    match tokio::time::timeout(CONNECTION_LIMIT, port.serve(stream, client)).await {
+async fn connection(stream: TcpStream, port: Rc<Port>) {
+    match tokio::time::timeout(CONNECTION_LIMIT, port.serve(stream)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(%error, "a connection to the admin port has ended"),
         Err(_) => tracing::debug!("a connection to the admin port timed out"),
     }
 }
 
-impl Port {
-    async fn serve(&self, stream: TcpStream, client: SocketAddr) -> Result<(), ConnectionError> {
-        let own = stream.local_addr()?.ip().to_canonical();
-        let mut peer = Peer {
-            address: SocketAddr::new(client.ip().to_canonical(), client.port()),
-            principal: Principal::anonymous(),
-            is_local: own.is_loopback(),
-            has_tls: self.tls.is_some(),
-        };
-        let Some(tls) = &self.tls else {
-            return answer(stream, |request| self.routes.answer(request, &peer)).await;
-        };
-        let mut first = [0];
-        if stream.peek(&mut first).await? > 0 && first[0] != TLS_HANDSHAKE {
-            return answer(stream, async |_| routes::needs_tls()).await;
-        }
-        let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        peer.principal = (tls.identify(chain)).map_err(ConnectionError::Unidentified)?;
-        answer(stream, |request| self.routes.answer(request, &peer)).await
+async fn serve_relayed(mut relayed: mpsc::Receiver<Relayed>, port: Rc<Port>) {
+    while let Some((request, sender)) = relayed.recv().await {
+        let port = port.clone();
+        tokio::task::spawn_local(async move {
+            let response = tokio::time::timeout(RELAYED_LIMIT, port.answer_relayed(request)).await;
+            if let Ok(Some(response)) = response {
+                // The sender may have given up.
+                sender.send(response).ok();
+            }
+        });
     }
 }
 
-/// The first byte of a TLS connection.
-const TLS_HANDSHAKE: u8 = 0x16;
+impl Port {
+    async fn serve(&self, stream: TcpStream) -> Result<(), ConnectionError> {
+        match http::accept(stream, self.tls.as_deref()).await? {
+            Accepted::Ready(socket, peer) => {
+                let respond =
+                    |request: Request<_>| self.routes.answer(request.map(Either::Left), &peer);
+                answer(socket, respond).await
+            }
+            Accepted::WithoutTls(socket) => answer(socket, async |_| routes::needs_tls()).await,
+        }
+    }
 
-/// Why a connection has ended without a response.
-#[derive(Debug, thiserror::Error)]
-enum ConnectionError {
-    #[error(transparent)]
-    Socket(#[from] io::Error),
-    #[error(transparent)]
-    Http(#[from] hyper::Error),
-    /// The client's certificate stands for no user.
-    #[error("{0}")]
-    Unidentified(String),
+    /// `None` if the request is no HTTP request.
+    async fn answer_relayed(&self, relayed: AdminRequest) -> Option<AdminResponse> {
+        // The gateway has identified the client, as a certificate would.
+        let peer = Peer {
+            address: relayed.client.address,
+            principal: relayed.client.principal,
+            is_local: false,
+            has_tls: true,
+        };
+        let request = Request::builder()
+            .method(&*relayed.method)
+            .uri(relayed.target);
+        let request = request.body(Either::Right(Full::new(relayed.body))).ok()?;
+        let (head, body) = self.routes.answer(request, &peer).await.into_parts();
+        let Ok(body) = body.collect().await;
+        Some(AdminResponse {
+            status: head.status.as_u16(),
+            body: body.to_bytes(),
+        })
+    }
 }
 
 /// Passes the request to `respond`, and sends its response.
-async fn answer<S, F>(
-    stream: S,
+async fn answer<F: Future<Output = Answer>>(
+    stream: impl Socket,
     respond: impl Fn(Request<Incoming>) -> F,
-) -> Result<(), ConnectionError>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-    F: Future<Output = Answer>,
-{
+) -> Result<(), ConnectionError> {
     let service = service_fn(|request| {
         let response = respond(request);
         async move { Ok::<_, Infallible>(response.await) }
@@ -212,20 +227,6 @@ where
         .max_buf_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service);
     Ok(served.await?)
-}
-
-/// Advice for the usual reasons why the port cannot be bound.
-pub(crate) fn advice(error: &io::Error) -> &'static str {
-    match error.kind() {
-        io::ErrorKind::AddrInUse => {
-            "; another process uses the port: choose another, such as \
-             --set klamm.admin.listener=127.0.0.1:19644, or none with --set klamm.admin.listener="
-        }
-        io::ErrorKind::PermissionDenied => "; ports below 1024 need privileges: choose another",
-        io::ErrorKind::NotFound => "; this machine cannot resolve the name",
-        io::ErrorKind::AddrNotAvailable => "; the machine has no such address",
-        _ => "",
-    }
 }
 
 #[cfg(test)]

@@ -6,14 +6,18 @@
 
 pub(crate) mod events;
 pub(crate) mod follow;
+mod http_login;
+pub(crate) mod questions;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_archive::Archiver;
+use klamm_data_plane::counters::history::History;
 use klamm_data_plane::entropy;
 use klamm_data_plane::health::Health;
+use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::quota::{QuotaManager, Window};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::telemetry::Subscriptions;
@@ -31,6 +35,7 @@ use crate::copies::Copies;
 use crate::moves::Mover;
 use crate::operations::Operations;
 use crate::recovery::Recovery;
+use crate::relay::Relay;
 use crate::replays::Replays;
 
 /// See the [module](self).
@@ -55,6 +60,12 @@ pub(crate) struct Broker {
     pub(crate) certificates: RefCell<Vec<CertificateState>>,
     /// The log levels of this process.
     pub(crate) log: LogControl,
+    /// The latencies of the last hour.
+    pub(crate) latencies: RefCell<History>,
+    /// Passes requests of other brokers to the admin port, once this broker serves.
+    pub(crate) admin: OnceCell<Relay>,
+    /// Limits the log lines about failed logins on HTTP ports.
+    refused_logins: LogLimit,
 }
 
 /// The certificate of a TLS listener, for metrics.
@@ -101,6 +112,9 @@ impl Broker {
             fetch_sessions: RefCell::new(fetch_sessions),
             subscriptions: RefCell::default(),
             certificates: RefCell::default(),
+            latencies: RefCell::default(),
+            admin: OnceCell::new(),
+            refused_logins: LogLimit::default(),
             audit_log: Rc::new(AuditLog::new(&shard)),
             operations: Rc::new(Operations::new(controller.clone(), copies.clone(), health)),
             copies,

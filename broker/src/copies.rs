@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use klamm_data_plane::background;
 use klamm_data_plane::partition::Partition;
+use klamm_data_plane::peer::wire::Purpose;
 use klamm_data_plane::peer::{Address, Group, socket};
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
@@ -116,7 +117,8 @@ impl Copies {
         size_bytes_max: u64,
     ) -> Result<(), CopyingError> {
         let broker = partition.broker_of(from);
-        let connection = broker.and_then(|broker| self.shard.peers.bulk_connection(broker));
+        let peers = &self.shard.peers;
+        let connection = broker.and_then(|id| peers.further_connection(id, Purpose::Bulk));
         let (address, greeting) = connection.ok_or(CopyingError::NoSource)?;
         let encryption = self.shard.peers.encryption();
         let connected = socket::connect(&address, &greeting, encryption).await;

@@ -2,6 +2,7 @@
 
 mod admin_port;
 mod certificates;
+mod http_ports;
 mod identity;
 mod joining;
 mod limits;
@@ -46,11 +47,13 @@ pub use self::lost_metadata::LostMetadata;
 use self::start::{SharedWithAdmin, Started};
 use self::systemd::Systemd;
 use crate::admin;
-use crate::admin::questions::{self, Question, Questions};
 use crate::broker::follow;
+use crate::broker::questions::{self, Question, Questions};
 use crate::controller;
 pub use crate::controller::LoadError;
+use crate::gateway::BrokerHost;
 use crate::recovery::lost_cluster;
+use crate::relay::Relay;
 pub use crate::replays::ReplayProgram;
 use crate::upkeep;
 
@@ -106,9 +109,20 @@ pub enum ServeError {
     /// The admin port is set explicitly but cannot be opened.
     #[error(
         "cannot listen on {address} (setting klamm.admin.listener): {error}{}",
-        admin::advice(error)
+        listeners::http_advice(error, "klamm.admin.listener", 19644)
     )]
     AdminPort {
+        /// The address in the settings.
+        address: String,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// A port of the console is set explicitly but cannot be opened.
+    #[error(
+        "cannot listen on {address} (setting klamm.http.listeners): {error}{}",
+        listeners::http_advice(error, "klamm.http.listeners", 18080)
+    )]
+    HttpPort {
         /// The address in the settings.
         address: String,
         /// The system's error.
@@ -181,10 +195,12 @@ pub struct Outside {
 pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<(), ServeError> {
     let clock = Clock::start();
     let (questions, asked) = Questions::new();
+    let (relay, relayed) = Relay::new();
     let admin_state = AdminState {
         health: Arc::new(Health::new(clock.now())),
         counters: Arc::default(),
-        asked,
+        questions: (questions.clone(), asked),
+        relay,
         log: log.clone(),
     };
     let subject = admin::Subject {
@@ -199,7 +215,7 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<()
     };
     let (certificates, tls_listeners) = Certificates::load(&config)?;
     // Open this first: it shows the progress of a long start.
-    admin_port::open(&config, tls_listeners.admin.clone(), subject)?;
+    admin_port::open(&config, tls_listeners.admin.clone(), subject, relayed)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -216,11 +232,12 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<()
 struct AdminState {
     health: Arc<Health>,
     counters: Arc<Counters>,
-    asked: mpsc::Receiver<Question>,
+    questions: (Questions, mpsc::Receiver<Question>),
+    relay: Relay,
     log: LogControl,
 }
 
-/// All threads besides the data plane and the admin port.
+/// All threads besides the data plane, the admin port and the gateway.
 struct Threads {
     background: Background,
     /// One writer for each log directory.
@@ -338,7 +355,8 @@ async fn serve(
     let AdminState {
         health,
         counters,
-        asked,
+        questions: (questions, asked),
+        relay,
         log,
     } = admin_state;
     tasks::spawn(health::beat(health.clone(), clock));
@@ -349,6 +367,7 @@ async fn serve(
     }
     let bound = listeners::bind_all(&config)?;
     let peers = listeners::bind_peer_port(&config, &bound)?;
+    let http_ports = http_ports::bind(&config.http)?;
     let shared = SharedWithAdmin {
         counters,
         health: health.clone(),
@@ -409,6 +428,13 @@ async fn serve(
     tasks::spawn(controller::perform_duties(broker.controller.clone()));
     tasks::spawn(questions::answer(broker.clone(), asked));
     start::announce_addresses(&shard, &bound);
+    let host = BrokerHost {
+        own: shard.node_id,
+        questions,
+        admin: broker.admin.get_or_init(|| relay).clone(),
+    };
+    let served = http_ports::serve(&broker, http_ports, tls_listeners.http, host);
+    served.map_err(ServeError::Process)?;
     if obstacle(&shard).is_some() {
         let (broker, health) = (broker.clone(), health.clone());
         tasks::spawn(async move {

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_archive::worker;
+use klamm_data_plane::counters::history;
 use klamm_data_plane::shard::{Shard, disks, hosting, in_sync, log_starts};
 use klamm_data_plane::tasks;
 use klamm_metadata::Decision;
@@ -32,7 +33,7 @@ pub(crate) fn start_ticking(shard: &Rc<Shard>) {
 }
 
 /// Starts the tasks; they end with the runtime.
-pub(crate) fn start(broker: &Broker) {
+pub(crate) fn start(broker: &Rc<Broker>) {
     let shard = &broker.shard;
     let config = shard.config();
     tasks::spawn(broker.audit_log.clone().run(shard.clone()));
@@ -41,6 +42,7 @@ pub(crate) fn start(broker: &Broker) {
     every(worker::INTERVAL, &broker.archiver, worker::tend_all);
     every(snapshot::INTERVAL, &broker.recovery, snapshot::tend);
     every(replays::INTERVAL, &broker.replays, replays::reconcile);
+    every(history::STEP, broker, sample_latencies);
     every(settling::INTERVAL, &broker.coordinators, settling::look);
     if !shard.peers.is_alone() {
         every(MOVE_INTERVAL, &broker.controller, replicas::move_replicas);
@@ -202,4 +204,9 @@ fn expire_producers(shard: &Rc<Shard>) {
     for partition in shard.partitions() {
         partition.driver_mut().log_mut().expire_producers(now);
     }
+}
+
+fn sample_latencies(broker: &Rc<Broker>) {
+    let (counters, now) = (broker.shard.counters(), broker.shard.clock.wall());
+    broker.latencies.borrow_mut().sample(counters, now);
 }

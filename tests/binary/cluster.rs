@@ -14,6 +14,7 @@ mod failover;
 mod followers;
 mod forming;
 mod forwarding;
+mod http_api;
 mod in_sync;
 mod metrics;
 mod moves;

@@ -42,6 +42,7 @@ mod directories;
 mod dynamic;
 mod frames;
 mod full_disk;
+mod http_api;
 mod interface;
 mod interrupted;
 mod kill;

@@ -1,6 +1,7 @@
 //! Encrypted connections, logins and permissions.
 
 mod admin;
+mod console;
 mod logins;
 mod replays;
 mod scram;

@@ -269,6 +269,7 @@ fn klamm_cluster(
             format!("klamm.peer.listener=127.0.0.1:{peer}"),
             format!("klamm.seed.brokers={}", seeds.join(",")),
             "klamm.admin.listener=".to_owned(),
+            "klamm.http.listeners=".to_owned(),
             "default.replication.factor=3".to_owned(),
         ];
         for setting in settings {

@@ -24,6 +24,8 @@ pub(crate) struct Broker {
 pub(crate) fn serve(dir: &TempDir, settings: &[(&str, &str)]) -> Command {
     let mut command = command(binary());
     command.current_dir(dir.path()).arg("serve");
+    // Not in `add_settings`, which is also used for releases without a console.
+    command.args(["--set", "klamm.http.listeners="]);
     add_settings(&mut command, dir, settings);
     command
 }

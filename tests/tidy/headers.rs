@@ -16,6 +16,8 @@ const PURE_FOLDERS: &[&str] = &[
     "broker/coordinator/",
     "broker/metadata/",
     "broker/operations/",
+    "broker/search/",
+    "broker/view/",
     "tiering/table/",
 ];
 

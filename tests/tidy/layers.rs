@@ -77,8 +77,33 @@ const MAY_USE: &[(&str, &[&str])] = &[
     // need not build it.
     ("klamm-s3", &["klamm-tiering"]),
     ("klamm-table", &["klamm-model", "klamm-tiering"]),
+    ("klamm-view", &[]),
+    // Decodes with the parsers of the tables, and the schemas of the coordinators.
+    (
+        "klamm-search",
+        &[
+            "klamm-coordinator",
+            "klamm-model",
+            "klamm-table",
+            "klamm-view",
+        ],
+    ),
+    // Uses the data plane's sockets and frames, but never its state.
+    (
+        "klamm-gateway",
+        &[
+            "klamm-data-plane",
+            "klamm-identity",
+            "klamm-metadata",
+            "klamm-model",
+            "klamm-protocol",
+            "klamm-search",
+            "klamm-settings",
+            "klamm-view",
+        ],
+    ),
     // A normal Kafka client, independent of the broker's code.
-    ("klamm-cli", &[]),
+    ("klamm-cli", &["klamm-view"]),
     // Stands in for the crate of that name on crates.io.
     ("openssl-sys", &[]),
     (
@@ -88,6 +113,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-cli",
             "klamm-coordinator",
             "klamm-data-plane",
+            "klamm-gateway",
             "klamm-identity",
             "klamm-metadata",
             "klamm-model",
@@ -116,6 +142,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-partition",
             "klamm-protocol",
             "klamm-replication",
+            "klamm-search",
             "klamm-settings",
             "klamm-simulation",
             "klamm-storage",
@@ -154,6 +181,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "klamm-archive",
             "klamm-broker",
             "klamm-data-plane",
+            "klamm-gateway",
             "klamm-s3",
             "klamm-tiering",
             "klamm-tests",
@@ -170,9 +198,9 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("clap", &["klamm-broker", "klamm-cli", "klamm-benches"]),
-    ("hyper", &["klamm-broker"]),
-    ("hyper-util", &["klamm-broker"]),
-    ("http-body-util", &["klamm-broker"]),
+    ("hyper", &["klamm-broker", "klamm-gateway"]),
+    ("hyper-util", &["klamm-broker", "klamm-gateway"]),
+    ("http-body-util", &["klamm-broker", "klamm-gateway"]),
     ("prometheus-client", &["klamm-broker"]),
     ("rdkafka", &["klamm-cli", "klamm-tests", "klamm-benches"]),
     ("hdrhistogram", &["klamm-cli"]),
@@ -194,6 +222,7 @@ const PURE: &[&str] = &[
     "klamm-metadata",
     "klamm-operations",
     "klamm-identity",
+    "klamm-view",
 ];
 
 /// Crates that must not be linked with a pure crate, not even indirectly.

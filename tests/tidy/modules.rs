@@ -18,6 +18,7 @@ const CRATES: &[(&str, &[Layer])] = &[
 
 const BROKER: &[Layer] = &[
     &[("server", "wiring, start and stop of the process")],
+    &[("gateway", "what the console needs from the broker")],
     &[
         ("admin", "the admin port"),
         ("dispatch", "routes client requests to their handlers"),
@@ -48,6 +49,7 @@ const BROKER: &[Layer] = &[
     ],
     &[
         ("backoff", "pauses between retries"),
+        ("relay", "carries requests to the admin port's thread"),
         ("closer", "closes files on a thread of its own"),
     ],
 ];

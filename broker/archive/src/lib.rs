@@ -88,7 +88,8 @@ pub struct Archiver {
     partitions: RefCell<BTreeMap<GroupId, Rc<ArchivedPartition>>>,
     turns: Semaphore,
     table_turns: Semaphore,
-    registry: Arc<Registry>,
+    /// The schema registry.
+    pub registry: Arc<Registry>,
     throttle: Arc<Throttle>,
     read_throttle: Throttle,
     hours: Hours,

@@ -41,7 +41,7 @@ pub use self::places::record as record_prefixes;
 pub(super) use self::plans::plans_of;
 pub use self::plans::{Plans, plans};
 pub(super) use self::records::batches;
-pub(super) use self::registry::Registry;
+pub use self::registry::Registry;
 use self::registry::RegistryError;
 use super::Opened;
 use super::agreement::{agree, is_settled};

@@ -9,6 +9,8 @@ mod session;
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -69,6 +71,12 @@ impl Channel {
     /// The same connection for a thread that may wait for the network. Reads and writes there fail
     /// after `time_max`.
     pub fn into_blocking(self, time_max: Duration) -> io::Result<BlockingChannel> {
+        let DetachedChannel { socket, session } = self.detach()?;
+        BlockingChannel::new(socket, session, time_max)
+    }
+
+    /// Takes the connection from this thread's runtime, so that another thread can use it.
+    pub fn detach(self) -> io::Result<DetachedChannel> {
         let Self { reader, writer } = self;
         drop(writer.session);
         let session = reader.session.map(|session| {
@@ -77,7 +85,7 @@ impl Channel {
         });
         let socket = reader.socket.reunite(writer.socket);
         let socket = socket.expect("both halves are of one socket").into_std()?;
-        BlockingChannel::new(socket, session, time_max)
+        Ok(DetachedChannel { socket, session })
     }
 
     fn new(stream: TcpStream, session: Option<Rc<RefCell<Session>>>) -> Self {
@@ -92,6 +100,36 @@ impl Channel {
                 session,
             },
         }
+    }
+}
+
+/// A connection on its way to another thread.
+#[derive(Debug)]
+pub struct DetachedChannel {
+    socket: std::net::TcpStream,
+    session: Option<Session>,
+}
+
+impl DetachedChannel {
+    /// Both ends of a connection within this process. It has no port that others could connect to.
+    pub fn pair() -> io::Result<(Self, Self)> {
+        // A channel only reads, writes and shuts down, which is the same for all stream sockets.
+        let end = |socket: UnixStream| {
+            socket.set_nonblocking(true)?;
+            let socket = OwnedFd::from(socket).into();
+            io::Result::Ok(Self {
+                socket,
+                session: None,
+            })
+        };
+        let (one, other) = UnixStream::pair()?;
+        Ok((end(one)?, end(other)?))
+    }
+
+    /// Gives the connection to the runtime of the calling thread.
+    pub fn attach(self) -> io::Result<Channel> {
+        let session = self.session.map(|session| Rc::new(RefCell::new(session)));
+        Ok(Channel::new(TcpStream::from_std(self.socket)?, session))
     }
 }
 

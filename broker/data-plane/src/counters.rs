@@ -2,6 +2,7 @@
 //! them.
 
 pub mod count;
+pub mod history;
 pub mod logins;
 pub mod meter;
 pub mod store_requests;
@@ -32,6 +33,8 @@ pub struct Counters {
     turn_times: [Histogram; Stage::ALL.len()],
     refusals: [Count; Refusal::ALL.len()],
     throttle_times: [Histogram; QuotaKey::ALL.len()],
+    /// Durations of the turns that append records, with all their stages.
+    pub appending_turn_times: Histogram,
     /// Records appended in one turn.
     pub turn_records: Histogram,
     /// Record batches appended in one turn.
@@ -262,6 +265,7 @@ impl Default for Counters {
             turn_times: Stage::ALL.map(|_| Histogram::of_times()),
             refusals: Refusal::ALL.map(|_| Count::default()),
             throttle_times: QuotaKey::ALL.map(|_| Histogram::of_times()),
+            appending_turn_times: Histogram::of_times(),
             turn_records: Histogram::of_amounts(),
             turn_batches: Histogram::of_amounts(),
             appended: Flow::default(),

@@ -44,7 +44,7 @@ use crate::partition::holders::METADATA_GROUP;
 pub(crate) use self::fitness::{Unfit, UnfitReplicas};
 pub use self::leaders::Leader;
 pub use self::link::LinkState;
-pub use self::request::{Answer, Enlist, Mark, Request, Settle};
+pub use self::request::{AdminRequest, AdminResponse, Answer, Enlist, Mark, Request, Settle};
 pub use self::unregistered::already_running;
 pub use self::wire::{Address, Group, Led};
 
@@ -443,11 +443,15 @@ impl Peers {
         asking.join_all().await;
     }
 
-    /// Where another broker listens, and the greeting for a connection that copies logs from it.
-    /// `None` if the broker is unreachable.
-    pub fn bulk_connection(&self, broker: BrokerId) -> Option<(Address, Greeting)> {
+    /// Where another broker listens, and the greeting for a further connection to it. `None` if the
+    /// broker is unreachable.
+    pub fn further_connection(
+        &self,
+        broker: BrokerId,
+        purpose: Purpose,
+    ) -> Option<(Address, Greeting)> {
         let link = self.link(broker).filter(|link| link.is_up())?;
-        Some((link.address(), self.greeting(Purpose::Bulk, Some(broker))))
+        Some((link.address(), self.greeting(purpose, Some(broker))))
     }
 
     // ---- Greetings ----

@@ -23,15 +23,26 @@ impl HttpLogin {
             let pair = BASE64.decode(value).ok()?;
             let colon = pair.iter().position(|byte| *byte == b':')?;
             let (user, password) = (&pair[..colon], &pair[colon + 1..]);
-            return Some(Self {
-                mechanism: Mechanism::Plain,
-                message: [b"\0", user, b"\0", password].concat(),
-            });
+            return Some(Self::with_password(user, password));
         }
-        scheme.eq_ignore_ascii_case("bearer").then(|| Self {
+        let is_bearer = scheme.eq_ignore_ascii_case("bearer");
+        is_bearer.then(|| Self::with_token(value))
+    }
+
+    /// A login with name and password.
+    pub fn with_password(user: &[u8], password: &[u8]) -> Self {
+        Self {
+            mechanism: Mechanism::Plain,
+            message: [b"\0", user, b"\0", password].concat(),
+        }
+    }
+
+    /// A login with the token of an identity provider.
+    pub fn with_token(token: &str) -> Self {
+        Self {
             mechanism: Mechanism::OAuthBearer,
-            message: format!("n,,\u{1}auth=Bearer {value}\u{1}\u{1}").into_bytes(),
-        })
+            message: format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").into_bytes(),
+        }
     }
 }
 

@@ -84,6 +84,11 @@ pub enum Impossible {
         "klamm.admin.listener must look like 127.0.0.1:9644, or be empty for none klamm.admin.listener={0}"
     )]
     AdminListener(String),
+    /// An address of the console is malformed.
+    #[error(
+        "klamm.http.listeners must look like 127.0.0.1:8080, or be empty for none klamm.http.listeners={0}"
+    )]
+    HttpListener(String),
     /// An address of another broker, or for other brokers, is malformed.
     #[error("the address of a broker must look like host:9192 setting={setting} value={text}")]
     PeerAddress {

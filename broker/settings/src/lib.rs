@@ -49,9 +49,10 @@ pub use table::BROKER_SETTINGS;
 pub use typed::{
     ADMIN_LISTENER, AdminListener, ArchiveConfig, ArchivePlace, BalanceConfig, BrokerConfig,
     CleanerConfig, ClusterConfig, ConnectionLimit, DiagnosticsConfig, DiskLimits, FetchConfig,
-    GroupConfig, IdentityConfig, Listener, LogConfig, LogFormat, LostClusterPolicy, NetworkConfig,
-    OffsetsConfig, PeerSecurity, ProduceValidation, ProducerConfig, RegistryConfig, ThrottleConfig,
-    TopicCreationConfig, TransactionsConfig, WriterMode,
+    GroupConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener, LogConfig, LogFormat,
+    LostClusterPolicy, NetworkConfig, OffsetsConfig, PeerSecurity, ProduceValidation,
+    ProducerConfig, RegistryConfig, ThrottleConfig, TopicCreationConfig, TransactionsConfig,
+    WriterMode,
 };
 
 /// The settings given at start, as text. Cheap to clone.
@@ -126,7 +127,11 @@ impl BrokerConfig {
         let layers = self.layers(image);
         let listeners = resolve::listeners(layers).unwrap_or_else(|error| {
             tracing::error!(%error, "the changed settings of listeners cannot be used");
-            (self.listeners.clone(), self.admin.clone())
+            (
+                self.listeners.clone(),
+                self.admin.clone(),
+                self.http.clone(),
+            )
         });
         resolve::resolve_with(&self.settings, layers, listeners).unwrap_or_else(|_| self.clone())
     }
@@ -199,10 +204,10 @@ impl BrokerConfig {
         let mut listeners = self.listeners.iter().map(|listener| listener.name.as_str());
         let rest_after = |listener| name.strip_prefix(&resolve::name_of_listener(listener, ""));
         let is_known = if CONNECTION_LIMITS.contains(&row.name) {
-            // The admin port has no limits, and neither has a login mechanism of a listener.
+            // HTTP ports have no limits, and neither has a login mechanism of a listener.
             listeners.any(|listener| rest_after(listener) == Some(row.name))
         } else if table::is_security(row) {
-            let mut listeners = listeners.chain([ADMIN_LISTENER]);
+            let mut listeners = listeners.chain([ADMIN_LISTENER, HTTP_LISTENER]);
             listeners.any(|listener| rest_after(listener).is_some())
         } else {
             return Some(

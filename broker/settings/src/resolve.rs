@@ -18,9 +18,10 @@ use klamm_model::BrokerId;
 
 use super::listeners::{ListenerSettings, host_and_port};
 use super::typed::{
-    AdminListener, BalanceConfig, BrokerConfig, CleanerConfig, ClusterConfig, DiagnosticsConfig,
-    FetchConfig, IdentityConfig, Listener, LogConfig, LogFormat, PeerSecurity, ProduceValidation,
-    ProducerConfig, QuotaConfig, ThrottleConfig, TopicCreationConfig, WriterMode,
+    ADMIN_LISTENER, AdminListener, BalanceConfig, BrokerConfig, CleanerConfig, ClusterConfig,
+    DiagnosticsConfig, FetchConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener,
+    LogConfig, LogFormat, PeerSecurity, ProduceValidation, ProducerConfig, QuotaConfig,
+    ThrottleConfig, TopicCreationConfig, WriterMode,
 };
 use super::{Impossible, InitialUsers, SecurityConfig, Settings};
 
@@ -37,22 +38,23 @@ pub(super) fn resolve(
     resolve_with(settings, layers, listeners(layers)?)
 }
 
-/// The listeners for clients, and the admin port.
-type Listeners = (Vec<Listener>, Option<AdminListener>);
+/// The listeners for clients, the admin port, and the ports of the console.
+type Listeners = (Vec<Listener>, Option<AdminListener>, HttpListeners);
 
 /// Resolves the listeners.
 pub(super) fn listeners(layers: BrokerLayers<'_>) -> Result<Listeners, Impossible> {
     let resolver = Resolver { layers };
     let listeners = resolver.listeners()?;
     let admin = resolver.admin(&listeners)?;
-    Ok((listeners, admin))
+    let http = resolver.http(&listeners)?;
+    Ok((listeners, admin, http))
 }
 
 /// Resolves everything but the listeners.
 pub(super) fn resolve_with(
     settings: &Settings,
     layers: BrokerLayers<'_>,
-    (listeners, admin): Listeners,
+    (listeners, admin, http): Listeners,
 ) -> Result<BrokerConfig, Impossible> {
     let r = Resolver { layers };
     let archive = r.archive()?;
@@ -82,6 +84,7 @@ pub(super) fn resolve_with(
         transactions: r.transactions(),
         diagnostics: r.diagnostics()?,
         admin,
+        http,
     })
 }
 
@@ -319,9 +322,24 @@ impl Resolver<'_> {
             host: host.to_owned(),
             port,
             is_given: self.layers.fixed.contains_key(NAME),
-            tls: self.admin_tls(of_clients)?,
+            tls: self.http_tls(ADMIN_LISTENER, of_clients)?,
             has_open_metrics: self.text("klamm.admin.metrics") == "open",
         }))
+    }
+
+    fn http(&self, of_clients: &[Listener]) -> Result<HttpListeners, Impossible> {
+        const NAME: &str = "klamm.http.listeners";
+        let address = |text: String| match host_and_port(&text) {
+            Some((host, port)) => Ok((host.to_owned(), port)),
+            None => Err(Impossible::HttpListener(text)),
+        };
+        let addresses = self.list(NAME).into_iter().map(address);
+        Ok(HttpListeners {
+            addresses: addresses.collect::<Result<_, _>>()?,
+            host_names: self.list("klamm.http.host.names"),
+            is_given: self.layers.fixed.contains_key(NAME),
+            tls: self.http_tls(HTTP_LISTENER, of_clients)?,
+        })
     }
 
     fn diagnostics(&self) -> Result<DiagnosticsConfig, Impossible> {

@@ -39,8 +39,8 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const PREFIX: &str = "KLAMM_";
 /// Ends the variable that names the file with a secret.
 const OF_FILE: &str = "_FILE";
-/// `KLAMM_BOOTSTRAP` and `KLAMM_ADMIN` are addresses for the client commands, not settings.
-const OF_THE_CLIENT: [&str; 2] = ["BOOTSTRAP", "ADMIN"];
+/// These are addresses for the client commands, not settings.
+const OF_THE_CLIENT: [&str; 3] = ["BOOTSTRAP", "ADMIN", "HTTP"];
 /// Bitnami's Kafka image puts this before the name of each setting.
 const BEFORE_SETTINGS_OF_BITNAMI: &str = "CFG_";
 /// Variables that Kafka images and their compose files set in addition to the broker's settings.
@@ -261,6 +261,7 @@ mod tests {
         );
         check("KLAMM_BOOTSTRAP", None);
         check("KLAMM_ADMIN", None);
+        check("KLAMM_HTTP", None);
         check("HOME", None);
     }
 

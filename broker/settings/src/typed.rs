@@ -64,6 +64,8 @@ pub struct BrokerConfig {
     pub diagnostics: DiagnosticsConfig,
     /// `klamm.admin.listener`; `None` if it is disabled.
     pub admin: Option<AdminListener>,
+    /// `klamm.http.listeners`.
+    pub http: HttpListeners,
 }
 
 /// The broker's id and its log directories.
@@ -178,6 +180,23 @@ pub struct AdminListener {
     pub tls: Option<TlsConfig>,
     /// `klamm.admin.metrics`: whether everybody may read the metrics, whatever the ACLs say.
     pub has_open_metrics: bool,
+}
+
+/// The name of the console's ports in `listener.name.http.ssl.*`, metrics and the audit log.
+pub const HTTP_LISTENER: &str = "HTTP";
+
+/// The ports of the web console and the HTTP API.
+#[derive(Clone, Debug, PartialEq)]
+pub struct HttpListeners {
+    /// The hosts and ports to bind; none if there is no console.
+    pub addresses: Vec<(String, u16)>,
+    /// `klamm.http.host.names`.
+    pub host_names: Vec<String>,
+    /// Whether the addresses were configured. If the default port is in use, the broker starts
+    /// without a console.
+    pub is_given: bool,
+    /// Encryption, and client certificates; `None` for plaintext.
+    pub tls: Option<TlsConfig>,
 }
 
 /// Creation of topics.

@@ -23,7 +23,7 @@ use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::acl::{Operation, Resource, Rule};
 use klamm_protocol::ApiKey;
-use klamm_settings::ADMIN_LISTENER;
+use klamm_settings::{ADMIN_LISTENER, HTTP_LISTENER};
 use tokio::sync::{Mutex, Notify};
 
 use self::entry::{Access, Client, Entry, Event};
@@ -83,7 +83,7 @@ impl AuditLog {
     pub(crate) fn new(shard: &Shard) -> Self {
         let indexes = 0..=shard.internal_listener();
         let names = indexes.map(|index| shard.advertised(index).name.clone());
-        let names = names.chain([ADMIN_LISTENER.to_owned()]);
+        let names = names.chain([ADMIN_LISTENER, HTTP_LISTENER].map(str::to_owned));
         Self::of_listeners(names.collect(), shard.clock, shard.counters().clone())
     }
 
@@ -99,9 +99,10 @@ impl AuditLog {
         }
     }
 
-    /// The index that stands for the admin port.
-    pub(crate) fn admin_listener(&self) -> usize {
-        self.listeners.len() - 1
+    /// The index that stands for an HTTP port: [`ADMIN_LISTENER`] or [`HTTP_LISTENER`].
+    pub(crate) fn http_port(&self, name: &str) -> usize {
+        let index = self.listeners.iter().rposition(|other| other == name);
+        index.expect("the list ends with both ports")
     }
 
     /// Adds that a client could not log in on the listener with this index.

@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
-use hyper::body::Incoming;
 use klamm_archive::Archiver;
 use klamm_archive::job::NotBegun;
 use klamm_archive::table::{self, redriving};
@@ -15,7 +14,7 @@ use klamm_table::{Engine, FirehoseImport};
 use serde_json::Value;
 
 use super::Subject;
-use super::routes::{Answer, JSON, answer, text};
+use super::routes::{Answer, Body, JSON, answer, text};
 use crate::broker::Broker;
 use crate::recovery::{self, Deleted, Order};
 
@@ -183,7 +182,7 @@ pub(super) async fn define(subject: &Subject, topic: &str, query: &str) -> Answe
 }
 
 /// `POST /tables/firehose`: the settings of a topic that replaces a Firehose stream.
-pub(super) async fn import(body: Incoming) -> Answer {
+pub(super) async fn import(body: Body) -> Answer {
     let Ok(body) = Limited::new(body, BODY_BYTES_MAX).collect().await else {
         return text(
             StatusCode::BAD_REQUEST,

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{Method, StatusCode};
 use klamm_data_plane::health::{Phase, Unhealthy};
@@ -15,7 +14,7 @@ use serde_json::{Map, Value};
 use super::Subject;
 use super::entrance::Client;
 use super::route::NoRoute;
-use super::routes::{Answer, JSON, answer};
+use super::routes::{Answer, Body, JSON, answer};
 use crate::operations::commands;
 
 /// The description of these requests.
@@ -113,7 +112,7 @@ pub(super) async fn serve(
     client: Client,
     route: ClusterRoute<'_>,
     query: &str,
-    body: Incoming,
+    body: Body,
 ) -> Answer {
     let response = respond(subject, client, route, query, body).await;
     answer_with(response.unwrap_or_else(Response::from))
@@ -151,7 +150,7 @@ async fn respond(
     client: Client,
     route: ClusterRoute<'_>,
     query: &str,
-    body: Incoming,
+    body: Body,
 ) -> Result<Response, Rejection> {
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
     let body = body.map_err(|_| malformed("the body is incomplete, or longer than 4 MiB"))?;

@@ -4,41 +4,28 @@
 //! the port serves only requests that need no permission: health checks, and metrics on this
 //! machine. Without an authorizer, everybody may do everything.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
-use klamm_data_plane::clock::Clock;
-use klamm_data_plane::counters;
-use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::net::session::Session;
+use klamm_gateway::http::Peer;
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_model::Principal;
 use klamm_settings::ADMIN_LISTENER;
 
-use super::questions::Questions;
 use super::route::{Permission, Route};
 use super::routes::{Answer, text};
 use crate::access::{self, AuditedRequest, Auditor, Rights};
 use crate::broker::Broker;
+use crate::broker::questions::Questions;
 
 /// How long the data plane may take to decide. Connections last longer, so that the client learns
 /// the reason.
 const DECISION_LIMIT: Duration = Duration::from_secs(5);
-
-/// The other end of a connection.
-#[derive(Clone, Debug)]
-pub(super) struct Peer {
-    pub(super) address: SocketAddr,
-    /// From the client's certificate; anonymous without one.
-    pub(super) principal: Principal,
-    /// Whether the client is on this machine.
-    pub(super) is_local: bool,
-    pub(super) has_tls: bool,
-}
 
 /// The sender of a request that was admitted.
 #[derive(Clone, Debug)]
@@ -54,16 +41,13 @@ pub(super) struct Entrance {
     /// Asks the data plane; `None` if there is no authorizer.
     authorizer: Option<Questions>,
     has_open_metrics: bool,
-    clock: Clock,
-    /// Limits the log lines about failed logins.
-    failures: LogLimit,
 }
 
 /// Why a request is refused.
 #[derive(Debug)]
 enum Refusal {
-    /// The client could not log in. The reason is for the log.
-    Login(String),
+    /// The client could not log in.
+    Login,
     Denied(Denied),
 }
 
@@ -77,12 +61,10 @@ pub(super) struct Denied {
 }
 
 impl Entrance {
-    pub(super) fn new(authorizer: Option<Questions>, has_open_metrics: bool, clock: Clock) -> Self {
+    pub(super) fn new(authorizer: Option<Questions>, has_open_metrics: bool) -> Self {
         Self {
             authorizer,
             has_open_metrics,
-            clock,
-            failures: LogLimit::default(),
         }
     }
 
@@ -114,11 +96,7 @@ impl Entrance {
         match tokio::time::timeout(DECISION_LIMIT, decision).await {
             Ok(Some(Ok(client))) => Ok(client),
             Ok(Some(Err(Refusal::Denied(denied)))) => Err(denied.refused(peer, route)),
-            Ok(Some(Err(Refusal::Login(reason)))) => {
-                if let Some(times) = self.failures.count(self.clock.now()) {
-                    let client = peer.address;
-                    tracing::warn!(%client, reason, times, "login at the admin port refused");
-                }
+            Ok(Some(Err(Refusal::Login))) => {
                 let text = "the login was refused; the broker's log says why";
                 Err(Refused::new(StatusCode::UNAUTHORIZED, text))
             }
@@ -148,13 +126,6 @@ fn login(peer: &Peer, header: &HeaderValue) -> Result<HttpLogin, Refused> {
 const NEEDS_TLS: &str = "To log in from other machines, set \
     listener.name.admin.ssl.keystore.location on the broker";
 
-impl Peer {
-    /// Whether nobody else can read the client's password.
-    fn can_log_in(&self) -> bool {
-        self.is_local || self.has_tls
-    }
-}
-
 /// Logs the client in and checks its permission, on the data plane.
 async fn decide(
     broker: Rc<Broker>,
@@ -163,27 +134,12 @@ async fn decide(
     permission: Permission,
 ) -> Result<Client, Refusal> {
     if let Some(login) = login {
-        let session = log_in(&broker, &login, client.address.ip()).await;
-        client.principal = session.map_err(Refusal::Login)?.principal;
+        let session = broker.log_in(ADMIN_LISTENER, &login, client.address.ip());
+        client.principal = session.await.ok_or(Refusal::Login)?.principal;
     }
     let checked = client.check(&broker, permission);
     checked.map_err(Refusal::Denied)?;
     Ok(client)
-}
-
-/// Reports a failure in the same places as on other listeners, and after the same pause.
-async fn log_in(broker: &Broker, login: &HttpLogin, address: IpAddr) -> Result<Session, String> {
-    let session = broker.accounts.http_session(login).await;
-    let (counters, audit_log) = (broker.shard.counters(), &broker.audit_log);
-    let logins = &counters.logins;
-    logins.ended(ADMIN_LISTENER, login.mechanism, session.is_ok());
-    if let Err(reason) = &session {
-        counters.refused(counters::Refusal::Login);
-        audit_log.add_refused_login(address, audit_log.admin_listener(), reason);
-        let pause = broker.shard.config().network.failed_authentication_delay;
-        tokio::time::sleep(pause).await;
-    }
-    session
 }
 
 impl Client {
@@ -211,7 +167,7 @@ impl Client {
         let auditor = Auditor {
             log: broker.audit_log.clone(),
             request: AuditedRequest::Admin(self.request),
-            listener: broker.audit_log.admin_listener(),
+            listener: broker.audit_log.http_port(ADMIN_LISTENER),
         };
         let client = access::Client {
             session: Rc::new(Session::of(self.principal.clone())),

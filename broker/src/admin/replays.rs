@@ -2,7 +2,6 @@
 
 use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
-use hyper::body::Incoming;
 use klamm_metadata::acl::Operation;
 use klamm_metadata::{Refusal, ReplayState};
 use klamm_protocol::ErrorCode;
@@ -12,7 +11,7 @@ use super::Subject;
 use super::archive::state_response;
 use super::entrance::{Client, Denied};
 use super::route::Permission;
-use super::routes::{Answer, text};
+use super::routes::{Answer, Body, text};
 use crate::broker::Broker;
 use crate::replays::{self, ReplayError, ReplayTopics};
 
@@ -30,7 +29,7 @@ pub(super) async fn list(subject: &Subject) -> Answer {
 }
 
 /// `POST /replays`: creates a replay.
-pub(super) async fn create(subject: &Subject, client: Client, body: Incoming) -> Answer {
+pub(super) async fn create(subject: &Subject, client: Client, body: Body) -> Answer {
     let Ok(body) = Limited::new(body, BODY_BYTES_MAX).collect().await else {
         return text(
             StatusCode::BAD_REQUEST,

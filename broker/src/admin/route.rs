@@ -19,6 +19,8 @@ pub(super) enum Route<'a> {
     Cluster(ClusterRoute<'a>),
     LogLevel,
     SetLogLevel,
+    Latency,
+    CheckAcls,
     Archive,
     Verification,
     Verify,
@@ -60,6 +62,8 @@ impl<'a> Route<'a> {
             "/" if is_read => Self::Index,
             "/log/level" if is_read => Self::LogLevel,
             "/log/level" if *method == Method::PUT => Self::SetLogLevel,
+            "/latency" if is_read => Self::Latency,
+            "/acls/check" if is_read => Self::CheckAcls,
             "/archive" if is_read => Self::Archive,
             "/archive/verification" if is_read => Self::Verification,
             "/archive/verification" if is_post => Self::Verify,
@@ -76,7 +80,7 @@ impl<'a> Route<'a> {
             }
             "/tables/firehose" => return Err(NoRoute::Method("POST")),
             "/" | "/archive" | "/metrics" | "/health/live" | "/health/ready"
-            | "/health/settled" | "/openapi.json" => {
+            | "/health/settled" | "/openapi.json" | "/latency" | "/acls/check" => {
                 return Err(NoRoute::Method("GET, HEAD"));
             }
             _ => match (
@@ -106,6 +110,8 @@ impl<'a> Route<'a> {
             Self::Index => ("GET /", DESCRIBE),
             Self::LogLevel => ("GET /log/level", DESCRIBE),
             Self::SetLogLevel => ("PUT /log/level", ALTER),
+            Self::Latency => ("GET /latency", DESCRIBE),
+            Self::CheckAcls => ("GET /acls/check", DESCRIBE),
             Self::Archive => ("GET /archive", DESCRIBE),
             Self::Verification => ("GET /archive/verification", DESCRIBE),
             Self::Verify => ("POST /archive/verification", ALTER),

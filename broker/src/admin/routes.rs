@@ -4,16 +4,17 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use klamm_data_plane::health::Unhealthy;
 use klamm_data_plane::process::ProcessStats;
+use klamm_gateway::http::{NEEDS_HTTPS, Peer, WebGuard};
 
-use super::entrance::{Client, Entrance, Peer};
+use super::entrance::{Client, Entrance};
 use super::route::{NoRoute, Route};
-use super::{Subject, WebGuard, archive, cluster, replays};
+use super::{Subject, acls, archive, cluster, latency, replays};
 use crate::metrics::exposition::{self, Sources};
 use crate::metrics::survey::{self, Survey};
 
@@ -44,6 +45,9 @@ POST /tables/redriving?topic=NAME\n\
 \x20                   retries records that could not become rows; GET shows the result\n\
 POST /tables/firehose\n\
 \x20                   converts the output of `aws firehose describe-delivery-stream` to topic settings\n\
+GET /latency        percentiles of this broker's latencies in the last hour, as JSON\n\
+GET /acls/check?principal=User:NAME&operation=read&resource=topic&name=NAME&host=ADDRESS\n\
+\x20                   whether the ACLs allow an operation, and by which rule\n\
 GET /log/level      current log level\n\
 PUT /log/level      changes the log level until the next start: info, or info,klamm_storage=debug\n";
 
@@ -61,6 +65,8 @@ pub(super) struct Routes {
     survey: RefCell<Survey>,
 }
 
+/// The body of a request that has arrived at the port, or of one that was relayed.
+pub(super) type Body = Either<Incoming, Full<Bytes>>;
 pub(super) type Answer = Response<Full<Bytes>>;
 
 impl Routes {
@@ -74,7 +80,7 @@ impl Routes {
     }
 
     /// Responds to a request.
-    pub(super) async fn answer(&self, request: Request<Incoming>, peer: &Peer) -> Answer {
+    pub(super) async fn answer(&self, request: Request<Body>, peer: &Peer) -> Answer {
         if let Err(rejection) = self.guard.check(request.headers(), peer.is_local) {
             return text(StatusCode::FORBIDDEN, format!("{rejection}\n"));
         }
@@ -98,7 +104,7 @@ impl Routes {
     }
 
     /// Responds to a request that its client may send.
-    async fn serve(&self, client: Client, route: Route<'_>, query: &str, body: Incoming) -> Answer {
+    async fn serve(&self, client: Client, route: Route<'_>, query: &str, body: Body) -> Answer {
         let Subject { health, log, .. } = &self.subject;
         let now = self.subject.clock.now();
         match route {
@@ -113,6 +119,8 @@ impl Routes {
             Route::Index => text(StatusCode::OK, INDEX),
             Route::LogLevel => text(StatusCode::OK, format!("{}\n", log.level())),
             Route::SetLogLevel => self.set_log_level(client, body).await,
+            Route::Latency => latency::show(&self.subject).await,
+            Route::CheckAcls => acls::check(&self.subject, query).await,
             Route::Archive => archive::show(&self.subject).await,
             Route::Verification => {
                 archive::state(&self.subject, archive::VERIFICATION, query).await
@@ -172,7 +180,7 @@ impl Routes {
             .await
     }
 
-    async fn set_log_level(&self, client: Client, body: Incoming) -> Answer {
+    async fn set_log_level(&self, client: Client, body: Body) -> Answer {
         let Ok(body) = Limited::new(body, BODY_BYTES_MAX).collect().await else {
             return text(
                 StatusCode::BAD_REQUEST,
@@ -221,8 +229,7 @@ fn not_allowed(methods: &'static str) -> Answer {
 
 /// The response to a client without TLS on a port that has it.
 pub(super) fn needs_tls() -> Answer {
-    let reason = "this port has TLS: use https:// instead of http://\n";
-    text(StatusCode::BAD_REQUEST, reason)
+    text(StatusCode::BAD_REQUEST, NEEDS_HTTPS)
 }
 
 pub(super) fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {

@@ -11,8 +11,8 @@ use klamm_data_plane::health::Phase;
 use klamm_settings::{DiagnosticsConfig, LogFormat, logging};
 use tokio::sync::mpsc;
 
-use super::questions::Question;
 use super::*;
+use crate::broker::questions::Question;
 
 struct Port {
     address: SocketAddr,
@@ -46,11 +46,18 @@ impl Port {
             .1,
         };
         let protection = Protection {
+            host: None,
             tls: None,
             has_authorizer: false,
             has_open_metrics: false,
         };
-        start(listener, "", subject, protection).expect("a thread");
+        start(
+            Some(listener),
+            crate::relay::Relay::new().1,
+            subject,
+            protection,
+        )
+        .expect("a thread");
         Self {
             address,
             health,

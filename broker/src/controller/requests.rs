@@ -130,6 +130,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::Mark(_)
         | Request::Settle(_)
         | Request::Report
+        | Request::Admin(_)
         | Request::Operate(_)
         | Request::AwaitKnown { .. } => Ok(Answer::Refused {
             code: ErrorCode::InvalidRequest.code(),

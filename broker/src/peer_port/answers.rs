@@ -34,6 +34,13 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     if request == Request::Report {
         return Answer::Document(reports::own(&broker.operations).await.encode());
     }
+    if let Request::Admin(request) = request {
+        let Some(admin) = broker.admin.get() else {
+            return refused("it is starting");
+        };
+        let response = admin.ask(*request).await;
+        return response.map_or_else(|| refused("it has given up the request"), Answer::Admin);
+    }
     let transactions = &broker.coordinators.transactions;
     if let Request::Enlist(enlist) = request {
         return of_code(

@@ -1,52 +1,60 @@
 //! Opens the admin port, if the settings ask for one.
 
+use std::net::TcpListener;
 use std::sync::Arc;
 
 use klamm_data_plane::net::handshakes::TlsListener;
-use klamm_settings::BrokerConfig;
+use klamm_settings::{AdminListener, BrokerConfig};
+use tokio::sync::mpsc;
 
 use super::{ServeError, listeners};
 use crate::admin::{self, Protection, Subject};
+use crate::relay::Relayed;
 
-/// Opens the port and logs its address. If the default port is not available, the broker starts
-/// without one, so that a second broker on the same machine starts like the first.
+/// Starts the admin port's thread, and logs the port's address. The thread also runs without a port,
+/// for `relayed` requests.
 pub(super) fn open(
     config: &BrokerConfig,
     tls: Option<Arc<TlsListener>>,
     subject: Subject,
+    relayed: mpsc::Receiver<Relayed>,
 ) -> Result<(), ServeError> {
-    let Some(listener) = &config.admin else {
-        return Ok(());
-    };
-    let bound = match listeners::bind_internal(&listener.host, listener.port) {
-        Ok(bound) => bound,
-        Err(error) => {
-            let address = format!("{}:{}", listener.host, listener.port);
-            let refusal = ServeError::AdminPort { address, error };
-            if listener.is_given {
-                return Err(refusal);
-            }
-            tracing::warn!("there is no admin port: {refusal}");
-            return Ok(());
-        }
-    };
-    let address = bound.local_addr().map_err(ServeError::Process)?;
+    let listener = config.admin.as_ref();
+    let bound = listener.map(bind).transpose()?.flatten();
+    let address = bound.as_ref().map(TcpListener::local_addr).transpose();
+    let address = address.map_err(ServeError::Process)?;
     let protection = Protection {
+        host: listener.map(|listener| listener.host.clone()),
         has_authorizer: config.authorizer.is_some(),
-        has_open_metrics: listener.has_open_metrics,
+        has_open_metrics: listener.is_some_and(|listener| listener.has_open_metrics),
         tls,
     };
-    let scheme = match protection.tls {
-        Some(_) => "https",
-        None => "http",
+    let has_tls = protection.tls.is_some();
+    admin::start(bound, relayed, subject, protection).map_err(ServeError::Process)?;
+    let Some(address) = address else {
+        return Ok(());
     };
-    if protection.has_authorizer && protection.tls.is_none() && !address.ip().is_loopback() {
+    if config.authorizer.is_some() && !has_tls && !address.ip().is_loopback() {
         tracing::warn!(
             "users can log in at the admin port only from this machine, because it has no TLS: set \
              listener.name.admin.ssl.keystore.location"
         );
     }
-    admin::start(bound, &listener.host, subject, protection).map_err(ServeError::Process)?;
+    let scheme = if has_tls { "https" } else { "http" };
     tracing::info!("admin port: {scheme}://{address}");
     Ok(())
+}
+
+/// If the default port is not available, the broker starts without one, so that a second broker on
+/// the same machine starts like the first.
+fn bind(listener: &AdminListener) -> Result<Option<TcpListener>, ServeError> {
+    let bound = listeners::bind_internal(&listener.host, listener.port);
+    let address = format!("{}:{}", listener.host, listener.port);
+    match bound.map_err(|error| ServeError::AdminPort { address, error }) {
+        Err(refusal) if !listener.is_given => {
+            tracing::warn!("there is no admin port: {refusal}");
+            Ok(None)
+        }
+        bound => bound.map(Some),
+    }
 }

@@ -16,7 +16,9 @@ use klamm_identity::keystore::{self, KeyEntry, KeyStoreError, Passwords};
 use klamm_identity::mapping::MappingRules;
 use klamm_identity::tls::{ClientAuth, ServerTls, TlsError};
 use klamm_model::{Principal, Timestamp};
-use klamm_settings::{ADMIN_LISTENER, BrokerConfig, KeySource, Listener, TlsConfig, TrustSource};
+use klamm_settings::{
+    ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, KeySource, Listener, TlsConfig, TrustSource,
+};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::time_provider::DefaultTimeProvider;
@@ -82,6 +84,7 @@ pub(super) struct TlsListeners {
     /// In the order of the listeners for clients.
     pub(super) of_clients: Vec<Option<Arc<TlsListener>>>,
     pub(super) admin: Option<Arc<TlsListener>>,
+    pub(super) http: Option<Arc<TlsListener>>,
 }
 
 /// The certificates of all listeners.
@@ -111,7 +114,15 @@ impl Certificates {
         let of_clients = of_clients.collect::<Result<_, _>>()?;
         let admin = config.admin.as_ref().and_then(|admin| admin.tls.as_ref());
         let admin = open(ADMIN_LISTENER, admin, false)?;
-        Ok((Self(watched), TlsListeners { of_clients, admin }))
+        let http = open(HTTP_LISTENER, config.http.tls.as_ref(), false)?;
+        Ok((
+            Self(watched),
+            TlsListeners {
+                of_clients,
+                admin,
+                http,
+            },
+        ))
     }
 
     /// Checks the files again and again.
@@ -138,6 +149,7 @@ impl Certificates {
             let own = listeners.find(|listener| listener.name == watched.state.listener);
             let tls = match own {
                 Some(listener) => listener.security.tls.as_ref(),
+                None if watched.state.listener == HTTP_LISTENER => config.http.tls.as_ref(),
                 None => config.admin.as_ref().and_then(|admin| admin.tls.as_ref()),
             };
             if let Some(tls) = tls.filter(|tls| **tls != watched.config) {

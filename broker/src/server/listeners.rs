@@ -188,3 +188,14 @@ pub(super) fn advice(error: &io::Error, own: Option<&str>) -> String {
     };
     advice.to_owned()
 }
+
+/// Like [`advice`], for an HTTP port, which can also be closed. `setting` has its address.
+pub(super) fn http_advice(error: &io::Error, setting: &str, other_port: u16) -> String {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => format!(
+            "; another process uses the port: choose another, such as \
+             --set {setting}=127.0.0.1:{other_port}, or none with --set {setting}="
+        ),
+        _ => advice(error, None),
+    }
+}

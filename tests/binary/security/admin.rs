@@ -22,11 +22,11 @@ use crate::process::{Process, binary, command};
 use crate::requests::text;
 use crate::support::{TempDir, eventually};
 
-const AUTHORIZER: (&str, &str) = (
+pub(super) const AUTHORIZER: (&str, &str) = (
     "authorizer.class.name",
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 );
-const AUDIT_LOG: &str = "audit.log";
+pub(super) const AUDIT_LOG: &str = "audit.log";
 
 // Users and their passwords, as in the Authorization header.
 const ADMIN: &str = "Basic YWRtaW46b2YtYWRtaW4=";
@@ -88,7 +88,7 @@ fn send(port: u16, user: &str, (method, path, body): Request) -> Answer {
 /// A method, a path and a body.
 type Request = (&'static str, &'static str, &'static str);
 
-const READS: [Request; 15] = [
+const READS: [Request; 17] = [
     ("GET", "/", ""),
     ("GET", "/log/level", ""),
     ("GET", "/archive", ""),
@@ -97,6 +97,12 @@ const READS: [Request; 15] = [
     ("GET", "/replays", ""),
     ("GET", "/tables/redriving", ""),
     ("GET", "/openapi.json", ""),
+    ("GET", "/latency", ""),
+    (
+        "GET",
+        "/acls/check?principal=User:a&operation=alter&resource=cluster",
+        "",
+    ),
     ("GET", "/cluster", ""),
     ("GET", "/cluster/brokers", ""),
     ("GET", "/cluster/brokers/self", ""),
@@ -146,7 +152,8 @@ fn every_route_needs_its_permission_and_changes_nothing_without_it() {
     let (port, mut admin) = (port_of(&broker.process), admin(&broker));
     admin.create_topic("t", &[]);
     // Rates and free space change all the time.
-    let changes = |path: &str| path == "/archive" || path.starts_with("/cluster");
+    let changes =
+        |path: &str| ["/archive", "/latency"].contains(&path) || path.starts_with("/cluster");
     let stable = READS.into_iter().filter(|(_, path, _)| !changes(path));
     let state = || -> Vec<_> {
         let answers = stable.clone().map(|request| send(port, ADMIN, request));
@@ -431,10 +438,10 @@ fn commands_log_in_with_the_properties_of_kafka_clients() {
 
 /// A network with the address 10.9.9.9, where a broker and its clients are on different machines as
 /// far as they can tell.
-struct Network(Process);
+pub(super) struct Network(Process);
 
 impl Network {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let mut unshare = command("unshare");
         unshare.args(["--net", "--map-root-user", "sh", "-c"]);
         unshare.arg(
@@ -446,7 +453,7 @@ impl Network {
         Self(holder)
     }
 
-    fn command(&self, plain: &std::process::Command) -> std::process::Command {
+    pub(super) fn command(&self, plain: &std::process::Command) -> std::process::Command {
         let mut nsenter = command("nsenter");
         let holder = self.0.id().to_string();
         nsenter.args([

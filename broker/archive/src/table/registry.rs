@@ -40,7 +40,7 @@ pub enum RegistryError {
 }
 
 /// See the [module](self).
-pub(crate) struct Registry {
+pub struct Registry {
     config: Option<RegistryConfig>,
     client: WebClient,
     runtime: Handle,
@@ -75,7 +75,7 @@ impl Registry {
 
     /// Returns the schema of an id; `None` if the registry has none. Blocks on the network, so only
     /// background threads may call it.
-    pub(super) fn schema(
+    pub fn schema(
         &self,
         id: SchemaId,
         now: Instant,

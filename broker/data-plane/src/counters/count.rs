@@ -40,7 +40,7 @@ const fn millis(millis: u64) -> u64 {
 
 /// Bounds from 50 µs to 10 s. They are closest around one millisecond, because Klamm promises a
 /// latency below that.
-const TIMES: &[u64] = &[
+pub(super) const TIMES: &[u64] = &[
     micros(50),
     micros(75),
     micros(100),

@@ -129,6 +129,8 @@ impl Meter {
             }
             let took = marks.written.since(marks.staged);
             self.counters.turn_time(Stage::Written).observe_time(took);
+            let took = now.since(self.begun.get().unwrap_or(marks.staged));
+            self.counters.appending_turn_times.observe_time(took);
         }
         let took = now.since(marks.written);
         self.counters.turn_time(Stage::Answered).observe_time(took);

@@ -6,8 +6,10 @@ use klamm_model::{BrokerId, LogIndex, Offset, Term, TopicId};
 use klamm_partition::Holding;
 use klamm_replication::{Configuration, EntryId, Members, ReplicaId};
 
+mod admin;
 mod transactions;
 
+pub use self::admin::{AdminRequest, AdminResponse};
 pub use self::transactions::{Enlist, Mark, Settle};
 use super::wire::{
     Address, Group, Levels, WireError, end, put_address, put_broker, put_group, put_text,
@@ -81,6 +83,8 @@ pub enum Request {
     Report,
     /// An operator's command for the controller, in JSON.
     Operate(Bytes),
+    /// A request for the other broker's admin port.
+    Admin(Box<AdminRequest>),
 }
 
 /// The answer to a [`Request`].
@@ -121,6 +125,8 @@ pub enum Answer {
     /// The answer to [`Request::Report`] or [`Request::Operate`], in the encoding of the crate
     /// `klamm-operations`.
     Document(Bytes),
+    /// The answer to [`Request::Admin`].
+    Admin(AdminResponse),
 }
 
 mod kind {
@@ -141,6 +147,7 @@ mod kind {
     pub(super) const SETTLE: u8 = 15;
     pub(super) const REPORT: u8 = 16;
     pub(super) const OPERATE: u8 = 17;
+    pub(super) const ADMIN_REQUEST: u8 = 18;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -150,6 +157,7 @@ mod kind {
     pub(super) const CREATED: u8 = 6;
     pub(super) const LOG_REPORT: u8 = 7;
     pub(super) const DOCUMENT: u8 = 8;
+    pub(super) const ADMIN_RESPONSE: u8 = 9;
 }
 
 impl Request {
@@ -159,6 +167,7 @@ impl Request {
             Self::ElectUncleanly(_) | Self::ReportLog(_) => Levels::UNCLEAN_ELECTIONS,
             Self::Enlist(_) | Self::Mark(_) | Self::Settle(_) => Levels::TRANSACTIONS,
             Self::Report | Self::Operate(_) => Levels::OPERATIONS,
+            Self::Admin(_) => Levels::ADMIN_REQUESTS,
             _ => Levels::FIRST,
         }
     }
@@ -232,6 +241,10 @@ impl Request {
                 out.put_u8(kind::OPERATE);
                 put_document(&mut out, command);
             }
+            Self::Admin(request) => {
+                out.put_u8(kind::ADMIN_REQUEST);
+                request.put(&mut out);
+            }
         }
         out.freeze()
     }
@@ -288,6 +301,7 @@ impl Request {
             kind::SETTLE => Self::Settle(Settle::take(bytes)?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(take_document(bytes)?),
+            kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
             other => return Err(WireError::Kind(other)),
         };
         end(bytes).map(|()| request)
@@ -334,6 +348,10 @@ impl Answer {
                 out.put_u8(kind::DOCUMENT);
                 put_document(&mut out, document);
             }
+            Self::Admin(response) => {
+                out.put_u8(kind::ADMIN_RESPONSE);
+                response.put(&mut out);
+            }
         }
         out.freeze()
     }
@@ -364,6 +382,7 @@ impl Answer {
             },
             kind::LOG_REPORT => Self::LogReport(Box::new(take_holding(bytes)?)),
             kind::DOCUMENT => Self::Document(take_document(bytes)?),
+            kind::ADMIN_RESPONSE => Self::Admin(AdminResponse::take(bytes)?),
             other => return Err(WireError::Kind(other)),
         };
         end(bytes).map(|()| answer)
@@ -445,10 +464,11 @@ fn take_texts(bytes: &mut Bytes) -> Result<Vec<String>, WireError> {
 #[cfg(test)]
 mod tests {
     use klamm_model::record_batch::Marker;
-    use klamm_model::{PartitionIndex, ProducerEpoch, ProducerId};
+    use klamm_model::{PartitionIndex, Principal, ProducerEpoch, ProducerId};
     use klamm_storage::MarkerEpoch;
 
     use super::*;
+    use crate::peer::wire::ForwardedClient;
 
     #[test]
     fn requests_are_decoded_only_if_complete() {
@@ -488,6 +508,16 @@ mod tests {
             Request::ReportLog(group),
             Request::Report,
             Request::Operate(Bytes::from_static(b"{}")),
+            Request::Admin(Box::new(AdminRequest {
+                client: ForwardedClient {
+                    principal: Principal::user("alice"),
+                    by_token: false,
+                    address: ([10, 0, 0, 7], 50_000).into(),
+                },
+                method: "POST".to_owned(),
+                target: "/replays?a=b".to_owned(),
+                body: Bytes::from_static(b"{}"),
+            })),
             Request::Enlist(Enlist {
                 transactional_id: "t".to_owned(),
                 producer: (ProducerId(5), ProducerEpoch(6)),
@@ -571,6 +601,10 @@ mod tests {
             Answer::ProducerIds { start: 0, end: 9 },
             Answer::Created(vec!["a".to_owned(), "b".to_owned()]),
             Answer::LogReport(Box::new(holding())),
+            Answer::Admin(AdminResponse {
+                status: 200,
+                body: Bytes::from_static(b"{}"),
+            }),
             Answer::Document(Bytes::from_static(b"[]")),
         ];
         for answer in answers {

@@ -109,7 +109,7 @@ pub fn salt(random: [u8; 17]) -> Vec<u8> {
 }
 
 /// The only slow step: PBKDF2.
-pub(super) fn salt_password(
+pub fn salt_password(
     mechanism: ScramMechanism,
     password: &[u8],
     salt: &[u8],

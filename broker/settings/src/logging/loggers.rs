@@ -51,6 +51,7 @@ const MODULES: &[&str] = &[
 const CRATES: &[(&str, &str)] = &[
     ("klamm_archive", "klamm_broker::archive"),
     ("klamm_data_plane", "klamm_broker"),
+    ("klamm_gateway", "klamm_broker::gateway"),
     ("klamm_partition", "klamm_broker::partition"),
     ("klamm_settings", "klamm_broker"),
 ];

@@ -26,7 +26,7 @@ use crate::security::{
     TokenConfig, TrustSource,
 };
 use crate::source::read_text;
-use crate::typed::{ADMIN_LISTENER, Listener};
+use crate::typed::Listener;
 
 /// Kafka's own classes, which do what Klamm does.
 const OWN_CLASSES: [(&str, &[&str]); 4] = [
@@ -94,15 +94,16 @@ impl Resolver<'_> {
         }))
     }
 
-    /// The TLS settings of the admin port. It has TLS if one of them is set with its prefix: the
+    /// The TLS settings of an HTTP port. It has TLS if one of them is set with its prefix: the
     /// keystore for clients must not change how metrics are scraped.
-    pub(super) fn admin_tls(
+    pub(super) fn http_tls(
         &self,
+        name: &str,
         of_clients: &[Listener],
     ) -> Result<Option<TlsConfig>, Impossible> {
         let settings = OfListener {
             resolver: self,
-            listener: ADMIN_LISTENER.to_lowercase(),
+            listener: name.to_lowercase(),
         };
         let prefix = format!("listener.name.{}.ssl.", settings.listener);
         let is_given = self
@@ -111,7 +112,7 @@ impl Resolver<'_> {
             .keys()
             .any(|name| name.starts_with(&prefix));
         // A listener for clients may have had this name before.
-        let is_taken = of_clients.iter().any(|other| other.name == ADMIN_LISTENER);
+        let is_taken = of_clients.iter().any(|other| other.name == name);
         if !is_given || is_taken {
             return Ok(None);
         }

@@ -78,6 +78,10 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.admin.metrics", "restricted")
         .valid(Valid::OneOf(&["restricted", "open"]))
         .says("Who may read metrics from other machines if there is an authorizer: users with the permission Describe on the cluster, or, with `open`, everybody."),
+    setting("klamm.http.listeners", Kind::List, Some("127.0.0.1:8080"))
+        .says("Where the [web console](console.md) and its HTTP API are served, as `host:port`, separated by commas. An empty host means all addresses, port 0 any free port, and an empty value turns the console off. They have TLS if `listener.name.http.ssl.keystore.location` is set. If a configured port is in use, the broker does not start; if the default port is in use, it warns and continues without."),
+    setting("klamm.http.host.names", Kind::List, Some(""))
+        .says("Further host names under which browsers may open a console without TLS, such as that of a proxy. IP addresses, `localhost`, the machine's name and the hosts of its listeners always work. Other names are rejected, because any web site could point its own name at the console."),
     string("klamm.log.level", "info")
         .valid(Valid::NonEmpty)
         .says("Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`, or levels by module such as `info,klamm_storage=debug`."),

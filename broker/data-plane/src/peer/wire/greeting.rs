@@ -30,7 +30,7 @@ const REMOVAL: u8 = 2;
 /// Level 2 tells which entries start a segment ([`Format::Two`]), and adds unclean elections. Level
 /// 3 adds the state of the archive ([`Format::Three`]). On level 4, brokers report which of their
 /// replicas should not lead. On level 5, forwarded requests name their client. Level 6 adds
-/// transactions, and level 7 reports and operators' commands.
+/// transactions, level 7 reports and operators' commands, and level 8 requests for the admin port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Levels {
     pub(crate) oldest: u8,
@@ -41,7 +41,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 7,
+        newest: 8,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -56,6 +56,8 @@ impl Levels {
     pub(crate) const TRANSACTIONS: u8 = 6;
     /// The first level on which brokers send reports, and forward operators' commands.
     pub(crate) const OPERATIONS: u8 = 7;
+    /// The first level on which brokers pass on requests for the admin port.
+    pub(crate) const ADMIN_REQUESTS: u8 = 8;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {
@@ -417,9 +419,9 @@ mod tests {
         let error = Greeting::decode(newer.into()).unwrap_err();
         assert_eq!(error, WireError::Format(9));
         let mut newer = payload(&greeting().encode()).to_vec();
-        newer[MAGIC.len() + 1..][..2].copy_from_slice(&[8, 9]);
+        newer[MAGIC.len() + 1..][..2].copy_from_slice(&[9, 10]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 8 to 9, this one 1 to 7";
+        let said = "the other broker supports protocol levels 9 to 10, this one 1 to 8";
         assert!(error.to_string().starts_with(said), "{error}");
     }
 }

@@ -1,11 +1,11 @@
-//! Keeps web pages away from the admin port.
+//! Keeps web pages of other sites away from a port.
 //!
-//! The port has no authentication, and a browser on this machine reaches it. Two headers that a
+//! A port may need no login, and a browser on this machine reaches it. Two headers that a
 //! page cannot forge tell its requests from those of programs:
 //! - `Origin` names the site that a page comes from. Any site but the port itself is rejected.
 //! - `Host` is the name that the browser looked up. A site whose name suddenly resolves to
-//!   127.0.0.1 (DNS rebinding) has its own name there, so over loopback only names that nobody else
-//!   can own are accepted.
+//!   127.0.0.1 (DNS rebinding) has its own name there, so only names that nobody else can own are
+//!   accepted.
 //!
 //! Programs such as Prometheus and curl send no `Origin`, and an address or `localhost` as `Host`.
 
@@ -16,17 +16,18 @@ use hyper::header::{HOST, HeaderValue, ORIGIN};
 use hyper::http::uri::{Authority, Uri};
 
 /// Decides which requests may come from a web page.
-pub(super) struct WebGuard {
-    /// Names of this machine that are accepted over loopback besides `localhost`: `/etc/hosts`
-    /// often maps them to it.
+pub struct WebGuard {
+    /// Names of this machine that are accepted besides `localhost`.
     own_names: Vec<String>,
 }
 
 /// Why a request is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Rejection {
+pub enum Rejection {
+    /// `Origin` names another site.
     #[error("requests from web pages of other sites are rejected origin={0:?}")]
     ForeignOrigin(String),
+    /// `Host` is a name that somebody else may own.
     #[error(
         "over loopback, the host must be an address, localhost or this machine's name host={0:?}; \
          use http://127.0.0.1 with the same port"
@@ -35,11 +36,11 @@ pub(super) enum Rejection {
 }
 
 impl WebGuard {
-    /// `listener_host` is the name in `klamm.admin.listener`.
-    pub(super) fn new(listener_host: &str) -> Self {
+    /// `listener_hosts` are the names of this machine in the settings.
+    pub fn new(listener_hosts: impl IntoIterator<Item = String>) -> Self {
         let machine = rustix::system::uname();
         let machine = machine.nodename().to_string_lossy().into_owned();
-        Self::with_names([listener_host.to_owned(), machine])
+        Self::with_names(listener_hosts.into_iter().chain([machine]))
     }
 
     fn with_names(names: impl IntoIterator<Item = String>) -> Self {
@@ -47,8 +48,8 @@ impl WebGuard {
         Self { own_names }
     }
 
-    /// Checks a request's headers. `is_loopback` says that it was received on a loopback address.
-    pub(super) fn check(&self, headers: &HeaderMap, is_loopback: bool) -> Result<(), Rejection> {
+    /// Checks a request's headers. Without `checks_host`, any `Host` is accepted.
+    pub fn check(&self, headers: &HeaderMap, checks_host: bool) -> Result<(), Rejection> {
         let host = headers.get(HOST);
         if let Some(origin) = headers.get(ORIGIN)
             && !is_same_site(origin, host)
@@ -56,7 +57,7 @@ impl WebGuard {
             return Err(Rejection::ForeignOrigin(printable(origin)));
         }
         match host {
-            Some(host) if is_loopback && !self.is_own(host) => {
+            Some(host) if checks_host && !self.is_own(host) => {
                 Err(Rejection::ForeignHost(printable(host)))
             }
             // Browsers always send one; a request without it comes from a program.
@@ -99,7 +100,7 @@ fn printable(value: &HeaderValue) -> String {
 mod tests {
     use super::*;
 
-    fn check(host: Option<&str>, origin: Option<&str>, is_loopback: bool) -> bool {
+    fn check(host: Option<&str>, origin: Option<&str>, checks_host: bool) -> bool {
         let mut headers = HeaderMap::new();
         for (name, value) in [(HOST, host), (ORIGIN, origin)] {
             if let Some(value) = value {
@@ -108,7 +109,7 @@ mod tests {
             }
         }
         let guard = WebGuard::with_names(["box.lan".to_owned(), String::new()]);
-        guard.check(&headers, is_loopback).is_ok()
+        guard.check(&headers, checks_host).is_ok()
     }
 
     #[test]

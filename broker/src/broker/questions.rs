@@ -1,12 +1,12 @@
-//! Runs functions of the admin port on the data plane, and returns their results to the port's own
-//! thread.
+//! Runs functions of the admin port and the gateway on the data plane, and returns their results to
+//! the threads that have asked.
 
 use std::rc::Rc;
 
 use klamm_data_plane::tasks;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::broker::Broker;
+use super::Broker;
 
 /// A function that runs on the data plane.
 pub(crate) type Question = Box<dyn FnOnce(Rc<Broker>) + Send>;

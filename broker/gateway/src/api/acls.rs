@@ -1,0 +1,139 @@
+//! Lists, adds and removes ACLs.
+
+use klamm_metadata::acl::{CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
+use klamm_protocol::messages::text_of;
+use serde_json::{Value, json};
+
+use crate::acl_names::Named;
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::input::{Fields, malformed, missing};
+
+const SUBJECT: &str = "ACLs";
+
+pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
+    const ANY: i8 = 1;
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(ANY)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ANY)
+        .with_permission_type(ANY);
+    let response = caller.kafka.call_any(&request).await?;
+    ApiError::check(
+        SUBJECT,
+        response.error_code,
+        response.error_message.as_ref(),
+    )?;
+    let acls = response.resources.iter().flat_map(|resource| {
+        resource.acls.iter().map(|acl| {
+            AclCreation::default()
+                .with_resource_type(resource.resource_type)
+                .with_resource_name(resource.resource_name.clone())
+                .with_resource_pattern_type(resource.pattern_type)
+                .with_principal(acl.principal.clone())
+                .with_host(acl.host.clone())
+                .with_operation(acl.operation)
+                .with_permission_type(acl.permission_type)
+        })
+    });
+    let mut acls: Vec<_> = acls.collect();
+    acls.sort_by(|one, other| one.principal.cmp(&other.principal));
+    Ok(to_json(&acls))
+}
+
+pub(super) async fn add(caller: &Caller, fields: Fields) -> Result<Value, ApiError> {
+    let acls = parse_all(fields)?;
+    acls.iter().try_for_each(check_effect)?;
+    let request = CreateAclsRequest::default().with_creations(acls);
+    for result in caller.kafka.call_any(&request).await?.results {
+        ApiError::check(SUBJECT, result.error_code, result.error_message.as_ref())?;
+    }
+    Ok(to_json(&request.creations))
+}
+
+/// Removes exactly the given ACLs: each filter has all fields, so it matches at most one.
+pub(super) async fn remove(caller: &Caller, fields: Fields) -> Result<Value, ApiError> {
+    let acls = parse_all(fields)?;
+    let filters = acls.iter().map(|acl| {
+        DeleteAclsFilter::default()
+            .with_resource_type_filter(acl.resource_type)
+            .with_resource_name_filter(Some(acl.resource_name.clone()))
+            .with_pattern_type_filter(acl.resource_pattern_type)
+            .with_principal_filter(Some(acl.principal.clone()))
+            .with_host_filter(Some(acl.host.clone()))
+            .with_operation(acl.operation)
+            .with_permission_type(acl.permission_type)
+    });
+    let request = DeleteAclsRequest::default().with_filters(filters.collect());
+    let results = caller.kafka.call_any(&request).await?.filter_results;
+    let mut removed = Vec::new();
+    for (acl, result) in acls.into_iter().zip(results) {
+        ApiError::check(SUBJECT, result.error_code, result.error_message.as_ref())?;
+        if let Some(found) = result.matching_acls.first() {
+            ApiError::check(SUBJECT, found.error_code, found.error_message.as_ref())?;
+            removed.push(acl);
+        }
+    }
+    Ok(to_json(&removed))
+}
+
+fn parse_all(mut fields: Fields) -> Result<Vec<AclCreation>, ApiError> {
+    let acls = fields.list("acls")?.into_iter();
+    fields.end()?;
+    acls.map(|acl| parse(Fields::of("an ACL", acl)?)).collect()
+}
+
+fn parse(mut fields: Fields) -> Result<AclCreation, ApiError> {
+    fn named<T: Named>(fields: &mut Fields, field: &str) -> Result<T, ApiError> {
+        T::parse(field, &fields.required(field)?).map_err(malformed)
+    }
+    let resource: ResourceType = named(&mut fields, "resource")?;
+    let of_cluster = (resource == ResourceType::Cluster).then(|| CLUSTER_NAME.to_owned());
+    let name = fields.text("name")?.or(of_cluster);
+    let acl = AclCreation::default()
+        .with_resource_type(resource as i8)
+        .with_resource_name(text_of(&name.ok_or_else(|| missing("name"))?))
+        .with_resource_pattern_type(named::<PatternType>(&mut fields, "pattern")? as i8)
+        .with_principal(text_of(&fields.required("principal")?))
+        .with_host(text_of(fields.text("host")?.as_deref().unwrap_or("*")))
+        .with_operation(named::<Operation>(&mut fields, "operation")? as i8)
+        .with_permission_type(named::<Permission>(&mut fields, "permission")? as i8);
+    fields.end().map(|()| acl)
+}
+
+/// Refuses an ACL that brokers would accept, although it can never apply.
+fn check_effect(acl: &AclCreation) -> Result<(), ApiError> {
+    let resource = ResourceType::from_wire(acl.resource_type).expect("it was parsed");
+    let operation = Operation::from_wire(acl.operation).expect("it was parsed");
+    if operation != Operation::All && !resource.operations().contains(&operation) {
+        let (resource, operation) = (resource.name(), operation.name());
+        let text = format!("the resource {resource} has no operation {operation}");
+        return Err(malformed(text));
+    }
+    let is_prefix = acl.resource_pattern_type == PatternType::Prefixed as i8;
+    match is_prefix && acl.resource_name.as_str() == "*" {
+        true => Err(malformed("* already means all names, and is no prefix")),
+        false => Ok(()),
+    }
+}
+
+fn to_json(acls: &[AclCreation]) -> Value {
+    let acls = acls.iter().map(|acl| {
+        json!({
+            "principal": acl.principal.as_str(),
+            "permission": Permission::from_wire(acl.permission_type).map(Named::name),
+            "operation": Operation::from_wire(acl.operation).map(Named::name),
+            "resource": ResourceType::from_wire(acl.resource_type).map(Named::name),
+            "name": acl.resource_name.as_str(),
+            "pattern": PatternType::from_wire(acl.resource_pattern_type).map(Named::name),
+            "host": acl.host.as_str(),
+        })
+    });
+    json!({ "acls": acls.collect::<Vec<_>>() })
+}

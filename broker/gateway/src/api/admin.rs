@@ -1,0 +1,118 @@
+//! Passes requests on to the admin ports of the brokers, which check the caller's permissions.
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use klamm_data_plane::peer::{AdminRequest, AdminResponse};
+use klamm_model::BrokerId;
+use serde_json::{Value, json};
+
+use super::route::AdminRoute;
+use crate::caller::Caller;
+use crate::error::{ApiError, Unreachable};
+use crate::http::response::{self, Response};
+use crate::input::{BODY_BYTES_MAX, read_body};
+use crate::kafka::{CALL_TIME, PART_TIME, within};
+
+pub(super) async fn relay(
+    caller: &Caller,
+    route: AdminRoute,
+    head: &Parts,
+    body: Incoming,
+) -> Result<Response, ApiError> {
+    let target = head.uri.path_and_query().map_or("", |all| all.as_str());
+    let request = AdminRequest {
+        client: caller.kafka.client.clone(),
+        method: head.method.to_string(),
+        target: target.trim_start_matches("/v1").to_owned(),
+        body: read_body(body, BODY_BYTES_MAX).await?,
+    };
+    let (own, host) = (caller.cluster().own, &caller.gateway().host);
+    let response = match route {
+        AdminRoute::OfEach => return of_each(caller, &request).await,
+        AdminRoute::Own | AdminRoute::Table => {
+            within(CALL_TIME, own, host.ask_admin(own, request)).await?
+        }
+        AdminRoute::Replays => of_controller(caller, request).await?,
+    };
+    let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY);
+    let body = match serde_json::from_slice(&response.body) {
+        _ if route == AdminRoute::Table && status.is_success() => {
+            json!({ "definition": text(&response.body) })
+        }
+        Ok(Value::Array(replays)) => {
+            json!({ "replays": replays, "unreachable": caller.kafka.unreachable() })
+        }
+        Ok(Value::Object(mut fields)) => {
+            if !status.is_success() && !fields.contains_key("error") {
+                fields.insert("error".to_owned(), reasons(fields.get("reasons")).into());
+            }
+            fields.into()
+        }
+        _ => return Err(error(&response)),
+    };
+    Ok(response::json(status, &body))
+}
+
+/// Only the controller changes replays and knows their progress. Any broker can list them.
+async fn of_controller(caller: &Caller, request: AdminRequest) -> Result<AdminResponse, ApiError> {
+    let (cluster, host) = (caller.cluster(), &caller.gateway().host);
+    let ask = |time, broker| within(time, broker, host.ask_admin(broker, request.clone()));
+    if request.method != Method::GET.as_str() {
+        let none = || ApiError::Unavailable("there is no controller at the moment".to_owned());
+        return Ok(ask(CALL_TIME, cluster.controller.ok_or_else(none)?).await?);
+    }
+    match ask(PART_TIME, cluster.controller.unwrap_or(cluster.own)).await {
+        Ok(response) => Ok(response),
+        Err(error) => {
+            caller.kafka.note(error);
+            Ok(ask(CALL_TIME, cluster.own).await?)
+        }
+    }
+}
+
+async fn of_each(caller: &Caller, request: &AdminRequest) -> Result<Response, ApiError> {
+    let host = &caller.gateway().host;
+    let ask = async |broker: BrokerId| {
+        let response = within(PART_TIME, broker, host.ask_admin(broker, request.clone())).await;
+        (broker, response)
+    };
+    let mut brokers: Vec<Value> = Vec::new();
+    for (broker, response) in join_all(caller.brokers().into_iter().map(ask)).await {
+        match response.map(|response| (serde_json::from_slice(&response.body), response)) {
+            Ok((Ok(body), AdminResponse { status: 200, .. })) => brokers.push(body),
+            Ok((_, response)) => match error(&response) {
+                ApiError::Unavailable(reason) => caller.kafka.note(Unreachable { broker, reason }),
+                refusal => return Err(refusal),
+            },
+            Err(error) => caller.kafka.note(error),
+        }
+    }
+    let body = json!({ "brokers": brokers, "unreachable": caller.kafka.unreachable() });
+    Ok(response::json(StatusCode::OK, &body))
+}
+
+/// The error for a response in plain text.
+fn error(response: &AdminResponse) -> ApiError {
+    let text = text(&response.body);
+    match response.status {
+        400 | 405 => ApiError::Malformed(text),
+        401 | 403 => ApiError::Denied(text),
+        404 => ApiError::NotFound(text),
+        409 => ApiError::Refused(text),
+        _ => ApiError::Unavailable(text),
+    }
+}
+
+fn text(body: &Bytes) -> String {
+    String::from_utf8_lossy(body).trim_end().to_owned()
+}
+
+/// The texts of the `reasons` in a response.
+fn reasons(reasons: Option<&Value>) -> String {
+    let reasons = reasons.and_then(Value::as_array).into_iter().flatten();
+    let texts: Vec<_> = reasons.filter_map(|one| one["text"].as_str()).collect();
+    texts.join("; ")
+}

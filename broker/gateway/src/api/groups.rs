@@ -1,0 +1,200 @@
+//! Consumer groups with their members and offsets.
+
+mod changes;
+mod lag;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use klamm_metadata::acl::Resource;
+use klamm_model::BrokerId;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use klamm_protocol::messages::{GroupId, text_of};
+use klamm_view::assignment;
+use serde_json::{Value, json};
+
+pub(super) use self::changes::{delete, reset};
+use self::lag::Lags;
+use crate::caller::Caller;
+use crate::error::{ApiError, Unreachable, code_of};
+use crate::kafka::{PART_TIME, PartitionId, group_id};
+
+/// A group, as its coordinator describes it.
+struct Group {
+    described: DescribedGroup,
+    committed: BTreeMap<PartitionId, i64>,
+    /// The member that consumes each partition.
+    owners: BTreeMap<PartitionId, String>,
+}
+
+pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, ApiError> {
+    let kafka = &caller.kafka;
+    let brokers = caller.brokers().into_iter();
+    let requests = brokers.map(|broker| (broker, ListGroupsRequest::default()));
+    let mut groups = Vec::new();
+    for (broker, response) in kafka.gather(PART_TIME, requests).await {
+        if response.error_code != 0 {
+            let reason = code_of(response.error_code).message().to_owned();
+            kafka.note(Unreachable { broker, reason });
+        }
+        let names = response.groups.into_iter().map(|one| one.group_id);
+        match Group::read(caller, broker, names.collect()).await {
+            Ok(found) => groups.extend(found.into_iter().flatten()),
+            Err(error) => kafka.note(error),
+        }
+    }
+    groups.retain(|group| group.exists() && topic.is_none_or(|one| group.topics().contains(one)));
+    groups.sort_by(|one, other| one.name().cmp(other.name()));
+    groups.dedup_by(|one, other| one.name() == other.name());
+    let lags = Lags::measure(caller, &groups).await?;
+    let groups: Vec<_> = groups
+        .iter()
+        .map(|one| one.summary(caller, &lags))
+        .collect();
+    Ok(json!({ "groups": groups, "unreachable": kafka.unreachable() }))
+}
+
+pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiError> {
+    let group = Group::find(caller, coordinator(caller, name).await?, name).await?;
+    if !group.exists() {
+        return Err(ApiError::NotFound(format!("there is no group {name}")));
+    }
+    let lags = Lags::measure(caller, std::slice::from_ref(&group)).await?;
+    let rows = lags.of(&group).into_iter().map(|lag| {
+        json!({
+            "topic": *lag.id.0,
+            "partition": lag.id.1,
+            "committed": lag.committed,
+            "begin": lag.bounds.map(|bounds| bounds.begin),
+            "end": lag.bounds.map(|bounds| bounds.end),
+            "lag": lag.records(),
+            "lag_seconds": lag.seconds,
+            "member": group.owners.get(lag.id),
+        })
+    });
+    let mut described = group.summary(caller, &lags);
+    described["members"] = group.described.members.iter().map(member).collect();
+    described["partitions"] = rows.collect();
+    described["unreachable"] = caller.kafka.unreachable();
+    Ok(described)
+}
+
+async fn coordinator(caller: &Caller, group: &str) -> Result<BrokerId, ApiError> {
+    let request = FindCoordinatorRequest::default().with_key(text_of(group));
+    let response = caller.kafka.call_any(&request).await?;
+    ApiError::check(&format!("group {group}"), response.error_code, None)?;
+    Ok(BrokerId(response.node_id.0))
+}
+
+fn member(member: &DescribedGroupMember) -> Value {
+    let partitions = assignment::parse(&member.member_assignment).map(|all| {
+        let names = all.iter().map(|(topic, index)| format!("{topic}-{index}"));
+        names.collect::<Vec<_>>()
+    });
+    json!({
+        "member": member.member_id.as_str(),
+        "client_id": member.client_id.as_str(),
+        "host": member.client_host.trim_start_matches('/'),
+        "partitions": partitions,
+    })
+}
+
+impl Group {
+    async fn find(caller: &Caller, coordinator: BrokerId, name: &str) -> Result<Self, ApiError> {
+        let mut found = Self::read(caller, coordinator, vec![group_id(name)]).await?;
+        let group = found.pop().unwrap_or(Err(ErrorCode::GroupIdNotFound));
+        group.map_err(|code| ApiError::of_kafka(&format!("group {name}"), code, None))
+    }
+
+    async fn read(
+        caller: &Caller,
+        coordinator: BrokerId,
+        names: Vec<GroupId>,
+    ) -> Result<Vec<Result<Self, ErrorCode>>, Unreachable> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let of_all_topics = names.iter().map(|name| {
+            OffsetFetchRequestGroup::default()
+                .with_group_id(name.clone())
+                .with_topics(None)
+        });
+        let request = OffsetFetchRequest::default().with_groups(of_all_topics.collect());
+        let offsets = caller.kafka.call(coordinator, &request).await?.groups;
+        let offsets = offsets.into_iter().map(|one| (one.group_id.clone(), one));
+        let mut offsets: BTreeMap<_, _> = offsets.collect();
+        let request = DescribeGroupsRequest::default().with_groups(names);
+        let described = caller.kafka.call(coordinator, &request).await?.groups;
+        let groups = described.into_iter().map(|described| {
+            let offsets = offsets.remove(&described.group_id).unwrap_or_default();
+            match (described.error_code, offsets.error_code) {
+                (0, 0) => Ok(Self::new(described, offsets)),
+                (0, code) | (code, _) => Err(code_of(code)),
+            }
+        });
+        Ok(groups.collect())
+    }
+
+    fn new(described: DescribedGroup, offsets: OffsetFetchResponseGroup) -> Self {
+        let mut committed = BTreeMap::new();
+        for topic in offsets.topics {
+            let name: Rc<str> = topic.name.as_str().into();
+            for one in topic
+                .partitions
+                .iter()
+                .filter(|one| one.committed_offset >= 0)
+            {
+                committed.insert((name.clone(), one.partition_index), one.committed_offset);
+            }
+        }
+        let mut owners = BTreeMap::new();
+        for member in &described.members {
+            let assigned = assignment::parse(&member.member_assignment);
+            for (topic, index) in assigned.unwrap_or_default() {
+                owners.insert((topic.into(), index), member.member_id.to_string());
+            }
+        }
+        Self {
+            described,
+            committed,
+            owners,
+        }
+    }
+
+    fn name(&self) -> &str {
+        self.described.group_id.as_str()
+    }
+
+    fn exists(&self) -> bool {
+        self.described.group_state.as_str() != "Dead"
+    }
+
+    /// The topics for which the group has offsets or members.
+    fn topics(&self) -> BTreeSet<&str> {
+        let partitions = self.committed.keys().chain(self.owners.keys());
+        partitions.map(|(topic, _)| &**topic).collect()
+    }
+
+    fn summary(&self, caller: &Caller, lags: &Lags) -> Value {
+        let lags = lags.of(self);
+        let topics: BTreeSet<&str> = lags.iter().map(|lag| &*lag.id.0).collect();
+        let (records, seconds) = lag::total(&lags);
+        json!({
+            "group": self.name(),
+            "state": self.described.group_state.as_str(),
+            "kind": self.described.protocol_type.as_str(),
+            "assignor": self.described.protocol_data.as_str(),
+            "members": self.described.members.len(),
+            "topics": topics,
+            "lag": records,
+            "lag_seconds": seconds,
+            "may": caller.operations(Resource::group(self.name())),
+        })
+    }
+}

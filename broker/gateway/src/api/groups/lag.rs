@@ -1,0 +1,129 @@
+//! How far groups are behind, in records and in seconds.
+//!
+//! The lag in seconds is the age of the oldest record that a group has not consumed. It is read
+//! from that record, so it is exact, and needs no history of offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use klamm_metadata::acl::{Operation, Resource};
+use tokio::time::{Instant, timeout_at};
+
+use super::Group;
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::kafka::{Bounds, Isolation, PartitionId, Topic};
+
+/// How long records are read for one response. The ages of the others stay unknown.
+const READING_TIME: Duration = Duration::from_secs(3);
+/// Records that are read at a time.
+const READS_MAX: usize = 4;
+
+/// What is needed to compute the lags of some groups.
+pub(super) struct Lags {
+    topics: BTreeMap<Rc<str>, Topic>,
+    bounds: BTreeMap<PartitionId, Bounds>,
+    /// The age in seconds of the first record from each committed offset on.
+    ages: BTreeMap<(PartitionId, i64), i64>,
+}
+
+/// The lag of a group in one partition.
+pub(super) struct Lag<'a> {
+    pub(super) id: &'a PartitionId,
+    pub(super) committed: Option<i64>,
+    pub(super) bounds: Option<Bounds>,
+    pub(super) seconds: Option<i64>,
+}
+
+impl Lags {
+    pub(super) async fn measure(caller: &Caller, groups: &[Group]) -> Result<Self, ApiError> {
+        let wanted: BTreeSet<_> = groups.iter().flat_map(Group::topics).collect();
+        let mut topics = caller.kafka.topics().await?;
+        topics.retain(|name, _| wanted.contains(&**name));
+        let partitions: Vec<_> = topics.values().flat_map(|one| &one.partitions).collect();
+        let bounds = caller.kafka.bounds(&partitions, Isolation::Uncommitted);
+        let mut lags = Self {
+            bounds: bounds.await,
+            topics,
+            ages: BTreeMap::new(),
+        };
+        let committed = groups.iter().flat_map(|group| &group.committed);
+        let deadline = Instant::now() + READING_TIME;
+        let ages = stream::iter(committed.collect::<BTreeSet<_>>())
+            .map(async |(id, offset)| {
+                let age = lags.age(caller, id, *offset, deadline).await;
+                Some(((id.clone(), *offset), age?))
+            })
+            .buffer_unordered(READS_MAX);
+        let ages: Vec<_> = ages.collect().await;
+        lags.ages = ages.into_iter().flatten().collect();
+        Ok(lags)
+    }
+
+    async fn age(
+        &self,
+        caller: &Caller,
+        id: &PartitionId,
+        committed: i64,
+        deadline: Instant,
+    ) -> Option<i64> {
+        let Bounds { begin, end } = *self.bounds.get(id)?;
+        let next = committed.max(begin);
+        if next >= end {
+            return Some(0);
+        }
+        if Instant::now() >= deadline || !caller.may(Operation::Read, Resource::topic(&id.0)) {
+            return None;
+        }
+        let partition = self.topics.get(&id.0)?.partition(id.1).ok()?;
+        let record = timeout_at(deadline, caller.kafka.first_record(partition, next)).await;
+        let Some(record) = record.ok()?.ok()? else {
+            return Some(0);
+        };
+        // A record without a timestamp has -1.
+        let written = Some(record.timestamp.millis()).filter(|millis| *millis >= 0)?;
+        Some((caller.gateway().clock.wall().millis() - written).max(0) / 1_000)
+    }
+
+    /// The lags of a group in all partitions of its topics.
+    pub(super) fn of(&self, group: &Group) -> Vec<Lag<'_>> {
+        let topics = group.topics().into_iter();
+        let topics = topics.filter_map(|name| self.topics.get(name));
+        let lags = topics.flat_map(|topic| &topic.partitions).map(|partition| {
+            let id = &partition.id;
+            let committed = group.committed.get(id).copied();
+            let age = committed.and_then(|offset| self.ages.get(&(id.clone(), offset)));
+            Lag {
+                id,
+                committed,
+                bounds: self.bounds.get(id).copied(),
+                seconds: age.copied(),
+            }
+        });
+        lags.collect()
+    }
+}
+
+impl Lag<'_> {
+    pub(super) fn records(&self) -> Option<i64> {
+        Some((self.bounds?.end - self.committed?).max(0))
+    }
+
+    /// An empty partition adds no lag, even without a committed offset.
+    fn zero_if_empty(&self) -> Option<i64> {
+        self.bounds.filter(|one| one.begin == one.end).map(|_| 0)
+    }
+}
+
+/// The lag of a whole group in records and in seconds, as far as it is known in all partitions.
+pub(super) fn total(lags: &[Lag<'_>]) -> (Option<i64>, Option<i64>) {
+    if lags.iter().all(|lag| lag.committed.is_none()) {
+        return (None, None);
+    }
+    let records = lags.iter().map(|lag| lag.records().or(lag.zero_if_empty()));
+    let mut seconds = lags.iter().map(|lag| lag.seconds.or(lag.zero_if_empty()));
+    let oldest = seconds.try_fold(0, |oldest: i64, seconds| Some(oldest.max(seconds?)));
+    (records.sum(), oldest)
+}

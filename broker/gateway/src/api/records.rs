@@ -1,0 +1,114 @@
+//! Single records: produces one, and returns the exact bytes of one.
+
+use hyper::StatusCode;
+use hyper::body::{Body, Incoming};
+use klamm_data_plane::entropy;
+use klamm_model::Timestamp;
+use klamm_model::record_batch::{BatchBuilder, RecordBatch};
+use klamm_protocol::client::produce_request::{
+    PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use klamm_view::partitioner;
+use klamm_view::record::Input;
+use serde_json::{Value, json};
+
+use super::route::RecordPart;
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::gateway::in_background;
+use crate::http::response::{self, Response};
+use crate::input::{BODY_BYTES_MAX, malformed, read_body};
+use crate::kafka::{CHANGE_MS, Partition, Topic, topic_name};
+
+/// The largest record in its JSON form.
+const RECORD_BYTES_MAX: usize = 32 << 20;
+
+/// Writes one record. The request is not repeated after a failure, since that could write the
+/// record twice.
+pub(super) async fn produce(
+    caller: &Caller,
+    name: &str,
+    body: Incoming,
+) -> Result<Value, ApiError> {
+    const ALL_REPLICAS: i16 = -1;
+    let topic = caller.kafka.topic(name).await?;
+    let _turn = match body.size_hint().upper() {
+        Some(bytes) if bytes <= BODY_BYTES_MAX as u64 => None,
+        _ => Some(caller.gateway().large_record.lock().await),
+    };
+    let body = read_body(body, RECORD_BYTES_MAX).await?;
+    let input = in_background(move || Input::parse(&body)).await;
+    let input = input.map_err(malformed)?;
+    let partition = partition_for(&input, &topic)?;
+    let now = caller.gateway().clock.wall();
+    let batch = in_background(move || batch_of(&input, now).to_bytes()).await;
+    let data = PartitionProduceData::default()
+        .with_index(partition.number())
+        .with_records(Some(batch));
+    let data = TopicProduceData::default()
+        .with_name(topic_name(name))
+        .with_partition_data(vec![data]);
+    let request = ProduceRequest::default()
+        .with_acks(ALL_REPLICAS)
+        .with_timeout_ms(CHANGE_MS)
+        .with_topic_data(vec![data]);
+    let response = caller.kafka.call(partition.leader()?, &request).await;
+    let response = response.map_err(|error| {
+        ApiError::Unavailable(format!("{error}; the record may have been written"))
+    })?;
+    let topics = response.responses.into_iter();
+    let result = topics.flat_map(|one| one.partition_responses).next();
+    let result = result.unwrap_or_default();
+    ApiError::check(
+        &partition.name(),
+        result.error_code,
+        result.error_message.as_ref(),
+    )?;
+    Ok(json!({ "topic": name, "partition": partition.number(), "offset": result.base_offset }))
+}
+
+/// The partition that Java's client would choose.
+fn partition_for<'a>(input: &Input, topic: &'a Topic) -> Result<&'a Partition, ApiError> {
+    let count = i32::try_from(topic.partitions.len()).expect("numbers of partitions have 31 bits");
+    match (input.partition, &input.key) {
+        (Some(number), _) => topic.partition(number),
+        (None, Some(key)) => topic.partition(partitioner::murmur2(key, count)),
+        (None, None) => {
+            let first = entropy::seed() as usize % topic.partitions.len();
+            let (before, from) = topic.partitions.split_at(first);
+            let led = from.iter().chain(before).find(|one| one.leader.is_some());
+            Ok(led.unwrap_or(&from[0]))
+        }
+    }
+}
+
+fn batch_of(input: &Input, now: Timestamp) -> RecordBatch {
+    let headers = input.headers.iter();
+    let headers = headers.map(|(name, value)| (name.as_str(), value.as_deref()));
+    let mut builder = BatchBuilder::new();
+    builder.append(
+        input.timestamp.map_or(now, Timestamp),
+        input.key.as_deref(),
+        input.value.as_deref(),
+        &headers.collect::<Vec<_>>(),
+    );
+    builder.build()
+}
+
+pub(super) async fn download(caller: &Caller, part: RecordPart) -> Result<Response, ApiError> {
+    let topic = caller.kafka.topic(&part.topic).await?;
+    let (partition, offset) = (topic.partition(part.partition)?, part.offset);
+    let name = partition.name();
+    let record = caller.kafka.first_record(partition, offset).await?;
+    let record = record.filter(|record| record.offset.get() == offset);
+    let absent = |what| ApiError::NotFound(format!("{name} has no {what} at offset {offset}"));
+    let record = record.ok_or_else(|| absent("record"))?;
+    let (kind, bytes) = match part.is_key {
+        true => ("key", record.key),
+        false => ("value", record.value),
+    };
+    let bytes = bytes.ok_or_else(|| absent(kind))?;
+    let mut response = response::whole(StatusCode::OK, "application/octet-stream", bytes);
+    response::offer_as_file(&mut response, &format!("{name}-{offset}-{kind}.bin"));
+    Ok(response)
+}

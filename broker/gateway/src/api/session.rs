@@ -1,0 +1,84 @@
+//! Signing in and out, and who the user is.
+
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, SET_COOKIE};
+use hyper::{HeaderMap, StatusCode};
+use klamm_data_plane::entropy;
+use klamm_identity::http::HttpLogin;
+use klamm_metadata::acl::Resource;
+use serde_json::json;
+
+use super::route::SessionAction;
+use crate::caller::{Caller, Cookie, Visitor};
+use crate::error::ApiError;
+use crate::http::response::{self, Response};
+use crate::input::{Fields, read_body};
+
+/// The largest login. Strangers can send one.
+const LOGIN_BYTES_MAX: usize = 64 << 10;
+
+pub(super) async fn serve(
+    visitor: Visitor,
+    action: SessionAction,
+    headers: &HeaderMap,
+    body: Incoming,
+) -> Result<Response, ApiError> {
+    let cookie = Cookie::of(headers);
+    let (gateway, has_tls) = (visitor.gateway.clone(), visitor.peer.has_tls);
+    let earlier = cookie.token(headers);
+    let (mut response, token) = match action {
+        SessionAction::Show => match visitor.clone().identify(headers).await {
+            Ok(caller) => return Ok(describe(&visitor, Some(&caller))),
+            Err(error) if headers.contains_key(AUTHORIZATION) => return Err(error),
+            // The page learns here that the session has ended, so its cookie can go.
+            Err(_) => {
+                let caller = visitor.clone().without_login().ok();
+                (describe(&visitor, caller.as_ref()), None)
+            }
+        },
+        SessionAction::SignIn => {
+            let login = login(Fields::parse(&read_body(body, LOGIN_BYTES_MAX).await?)?)?;
+            let session = visitor.log_in(login).await?;
+            let (token, now) = (entropy::random_bytes(), gateway.clock.wall());
+            gateway.sessions.borrow_mut().insert(token, session, now);
+            let caller = visitor.clone().with_session(token)?;
+            (describe(&visitor, Some(&caller)), Some(token))
+        }
+        SessionAction::SignOut => (response::json(StatusCode::OK, &json!({})), None),
+    };
+    if let Some(earlier) = earlier {
+        gateway.sessions.borrow_mut().remove(&earlier);
+    }
+    if token.or(earlier).is_some() {
+        let header = cookie.header(token.as_ref(), has_tls);
+        response.headers_mut().insert(SET_COOKIE, header);
+    }
+    Ok(response)
+}
+
+fn login(mut fields: Fields) -> Result<HttpLogin, ApiError> {
+    let login = match fields.text("token")? {
+        Some(token) => HttpLogin::with_token(token.trim()),
+        None => {
+            let (user, password) = (fields.required("user")?, fields.required("password")?);
+            HttpLogin::with_password(user.as_bytes(), password.as_bytes())
+        }
+    };
+    fields.end().map(|()| login)
+}
+
+/// Strangers learn nothing about the cluster.
+fn describe(visitor: &Visitor, caller: Option<&Caller>) -> Response {
+    let cluster = &visitor.cluster;
+    let body = json!({
+        "user": caller.map(|caller| caller.principal.to_string()),
+        "signed_in": caller.is_some_and(Caller::has_logged_in),
+        "can_sign_in": visitor.peer.can_log_in(),
+        "authorizer": cluster.authorizer.is_some(),
+        "may": caller.map(|caller| caller.operations(Resource::CLUSTER)).unwrap_or_default(),
+        "broker": caller.map(|_| cluster.own.0),
+        "cluster": caller.and(cluster.image.cluster_id()),
+        "version": caller.map(|_| env!("CARGO_PKG_VERSION")),
+    });
+    response::json(StatusCode::OK, &body)
+}

@@ -1,0 +1,113 @@
+//! Creates, changes and deletes topics.
+
+use klamm_protocol::messages::create_partitions_request::{
+    CreatePartitionsRequest, CreatePartitionsTopic,
+};
+use klamm_protocol::messages::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use klamm_protocol::messages::{StrBytes, text_of};
+use serde_json::{Value, json};
+
+use super::TOPIC_RESOURCE;
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::input::{Fields, missing};
+use crate::kafka::{CHANGE_MS, topic_name};
+
+pub(crate) async fn create(caller: &Caller, mut fields: Fields) -> Result<Value, ApiError> {
+    let name = fields.required("topic")?;
+    let configs = match fields.value("configs") {
+        Some(configs) => Fields::of("configs", configs)?.into_texts()?,
+        None => Vec::new(),
+    };
+    let configs = configs.iter().map(|(name, value)| {
+        CreatableTopicConfig::default()
+            .with_name(text_of(name))
+            .with_value(value.as_deref().map(text_of))
+    });
+    // -1 stands for the default of the brokers.
+    let topic = CreatableTopic::default()
+        .with_name(topic_name(&name))
+        .with_num_partitions(fields.number("partitions")?.unwrap_or(-1))
+        .with_replication_factor(fields.number("replication")?.unwrap_or(-1))
+        .with_configs(configs.collect());
+    fields.end()?;
+    let request = CreateTopicsRequest::default()
+        .with_topics(vec![topic])
+        .with_timeout_ms(CHANGE_MS);
+    let response = caller.kafka.call_any(&request).await?;
+    let errors = response.topics.into_iter();
+    let errors = errors.map(|one| (one.error_code, one.error_message));
+    outcome(&name, errors, "created")
+}
+
+pub(crate) async fn delete(caller: &Caller, name: &str) -> Result<Value, ApiError> {
+    let request = DeleteTopicsRequest::default()
+        .with_topic_names(vec![topic_name(name)])
+        .with_timeout_ms(CHANGE_MS);
+    let response = caller.kafka.call_any(&request).await?;
+    let errors = response.responses.into_iter();
+    let errors = errors.map(|one| (one.error_code, one.error_message));
+    outcome(name, errors, "deleted")
+}
+
+pub(crate) async fn grow(
+    caller: &Caller,
+    name: &str,
+    mut fields: Fields,
+) -> Result<Value, ApiError> {
+    let count = fields.number("partitions")?;
+    let count = count.ok_or_else(|| missing("partitions"))?;
+    fields.end()?;
+    let topic = CreatePartitionsTopic::default()
+        .with_name(topic_name(name))
+        .with_count(count)
+        .with_assignments(None);
+    let request = CreatePartitionsRequest::default()
+        .with_topics(vec![topic])
+        .with_timeout_ms(CHANGE_MS);
+    let response = caller.kafka.call_any(&request).await?;
+    let errors = response.results.into_iter();
+    let errors = errors.map(|one| (one.error_code, one.error_message));
+    outcome(name, errors, &format!("has {count} partitions"))
+}
+
+pub(crate) async fn configure(
+    caller: &Caller,
+    name: &str,
+    fields: Fields,
+) -> Result<Value, ApiError> {
+    const SET: i8 = 0;
+    const DELETE: i8 = 1;
+    let configs = fields.into_texts()?.into_iter().map(|(name, value)| {
+        AlterableConfig::default()
+            .with_name(text_of(&name))
+            .with_config_operation(if value.is_some() { SET } else { DELETE })
+            .with_value(value.as_deref().map(text_of))
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(TOPIC_RESOURCE)
+        .with_resource_name(text_of(name))
+        .with_configs(configs.collect());
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = caller.kafka.call_any(&request).await?;
+    let errors = response.responses.into_iter();
+    let errors = errors.map(|one| (one.error_code, one.error_message));
+    outcome(name, errors, "changed")
+}
+
+fn outcome(
+    topic: &str,
+    errors: impl Iterator<Item = (i16, Option<StrBytes>)>,
+    result: &str,
+) -> Result<Value, ApiError> {
+    for (code, message) in errors {
+        ApiError::check(&format!("topic {topic}"), code, message.as_ref())?;
+    }
+    Ok(json!({ "topic": topic, "result": result }))
+}

@@ -1,0 +1,205 @@
+//! Identifies the sender of a request: by its `Authorization` header, its cookie or its
+//! certificate, in this order.
+
+mod cookie;
+
+use std::rc::Rc;
+
+use hyper::HeaderMap;
+use hyper::header::AUTHORIZATION;
+use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_identity::http::HttpLogin;
+use klamm_metadata::acl::{Authorizer, Operation, Resource};
+use klamm_model::{BrokerId, Principal};
+
+pub(crate) use self::cookie::Cookie;
+use crate::acl_names::Named;
+use crate::error::ApiError;
+use crate::gateway::{Gateway, not_serving};
+use crate::host::{ClusterState, LoginError};
+use crate::http::Peer;
+use crate::kafka::Kafka;
+use crate::sessions::{Anonymous, Session, Token};
+
+/// The sender of a request, who may not have been identified yet.
+#[derive(Clone)]
+pub(crate) struct Visitor {
+    pub(crate) gateway: Rc<Gateway>,
+    pub(crate) peer: Peer,
+    /// The state when the request arrived.
+    pub(crate) cluster: ClusterState,
+}
+
+/// A visitor that is served.
+pub(crate) struct Caller {
+    pub(crate) visitor: Visitor,
+    pub(crate) principal: Principal,
+    pub(crate) kafka: Kafka,
+    proof: Proof,
+}
+
+/// How a caller has shown who it is.
+enum Proof {
+    /// With a certificate, or not at all.
+    Connection,
+    Header(Session),
+    Cookie(Token),
+}
+
+const SESSION_ENDED: &str = "the session has ended: sign in again";
+
+impl Visitor {
+    pub(crate) async fn identify(self, headers: &HeaderMap) -> Result<Caller, ApiError> {
+        if let Some(header) = headers.get(AUTHORIZATION) {
+            let wrong = || needs_login("the Authorization header must be Basic or Bearer");
+            let login = HttpLogin::parse(header.as_bytes()).ok_or_else(wrong)?;
+            let session = self.log_in(login).await?;
+            return Ok(self.serve_as(session.principal.clone(), Proof::Header(session)));
+        }
+        match Cookie::of(headers).token(headers) {
+            // The user must not continue as anonymous without noticing.
+            Some(token) => self.with_session(token),
+            None => self.without_login(),
+        }
+    }
+
+    /// The caller with this cookie.
+    pub(crate) fn with_session(self, token: Token) -> Result<Caller, ApiError> {
+        let session = self.gateway.sessions.borrow().get(&token).cloned();
+        let now = self.gateway.clock.wall();
+        match session.filter(|session| session.is_valid(&self.cluster.image, now)) {
+            Some(session) => Ok(self.serve_as(session.principal, Proof::Cookie(token))),
+            None => Err(needs_login(SESSION_ENDED)),
+        }
+    }
+
+    /// The caller that the connection stands for.
+    pub(crate) fn without_login(self) -> Result<Caller, ApiError> {
+        let principal = self.peer.principal.clone();
+        let is_admitted = match self.gateway.anonymous {
+            _ if principal != Principal::anonymous() => true,
+            Anonymous::Nowhere => false,
+            Anonymous::Locally => self.peer.is_local,
+            Anonymous::Everywhere => true,
+        };
+        match is_admitted {
+            true => Ok(self.serve_as(principal, Proof::Connection)),
+            false if self.peer.can_log_in() => Err(needs_login("sign in with name and password")),
+            false => Err(ApiError::Forbidden(format!(
+                "a login is needed. {NEEDS_TLS}"
+            ))),
+        }
+    }
+
+    /// Checks a password or token.
+    pub(crate) async fn log_in(&self, login: HttpLogin) -> Result<Session, ApiError> {
+        self.check_privacy()?;
+        let Gateway { host, clock, .. } = &*self.gateway;
+        match host.log_in(login, self.peer.address.ip()).await {
+            Ok(login) => Ok(Session::new(login, &self.cluster.image, clock.wall())),
+            Err(LoginError::Refused) => Err(needs_login("wrong name, password or token")),
+            Err(LoginError::Unavailable) => Err(not_serving()),
+        }
+    }
+
+    /// Refuses a request with a password that others could have read.
+    pub(crate) fn check_privacy(&self) -> Result<(), ApiError> {
+        match self.peer.can_log_in() {
+            true => Ok(()),
+            false => Err(ApiError::Forbidden(format!(
+                "the connection is not encrypted, so others may have read the password: change it. {NEEDS_TLS}"
+            ))),
+        }
+    }
+
+    fn serve_as(self, principal: Principal, proof: Proof) -> Caller {
+        let client = ForwardedClient {
+            principal: principal.clone(),
+            by_token: false,
+            address: self.peer.address,
+        };
+        Caller {
+            kafka: Kafka::new(self.gateway.clone(), self.cluster.own, client),
+            visitor: self,
+            principal,
+            proof,
+        }
+    }
+}
+
+const NEEDS_TLS: &str = "To log in from other machines, set \
+    listener.name.http.ssl.keystore.location on the broker";
+
+fn needs_login(text: &str) -> ApiError {
+    ApiError::NeedsLogin(text.to_owned())
+}
+
+impl Caller {
+    pub(crate) fn gateway(&self) -> &Rc<Gateway> {
+        &self.visitor.gateway
+    }
+
+    pub(crate) fn cluster(&self) -> &ClusterState {
+        &self.visitor.cluster
+    }
+
+    /// All registered brokers, including those that are down.
+    pub(crate) fn brokers(&self) -> Vec<BrokerId> {
+        self.cluster().image.brokers().map(|one| one.id).collect()
+    }
+
+    pub(crate) fn has_logged_in(&self) -> bool {
+        !matches!(self.proof, Proof::Connection)
+    }
+
+    /// Checks the login again, for requests that last long.
+    pub(crate) async fn check_login(&self) -> Result<(), ApiError> {
+        let gateway = self.gateway();
+        let session = match &self.proof {
+            Proof::Connection => return Ok(()),
+            Proof::Header(session) => Some(session.clone()),
+            Proof::Cookie(token) => gateway.sessions.borrow().get(token).cloned(),
+        };
+        let image = gateway.cluster().await?.image;
+        match session.is_some_and(|session| session.is_valid(&image, gateway.clock.wall())) {
+            true => Ok(()),
+            false => Err(needs_login(SESSION_ENDED)),
+        }
+    }
+
+    /// Whether the ACLs allow an operation. This only avoids requests that would be refused and
+    /// fill the audit log: the brokers decide for each request.
+    pub(crate) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let cluster = self.cluster();
+        let Some(config) = cluster.authorizer.as_ref().filter(|config| config.enforces) else {
+            return true;
+        };
+        let authorizer = Authorizer {
+            acls: cluster.image.acls(),
+            settings: &config.settings,
+        };
+        let address = self.visitor.peer.address.ip();
+        let verdict = authorizer.decide(&self.principal, address, operation, resource);
+        verdict.is_allowed
+    }
+
+    /// The names of the operations that the caller [may](Self::may) perform.
+    pub(crate) fn operations(&self, resource: Resource<'_>) -> Vec<String> {
+        let all = resource.resource_type.operations().iter().copied();
+        let allowed = all.filter(|operation| self.may(*operation, resource));
+        allowed.map(Named::name).collect()
+    }
+
+    /// Asks an anonymous caller to log in instead of refusing it, if it can.
+    pub(crate) fn explain(&self, error: ApiError) -> ApiError {
+        match error {
+            ApiError::Denied(text) if self.principal == Principal::anonymous() => {
+                match self.visitor.peer.can_log_in() {
+                    true => ApiError::NeedsLogin(text),
+                    false => ApiError::Denied(format!("{text} {NEEDS_TLS}")),
+                }
+            }
+            other => other,
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Why a request has failed, and the response that says so.
+
+use hyper::StatusCode;
+use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
+use klamm_model::BrokerId;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::StrBytes;
+use klamm_search::FilterError;
+use serde_json::{Value, json};
+
+use crate::host::DISCONNECTED;
+use crate::http::response::{self, Response};
+
+/// See the [module](self).
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ApiError {
+    #[error("{0}")]
+    Malformed(String),
+    #[error(transparent)]
+    Filter(#[from] FilterError),
+    #[error("{0}")]
+    NeedsLogin(String),
+    /// The user lacks a permission.
+    #[error("{0}")]
+    Denied(String),
+    /// No user may send the request in this way.
+    #[error("{0}")]
+    Forbidden(String),
+    #[error("{0}")]
+    NotFound(String),
+    #[error("this path supports only {0}")]
+    Method(&'static str),
+    #[error("{0}")]
+    Refused(String),
+    #[error("{0}")]
+    TooLarge(String),
+    #[error("{0}")]
+    Busy(String),
+    #[error("{0}")]
+    Unavailable(String),
+    #[error(transparent)]
+    Unreachable(#[from] Unreachable),
+}
+
+/// A broker has not responded.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("broker {} is unreachable: {reason}", broker.0)]
+pub(crate) struct Unreachable {
+    pub(crate) broker: BrokerId,
+    pub(crate) reason: String,
+}
+
+impl ApiError {
+    /// Checks the error code of a Kafka response about `subject`, such as `topic orders`.
+    pub(crate) fn check(subject: &str, code: i16, message: Option<&StrBytes>) -> Result<(), Self> {
+        match code_of(code) {
+            code if code.is_none() => Ok(()),
+            code => Err(Self::of_kafka(subject, code, message.map(|text| &**text))),
+        }
+    }
+
+    pub(crate) fn of_kafka(subject: &str, code: ErrorCode, message: Option<&str>) -> Self {
+        use ErrorCode as E;
+        let message = message.filter(|text| !text.is_empty());
+        let text = format!("{subject}: {}", message.unwrap_or(code.message()));
+        match code {
+            E::TopicAuthorizationFailed
+            | E::GroupAuthorizationFailed
+            | E::ClusterAuthorizationFailed => Self::Denied(text),
+            E::UnknownTopicOrPartition | E::GroupIdNotFound | E::ResourceNotFound => {
+                Self::NotFound(text)
+            }
+            E::InvalidConfig
+            | E::InvalidGroupId
+            | E::InvalidPartitions
+            | E::InvalidRecord
+            | E::InvalidReplicationFactor
+            | E::InvalidRequest
+            | E::InvalidTimestamp
+            | E::InvalidTopicException
+            | E::UnacceptableCredential => Self::Malformed(text),
+            E::MessageTooLarge | E::RecordListTooLarge => Self::TooLarge(text),
+            E::ThrottlingQuotaExceeded => Self::Busy(text),
+            code if code.is_retriable() => Self::Unavailable(text),
+            _ => Self::Refused(text),
+        }
+    }
+
+    fn status(&self) -> StatusCode {
+        match self {
+            Self::Malformed(_) | Self::Filter(_) => StatusCode::BAD_REQUEST,
+            Self::NeedsLogin(_) => StatusCode::UNAUTHORIZED,
+            Self::Denied(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
+            Self::NotFound(_) => StatusCode::NOT_FOUND,
+            Self::Method(_) => StatusCode::METHOD_NOT_ALLOWED,
+            Self::Refused(_) => StatusCode::CONFLICT,
+            Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Busy(_) => StatusCode::TOO_MANY_REQUESTS,
+            Self::Unavailable(_) | Self::Unreachable(_) => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+
+    /// A 401 has no `WWW-Authenticate`: browsers would ask for a password themselves, and then add
+    /// it to all requests for this port.
+    pub(crate) fn response(&self) -> Response {
+        let mut body = json!({ "error": self.to_string() });
+        if let Self::Filter(error) = self {
+            body["position"] = error.position.into();
+            body["length"] = error.length.into();
+        }
+        let mut response = response::json(self.status(), &body);
+        let header = match self {
+            Self::Method(methods) => (ALLOW, *methods),
+            Self::Busy(_) | Self::Unavailable(_) | Self::Unreachable(_) => (RETRY_AFTER, "2"),
+            _ => return response,
+        };
+        let headers = response.headers_mut();
+        headers.insert(header.0, HeaderValue::from_static(header.1));
+        response
+    }
+}
+
+impl Unreachable {
+    pub(crate) fn disconnected(broker: BrokerId) -> Self {
+        let reason = DISCONNECTED.to_owned();
+        Self { broker, reason }
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({ "broker": self.broker.0, "reason": self.reason })
+    }
+}
+
+/// The error with this number. Newer brokers may have some that are unknown here.
+pub(crate) fn code_of(code: i16) -> ErrorCode {
+    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
+}

@@ -1,0 +1,53 @@
+//! The state that all requests share.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_data_plane::clock::Clock;
+use klamm_data_plane::tasks::Running;
+use klamm_search::Schemas;
+use tokio::sync::{Mutex, Semaphore};
+
+use crate::error::ApiError;
+use crate::host::{ClusterState, Host};
+use crate::kafka::Pool;
+use crate::sessions::{Anonymous, Sessions};
+
+/// How long the data plane may take to answer a question.
+const DATA_PLANE_TIME: Duration = Duration::from_secs(10);
+
+/// See the [module](self).
+pub(crate) struct Gateway {
+    pub(crate) host: Box<dyn Host>,
+    pub(crate) clock: Clock,
+    pub(crate) schemas: Arc<dyn Schemas>,
+    pub(crate) anonymous: Anonymous,
+    pub(crate) sessions: RefCell<Sessions>,
+    pub(crate) pool: Pool,
+    /// Limits the number of searches.
+    pub(crate) searches: Arc<Semaphore>,
+    /// Lets large records be produced one at a time, which bounds their memory.
+    pub(crate) large_record: Mutex<()>,
+}
+
+impl Gateway {
+    /// The current state of the cluster.
+    pub(crate) async fn cluster(&self) -> Result<ClusterState, ApiError> {
+        let cluster = tokio::time::timeout(DATA_PLANE_TIME, self.host.cluster()).await;
+        cluster.ok().flatten().ok_or_else(not_serving)
+    }
+}
+
+/// Runs slow work, such as searching records, on another thread, so that other requests need not
+/// wait for it.
+pub(crate) async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    Running(tokio::task::spawn_blocking(work)).ended().await
+}
+
+/// The error while the data plane does not respond.
+pub(crate) fn not_serving() -> ApiError {
+    ApiError::Unavailable("this broker is starting, stopping or stuck; ask another".to_owned())
+}

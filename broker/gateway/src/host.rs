@@ -1,0 +1,71 @@
+//! What the gateway needs from the broker that it runs in.
+
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use klamm_data_plane::channel::DetachedChannel;
+use klamm_data_plane::peer::{AdminRequest, AdminResponse};
+use klamm_identity::http::HttpLogin;
+use klamm_metadata::MetadataImage;
+use klamm_model::{BrokerId, Principal, Timestamp};
+use klamm_settings::AuthorizerConfig;
+
+/// Why a broker that is down cannot be reached.
+pub const DISCONNECTED: &str = "it is down, or cut off from this broker";
+
+/// A result that the broker has yet to provide.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// The broker, as seen from the gateway's thread. Errors that are texts say why a broker cannot be
+/// reached.
+pub trait Host: Send {
+    /// The current state of the cluster; `None` if the data plane has stopped.
+    fn cluster(&self) -> Pending<'_, Option<ClusterState>>;
+
+    /// Checks a password or token. A refusal is logged, and delayed as on other listeners.
+    fn log_in(&self, login: HttpLogin, address: IpAddr) -> Pending<'_, Result<Login, LoginError>>;
+
+    /// Opens a connection for Kafka requests, each of which has its client in front.
+    fn connect(&self, broker: BrokerId) -> Pending<'_, Result<DetachedChannel, String>>;
+
+    /// Has a request answered as the admin port of a broker would.
+    fn ask_admin(
+        &self,
+        broker: BrokerId,
+        request: AdminRequest,
+    ) -> Pending<'_, Result<AdminResponse, String>>;
+}
+
+/// What a broker knows about its cluster at one moment.
+#[derive(Clone)]
+pub struct ClusterState {
+    /// The broker itself.
+    pub own: BrokerId,
+    /// The controller, if there is one.
+    pub controller: Option<BrokerId>,
+    /// The brokers to which there is no connection.
+    pub down: Vec<BrokerId>,
+    /// The metadata.
+    pub image: Arc<MetadataImage>,
+    /// `None` if everybody may do everything.
+    pub authorizer: Option<Arc<AuthorizerConfig>>,
+}
+
+/// A successful login.
+#[derive(Clone, Debug)]
+pub struct Login {
+    /// The user.
+    pub principal: Principal,
+    /// When the user's token expires; `None` for a password.
+    pub expires_at: Option<Timestamp>,
+}
+
+/// Why a login has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoginError {
+    /// The password or token is wrong. Only the log says why.
+    Refused,
+    /// The data plane has stopped.
+    Unavailable,
+}

@@ -1,0 +1,89 @@
+//! Prepares a new connection for HTTP: the TLS handshake, and who is at the other end.
+
+use std::io;
+use std::net::SocketAddr;
+
+use klamm_data_plane::net::handshakes::TlsListener;
+use klamm_model::Principal;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+
+/// The first byte of a TLS connection.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// The response to all requests on a connection that is [`Accepted::WithoutTls`].
+pub const NEEDS_HTTPS: &str = "this port has TLS: use https:// instead of http://\n";
+
+/// A socket, perhaps with TLS around it.
+pub trait Socket: AsyncRead + AsyncWrite + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
+
+/// The other end of a connection.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    /// The client's address.
+    pub address: SocketAddr,
+    /// From the client's certificate; anonymous without one.
+    pub principal: Principal,
+    /// Whether the client is on this machine.
+    pub is_local: bool,
+    /// Whether the connection is encrypted.
+    pub has_tls: bool,
+}
+
+impl Peer {
+    /// Whether nobody else can read the client's password.
+    pub fn can_log_in(&self) -> bool {
+        self.is_local || self.has_tls
+    }
+}
+
+/// A connection on which requests can be read.
+pub enum Accepted {
+    /// The client can be served.
+    Ready(Box<dyn Socket>, Peer),
+    /// The port has TLS, but the client does not.
+    WithoutTls(TcpStream),
+}
+
+/// Why a connection has ended without a response.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectionError {
+    /// The socket or the handshake has failed.
+    #[error(transparent)]
+    Socket(#[from] io::Error),
+    /// The client does not follow the protocol.
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    /// The client's certificate stands for no user.
+    #[error("{0}")]
+    Unidentified(String),
+}
+
+/// Identifies the client, after a handshake if there is `tls`. The caller limits the time.
+pub async fn accept(
+    stream: TcpStream,
+    tls: Option<&TlsListener>,
+) -> Result<Accepted, ConnectionError> {
+    let (own, client) = (stream.local_addr()?, stream.peer_addr()?);
+    stream.set_nodelay(true)?;
+    let mut peer = Peer {
+        address: SocketAddr::new(client.ip().to_canonical(), client.port()),
+        principal: Principal::anonymous(),
+        is_local: own.ip().to_canonical().is_loopback(),
+        has_tls: tls.is_some(),
+    };
+    let Some(tls) = tls else {
+        return Ok(Accepted::Ready(Box::new(stream), peer));
+    };
+    let mut first = [0];
+    if stream.peek(&mut first).await? > 0 && first[0] != TLS_HANDSHAKE {
+        return Ok(Accepted::WithoutTls(stream));
+    }
+    let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    peer.principal = tls.identify(chain).map_err(ConnectionError::Unidentified)?;
+    Ok(Accepted::Ready(Box::new(stream), peer))
+}

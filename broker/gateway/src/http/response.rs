@@ -1,0 +1,89 @@
+//! Responses: whole ones, and streams.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body_util::{Either, Full};
+use hyper::StatusCode;
+use hyper::body::{Body, Frame};
+use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
+use serde_json::Value;
+use tokio::sync::mpsc;
+
+pub(crate) type Response = hyper::Response<Either<Full<Bytes>, Stream>>;
+
+pub(crate) const JSON: &str = "application/json";
+
+/// A body that is sent while it is written. It is complete only after [`Part::End`]: if its writer
+/// just disappears, the client sees a broken connection.
+pub(crate) struct Stream(mpsc::Receiver<Part>);
+
+/// The next part of a [`Stream`].
+pub(crate) enum Part {
+    Data(Bytes),
+    End,
+}
+
+/// The writer of a stream has given up.
+#[derive(Debug, thiserror::Error)]
+#[error("the response is incomplete")]
+pub(crate) struct Incomplete;
+
+impl Body for Stream {
+    type Data = Bytes;
+    type Error = Incomplete;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Incomplete>>> {
+        self.0.poll_recv(context).map(|part| match part {
+            Some(Part::Data(bytes)) => Some(Ok(Frame::data(bytes))),
+            Some(Part::End) => None,
+            None => Some(Err(Incomplete)),
+        })
+    }
+}
+
+pub(crate) fn whole(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> Response {
+    with_body(status, content_type, Either::Left(Full::new(body.into())))
+}
+
+pub(crate) fn json(status: StatusCode, body: &Value) -> Response {
+    whole(status, JSON, format!("{body}\n"))
+}
+
+/// A response with lines of JSON, and the sender of its parts. The sender waits while the client
+/// does not read.
+pub(crate) fn lines() -> (Response, mpsc::Sender<Part>) {
+    let (sender, parts) = mpsc::channel(1);
+    let body = Either::Right(Stream(parts));
+    let response = with_body(StatusCode::OK, "application/x-ndjson", body);
+    (response, sender)
+}
+
+/// Makes browsers save a response instead of showing it.
+pub(crate) fn offer_as_file(response: &mut Response, name: &str) {
+    let is_plain = |letter: &char| letter.is_ascii_alphanumeric() || "._-".contains(*letter);
+    let name: String = name.chars().filter(is_plain).collect();
+    let value = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));
+    let value = value.expect("only plain characters are left");
+    response.headers_mut().insert(CONTENT_DISPOSITION, value);
+}
+
+fn with_body(
+    status: StatusCode,
+    content_type: &'static str,
+    body: Either<Full<Bytes>, Stream>,
+) -> Response {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let content_type = HeaderValue::from_static(content_type);
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
+    response
+}

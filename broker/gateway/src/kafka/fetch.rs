@@ -1,0 +1,278 @@
+//! Reads records, as a consumer does.
+//!
+//! A fetch never waits for new records: the leader would then serve it before it acknowledges each
+//! write. It is also small, because the data plane serves nobody else while it sends a response.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_model::BrokerId;
+use klamm_model::record_batch::{Marker, Record, RecordBatch};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::client::fetch_response::PartitionData;
+
+use super::{Kafka, Partition, topic_name};
+use crate::error::{ApiError, Unreachable, code_of};
+use crate::gateway::in_background;
+
+/// The size of a response, unless its first batch is larger.
+const RESPONSE_BYTES: i32 = 256 << 10;
+/// The least share of one partition in a response.
+const PARTITION_BYTES_MIN: i32 = 16 << 10;
+/// The largest size of a batch after decompression.
+const INFLATED_BYTES_MAX: usize = 256 << 20;
+/// Fetches for one record. The archive responds with nothing while it loads, and transactions can
+/// fill many responses with records that have to be skipped.
+const ATTEMPTS_MAX: usize = 32;
+
+/// Whether records of open and aborted transactions are read. The numbers are Kafka's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    Uncommitted = 0,
+    Committed = 1,
+}
+
+/// The part of a response for one partition.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    pub(crate) partition: i32,
+    pub(crate) error: ErrorCode,
+    pub(crate) batches: Bytes,
+    high_watermark: i64,
+    /// The first offset and the producer of each aborted transaction.
+    aborted: BTreeSet<(i64, i64)>,
+}
+
+impl Kafka {
+    /// Reads partitions of a topic from their leader, each from its offset.
+    pub(crate) async fn fetch(
+        &self,
+        leader: BrokerId,
+        topic: &str,
+        offsets: &[(i32, i64)],
+        isolation: Isolation,
+    ) -> Result<Vec<Fetched>, Unreachable> {
+        let count = i32::try_from(offsets.len()).unwrap_or(i32::MAX).max(1);
+        let share = (RESPONSE_BYTES / count).max(PARTITION_BYTES_MIN);
+        let request = request(topic, offsets, share).with_isolation_level(isolation as i8);
+        self.send_fetch(leader, &request).await
+    }
+
+    /// The first record at or after an offset, whether its transaction is committed or not.
+    pub(crate) async fn first_record(
+        &self,
+        partition: &Partition,
+        mut offset: i64,
+    ) -> Result<Option<Record>, ApiError> {
+        let (leader, name) = (partition.leader()?, partition.name());
+        for _ in 0..ATTEMPTS_MAX {
+            // One batch is enough, and the first one is returned whatever its size.
+            let request = request(&partition.id.0, &[(partition.number(), offset)], 1);
+            let Some(fetched) = self.send_fetch(leader, &request).await?.pop() else {
+                continue;
+            };
+            match fetched.error {
+                ErrorCode::OffsetOutOfRange => return Ok(None),
+                error => ApiError::check(&name, error.code(), None)?,
+            }
+            if offset >= fetched.high_watermark {
+                return Ok(None);
+            }
+            let (first, walked) = in_background(move || {
+                let mut first = None;
+                let walked = fetched.walk(&mut offset, |record| {
+                    first = Some(record.clone());
+                    ControlFlow::Break(())
+                });
+                (first, walked.map(|()| offset))
+            })
+            .await;
+            offset = walked.map_err(|error| ApiError::Refused(format!("{name}: {error}")))?;
+            if first.is_some() {
+                return Ok(first);
+            }
+        }
+        let text = format!("{name} cannot be read at offset {offset} at the moment");
+        Err(ApiError::Unavailable(text))
+    }
+
+    async fn send_fetch(
+        &self,
+        leader: BrokerId,
+        request: &FetchRequest,
+    ) -> Result<Vec<Fetched>, Unreachable> {
+        let response = self.call(leader, request).await?;
+        // Brokers do not slow down connections that carry the requests of many users.
+        if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
+            tokio::time::sleep(Duration::from_millis(throttle_ms)).await;
+        }
+        let topics = response.responses.into_iter();
+        let partitions = topics.flat_map(|topic| topic.partitions);
+        Ok(partitions.map(Fetched::of).collect())
+    }
+}
+
+fn request(topic: &str, offsets: &[(i32, i64)], partition_bytes: i32) -> FetchRequest {
+    let partitions = offsets.iter().map(|(partition, offset)| {
+        FetchPartition::default()
+            .with_partition(*partition)
+            .with_fetch_offset(*offset)
+            .with_partition_max_bytes(partition_bytes)
+    });
+    let topic = FetchTopic::default()
+        .with_topic(topic_name(topic))
+        .with_partitions(partitions.collect());
+    FetchRequest::default()
+        .with_max_bytes(RESPONSE_BYTES)
+        .with_topics(vec![topic])
+}
+
+impl Fetched {
+    fn of(data: PartitionData) -> Self {
+        let aborted = data.aborted_transactions.iter().flatten();
+        Self {
+            partition: data.partition_index,
+            error: code_of(data.error_code),
+            high_watermark: data.high_watermark,
+            aborted: aborted
+                .map(|one| (one.first_offset, one.producer_id.0))
+                .collect(),
+            batches: data.records.unwrap_or_default(),
+        }
+    }
+
+    /// Passes the records from `next` on to `visit`, without markers and aborted transactions, and
+    /// moves `next` behind everything that was passed or skipped. The record for which `visit`
+    /// breaks is not passed. The error says what is damaged.
+    pub(crate) fn walk(
+        mut self,
+        next: &mut i64,
+        mut visit: impl FnMut(&Record) -> ControlFlow<()>,
+    ) -> Result<(), String> {
+        let damaged = |at: i64, error: &dyn std::fmt::Display| {
+            format!("the batch at offset {at} cannot be read: {error}")
+        };
+        let mut aborting = BTreeSet::new();
+        while !self.batches.is_empty() {
+            let batch = RecordBatch::parse(&mut self.batches);
+            let batch = batch.map_err(|error| damaged(*next, &error))?;
+            while let Some((first, producer)) = self.aborted.first().copied()
+                && first <= batch.last_offset().get()
+            {
+                self.aborted.pop_first();
+                aborting.insert(producer);
+            }
+            let (header, at) = (batch.header(), batch.base_offset().get());
+            let producer = header.producer_id().0;
+            if header.is_control() {
+                if Marker::read(&batch).is_some_and(|marker| marker.aborts) {
+                    aborting.remove(&producer);
+                }
+            } else if !(header.is_transactional() && aborting.contains(&producer)) {
+                let records = batch.records(INFLATED_BYTES_MAX);
+                for record in records.map_err(|error| damaged(at, &error))? {
+                    let record = record.map_err(|error| damaged(at, &error))?;
+                    if record.offset.get() >= *next {
+                        if visit(&record).is_break() {
+                            *next = record.offset.get();
+                            return Ok(());
+                        }
+                        *next = record.offset.get() + 1;
+                    }
+                }
+            }
+            *next = batch.next_offset().get().max(*next);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_model::record_batch::BatchBuilder;
+    use klamm_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
+
+    use super::*;
+
+    /// Offsets 0 to 10: `a` and `b` are batches of two records in transactions of two producers,
+    /// `-` is a marker that aborts and `+` one that commits.
+    const LOG: [&str; 7] = ["a", "b", "a-", "b+", "a", "a+", ""];
+
+    fn fetched(aborted: &[(i64, i64)]) -> Fetched {
+        let (mut batches, mut next) = (Vec::new(), Offset::ZERO);
+        for entry in LOG {
+            let producer = entry.bytes().next().map(|name| ProducerId(name.into()));
+            let mut batch = match (producer, entry.get(1..).unwrap_or_default()) {
+                (Some(producer), end @ ("+" | "-")) => {
+                    let marker = Marker {
+                        aborts: end == "-",
+                        coordinator_epoch: 0,
+                    };
+                    marker.batch(producer, ProducerEpoch(0), Timestamp(0))
+                }
+                _ => {
+                    let mut builder = BatchBuilder::new();
+                    if let Some(producer) = producer {
+                        builder = builder
+                            .producer(producer, ProducerEpoch(0), 0)
+                            .transactional();
+                    }
+                    (0..2).for_each(|_| builder.append(Timestamp(0), None, None, &[]));
+                    builder.build()
+                }
+            };
+            batch.stamp(next, LeaderEpoch(0));
+            next = batch.next_offset();
+            batches.extend(batch.to_bytes());
+        }
+        Fetched {
+            partition: 0,
+            error: code_of(0),
+            batches: batches.into(),
+            high_watermark: next.get(),
+            aborted: aborted.iter().copied().collect(),
+        }
+    }
+
+    fn check(aborted: &[(i64, i64)], range: std::ops::Range<i64>, expected: (&[i64], i64)) {
+        let (mut next, mut offsets) = (range.start, Vec::new());
+        let walked = fetched(aborted).walk(&mut next, |record| {
+            if !range.contains(&record.offset.get()) {
+                return ControlFlow::Break(());
+            }
+            offsets.push(record.offset.get());
+            ControlFlow::Continue(())
+        });
+        assert_eq!(
+            (walked, &offsets[..], next),
+            (Ok(()), expected.0, expected.1)
+        );
+    }
+
+    #[test]
+    fn markers_and_aborted_transactions_are_skipped() {
+        check(&[], 0..99, (&[0, 1, 2, 3, 6, 7, 9, 10], 11));
+        check(&[(0, b'a'.into())], 0..99, (&[2, 3, 6, 7, 9, 10], 11));
+    }
+
+    #[test]
+    fn a_walk_can_begin_and_end_within_a_batch() {
+        check(&[], 1..3, (&[1, 2], 3));
+        check(&[], 3..5, (&[3], 6));
+    }
+
+    #[test]
+    fn a_damaged_batch_is_reported_after_the_records_before_it() {
+        let mut fetched = fetched(&[]);
+        let mut bytes = fetched.batches.to_vec();
+        *bytes.last_mut().unwrap() ^= 1;
+        fetched.batches = bytes.into();
+        let mut next = 0;
+        let error = fetched.walk(&mut next, |_| ControlFlow::Continue(()));
+        assert!(error.unwrap_err().starts_with("the batch at offset 9 "));
+        assert_eq!(next, 9);
+    }
+}

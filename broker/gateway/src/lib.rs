@@ -1,0 +1,31 @@
+//! The broker's HTTP server: the web console, and the API behind it (`docs/http-api.md`).
+//!
+//! Start with [`start`], then `api`. The gateway has a thread of its own, with a lower priority than
+//! the data plane. It is a Kafka client of its cluster that acts for the user of each request
+//! (`kafka`), so ACLs, quotas and the audit log apply as for any client. Everything else that it
+//! needs from its broker is in the trait [`Host`].
+//!
+//! Invariant: a bug here ends a connection, never the broker.
+#![forbid(unsafe_code)]
+
+mod server;
+
+mod api;
+mod assets;
+mod search;
+
+mod caller;
+mod kafka;
+mod sessions;
+
+pub mod acl_names;
+mod error;
+mod gateway;
+mod host;
+pub mod http;
+mod input;
+
+pub use host::{ClusterState, DISCONNECTED, Host, Login, LoginError, Pending};
+pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};
+pub use server::{Config, start};
+pub use sessions::Anonymous;

@@ -1,0 +1,144 @@
+//! Searches a topic, and streams the matching records.
+//!
+//! The request becomes a [`Plan`](plan::Plan): a range of offsets for each partition. The
+//! [`Scan`](scan::Scan) reads them in small steps, and the [`Report`](report::Report) sends what it
+//! finds. A search has no state in the broker once its connection is closed: its
+//! [`Cursor`](cursor::Cursor) says what is left.
+//!
+//! Invariant: a search ends as `finished` only if it has read every record of its ranges.
+
+mod cursor;
+mod plan;
+mod report;
+mod scan;
+
+use std::rc::Rc;
+
+use klamm_metadata::acl::{Operation, Resource};
+use klamm_search::{Matcher, Presentation, Query};
+
+use self::cursor::{Cursor, Span};
+use self::plan::Plan;
+use self::report::Report;
+use self::scan::{Limits, Scan};
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::gateway::in_background;
+use crate::http::response::{self, Response};
+use crate::input::{Parameters, malformed};
+use crate::kafka::{Isolation, Position, Topic};
+
+/// Searches and live views at a time. They take turns on the gateway's two background threads.
+pub(crate) const RUNNING_MAX: usize = 32;
+
+/// Checks the request, and starts the search. It runs until it ends or the client disconnects.
+pub(crate) async fn start(
+    caller: &Rc<Caller>,
+    topic: &str,
+    mut parameters: Parameters,
+) -> Result<Response, ApiError> {
+    let [key, text, filter] = ["key", "text", "filter"].map(|name| parameters.text(name));
+    let presentation = Presentation {
+        decodes: parameters.flag("decode")?,
+        preview_bytes: parameters.number("preview")?,
+    };
+    let limits = Limits {
+        records: parameters.number("limit")?.unwrap_or(u64::MAX),
+        bytes: parameters.number("max_bytes")?.unwrap_or(u64::MAX),
+    };
+    let isolation = isolation(&mut parameters)?;
+    let (has_events, is_download) = (parameters.flag("events")?, parameters.flag("download")?);
+    let topic = caller.kafka.topic(topic).await?;
+    let cursor = cursor(&mut parameters, &topic)?;
+    parameters.end()?;
+
+    check_permission(caller, &topic).await?;
+    let gateway = caller.gateway();
+    let running = gateway.searches.clone().try_acquire_owned();
+    let running = running.map_err(|_| {
+        ApiError::Busy(format!("{RUNNING_MAX} searches are running on this broker"))
+    })?;
+    // Regular expressions can take long to compile.
+    let query =
+        in_background(move || Query::new(key.as_deref(), text.as_deref(), filter.as_deref()));
+    let query = query.await?;
+    let mut plan = Plan::make(caller, topic, cursor, isolation, query.key()).await?;
+    if !has_events && let Some((_, error)) = plan.problems.pop() {
+        return Err(error);
+    }
+    let (mut response, parts) = response::lines();
+    if is_download {
+        response::offer_as_file(&mut response, &format!("{}.ndjson", plan.topic.name));
+    }
+    let matcher = Matcher::new(
+        &plan.topic.name,
+        query,
+        presentation,
+        gateway.schemas.clone(),
+    );
+    let report = Report::new(parts.clone(), has_events);
+    let scan = Scan::new(caller.clone(), plan, matcher, limits, report);
+    tokio::task::spawn_local(async move {
+        tokio::select! {
+            _ = scan.run() => {}
+            () = parts.closed() => {}
+        }
+        drop(running);
+    });
+    Ok(response)
+}
+
+fn isolation(parameters: &mut Parameters) -> Result<Isolation, ApiError> {
+    match parameters.text("isolation").as_deref() {
+        None | Some("read_committed") => Ok(Isolation::Committed),
+        Some("read_uncommitted") => Ok(Isolation::Uncommitted),
+        Some(_) => Err(malformed(
+            "isolation must be read_committed or read_uncommitted",
+        )),
+    }
+}
+
+/// Where to search: as in the cursor of an earlier search, or as the other parameters say.
+fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError> {
+    let mut position = |name| {
+        let position = parameters.text(name);
+        position
+            .map(|text| Position::parse(name, &text))
+            .transpose()
+    };
+    let (from, until) = (position("from")?, position("until")?);
+    let (partitions, follows) = (parameters.text("partition"), parameters.flag("follow")?);
+    if follows && until.is_some() {
+        return Err(malformed("follow=true has no end: leave out until"));
+    }
+    let mut cursor = match parameters.text("cursor") {
+        Some(text) => Cursor::parse(&text)?,
+        None => {
+            let from = from.unwrap_or(Position::Beginning);
+            let partitions = topic.select(partitions.as_deref())?.into_iter();
+            Cursor(
+                partitions
+                    .map(|one| (one.number(), Span { from, until }))
+                    .collect(),
+            )
+        }
+    };
+    for span in cursor.0.values_mut().filter(|_| !follows) {
+        span.until.get_or_insert(Position::End);
+    }
+    Ok(cursor)
+}
+
+/// Finds a missing permission before the response begins, and even if there is nothing to read. The
+/// refusal comes from a broker, so that the audit log has it.
+async fn check_permission(caller: &Caller, topic: &Topic) -> Result<(), ApiError> {
+    if caller.may(Operation::Read, Resource::topic(&topic.name)) {
+        return Ok(());
+    }
+    let (kafka, own) = (&caller.kafka, caller.cluster().own);
+    let refused = kafka.fetch(own, &topic.name, &[(0, 0)], Isolation::Committed);
+    refused.await?;
+    let (user, name) = (&caller.principal, &topic.name);
+    let text = format!("{user} needs the permission Read on the topic {name}");
+    Err(ApiError::Denied(text))
+}

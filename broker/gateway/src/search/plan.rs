@@ -1,0 +1,196 @@
+//! Finds the offsets that a search has to read, and what reading them costs.
+
+use std::collections::BTreeMap;
+
+use klamm_model::record_batch::BatchHeader;
+use klamm_view::partitioner;
+use serde_json::{Value, json};
+
+use super::cursor::{Cursor, Span};
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::kafka::{Isolation, Lookup, Partition, Position, Topic};
+
+/// The archive is read in pieces of this size, with one request each.
+const ARCHIVE_CHUNK_BYTES: u64 = 8 << 20;
+/// The requests for a partition's manifest and for an object's index.
+const ARCHIVE_LOOKUPS: u64 = 2;
+
+/// See the [module](self).
+pub(super) struct Plan {
+    pub(super) topic: Topic,
+    pub(super) isolation: Isolation,
+    /// What is left to read, by partition.
+    pub(super) ranges: BTreeMap<i32, Range>,
+    /// The partitions that have been given up, with what is left of them.
+    pub(super) skipped: Cursor,
+    /// The reasons for them that have not been reported yet.
+    pub(super) problems: Vec<(i32, ApiError)>,
+}
+
+/// What is left to read of one partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Range {
+    pub(super) next: i64,
+    /// `None` to continue with new records.
+    pub(super) until: Option<i64>,
+    /// The end of the partition when the search began, or `until`.
+    pub(super) planned_end: i64,
+    /// Earlier records are only in the archive.
+    pub(super) local_begin: i64,
+    /// Whether producers usually put the key of the search here. The others are searched too, but
+    /// later: a producer may choose any partition, and their number may have grown.
+    pub(super) is_likely: bool,
+}
+
+impl Plan {
+    pub(super) async fn make(
+        caller: &Caller,
+        topic: Topic,
+        cursor: Cursor,
+        isolation: Isolation,
+        key: Option<&[u8]>,
+    ) -> Result<Self, ApiError> {
+        let kafka = &caller.kafka;
+        let spans = cursor.0.into_iter();
+        let spans = spans.map(|(number, span)| Ok((topic.partition(number)?, span)));
+        let spans = spans.collect::<Result<Vec<(&Partition, Span)>, ApiError>>()?;
+        let partitions: Vec<_> = spans.iter().map(|(partition, _)| *partition).collect();
+        let bounds = kafka.bounds(&partitions, isolation).await;
+        let local_begins = kafka.look_up(&partitions, Lookup::LocalBegin).await;
+        let resolve = async |position: fn(&Span) -> Position| {
+            let positions: Vec<_> = spans
+                .iter()
+                .map(|(one, span)| (*one, position(span)))
+                .collect();
+            // Users name one position for all partitions.
+            if let Some((_, first)) = positions.first() {
+                first.check_within(&partitions, &bounds)?;
+            }
+            Ok::<_, ApiError>(kafka.resolve(&positions, &bounds).await)
+        };
+        let starts = resolve(|span| span.from).await?;
+        let ends = resolve(|span| span.until.unwrap_or(Position::End)).await?;
+        let likely = key.map(|key| likely_partitions(key, &topic));
+        let (mut ranges, mut skipped, mut problems) =
+            (BTreeMap::new(), Cursor::default(), Vec::new());
+        for (partition, span) in spans {
+            let (id, number) = (&partition.id, partition.number());
+            let (Some(&next), Some(&end)) = (starts.get(id), ends.get(id)) else {
+                skipped.0.insert(number, span);
+                problems.push((number, kafka.no_offset(partition)));
+                continue;
+            };
+            let range = Range {
+                next,
+                until: span.until.map(|_| end),
+                planned_end: end,
+                local_begin: local_begins.get(id).copied().unwrap_or(0),
+                is_likely: likely.is_some_and(|likely| likely.contains(&number)),
+            };
+            if !range.is_done() {
+                ranges.insert(number, range);
+            }
+        }
+        Ok(Self {
+            topic,
+            isolation,
+            ranges,
+            skipped,
+            problems,
+        })
+    }
+
+    /// The number of offsets that are left, without those of records that were written later.
+    pub(super) fn offsets_left(&self) -> u64 {
+        let ranges = self.ranges.values();
+        ranges.map(|one| one.offsets_before(one.planned_end)).sum()
+    }
+
+    /// What is left; `None` if nothing is.
+    pub(super) fn cursor(&self) -> Option<String> {
+        let mut cursor = self.skipped.clone();
+        let ranges = self.ranges.iter();
+        cursor
+            .0
+            .extend(ranges.map(|(number, range)| (*number, range.span())));
+        (!cursor.0.is_empty()).then(|| cursor.to_string())
+    }
+
+    /// Gives up a partition.
+    pub(super) fn skip(&mut self, partition: i32, reason: ApiError) {
+        if let Some(range) = self.ranges.remove(&partition) {
+            self.skipped.0.insert(partition, range.span());
+            self.problems.push((partition, reason));
+        }
+    }
+
+    /// The event that announces the search.
+    pub(super) async fn announcement(&self, caller: &Caller) -> Value {
+        let archived = self.ranges.values().map(Range::archived);
+        let archived: Vec<_> = archived.filter(|count| *count > 0).collect();
+        let record_bytes = match archived.is_empty() {
+            true => 0,
+            false => self.sample_record_bytes(caller).await.unwrap_or(0),
+        };
+        let chunks = |count: &u64| count.saturating_mul(record_bytes) / ARCHIVE_CHUNK_BYTES + 1;
+        let requests = archived.iter().map(|count| chunks(count) + ARCHIVE_LOOKUPS);
+        json!({
+            "event": "plan",
+            "total": self.offsets_left(),
+            "partitions": self.ranges.len() + self.skipped.0.len(),
+            "archived": archived.iter().sum::<u64>(),
+            "archive_requests": requests.sum::<u64>(),
+            "cursor": self.cursor(),
+        })
+    }
+
+    /// The stored size of an average record, from the first batch on a disk, or else from the first
+    /// batch that the search needs anyway.
+    async fn sample_record_bytes(&self, caller: &Caller) -> Option<u64> {
+        let (number, range) = self.ranges.iter().find(|(_, one)| one.archived() > 0)?;
+        let leader = self.topic.partition(*number).ok()?.leader?;
+        for offset in [range.local_begin, range.next] {
+            let wanted = [(*number, offset)];
+            let fetching = caller
+                .kafka
+                .fetch(leader, &self.topic.name, &wanted, self.isolation);
+            if let Ok(header) = BatchHeader::peek(&fetching.await.ok()?.pop()?.batches) {
+                let records = u64::try_from(header.record_count()).ok()?;
+                return (header.size_bytes() as u64).checked_div(records);
+            }
+        }
+        None
+    }
+}
+
+/// The partitions that Java's client and librdkafka choose for a key.
+fn likely_partitions(key: &[u8], topic: &Topic) -> [i32; 2] {
+    let count = i32::try_from(topic.partitions.len()).expect("numbers of partitions have 31 bits");
+    [
+        partitioner::murmur2(key, count),
+        partitioner::crc32(key, count),
+    ]
+}
+
+impl Range {
+    pub(super) fn is_done(&self) -> bool {
+        self.until.is_some_and(|until| self.next >= until)
+    }
+
+    /// The number of offsets that are left before this one.
+    pub(super) fn offsets_before(&self, offset: i64) -> u64 {
+        u64::try_from(offset - self.next).unwrap_or(0)
+    }
+
+    fn archived(&self) -> u64 {
+        self.offsets_before(self.local_begin.min(self.planned_end))
+    }
+
+    fn span(&self) -> Span {
+        Span {
+            from: Position::Offset(self.next),
+            until: self.until.map(Position::Offset),
+        }
+    }
+}

@@ -1,0 +1,343 @@
+//! Reads the ranges of a plan in rounds. Each round fetches a little from every partition, so that
+//! the first results come from all of them.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_model::BrokerId;
+use klamm_protocol::ErrorCode;
+use klamm_search::Matcher;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::plan::{Plan, Range};
+use super::report::{Aborted, Report};
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::gateway::in_background;
+use crate::kafka::{Fetched, Lookup};
+
+/// Partitions in one fetch.
+const PARTITIONS_MAX: usize = 64;
+/// Output after which the rest of a response is fetched again later. Compressed records can be a
+/// thousand times larger than their response.
+const LINES_BYTES_MAX: usize = 16 << 20;
+/// The pause after a round that has found nothing to read.
+const IDLE_PAUSE: Duration = Duration::from_millis(200);
+/// How long a partition may be unreadable before the search goes on without it: longer than an
+/// election takes.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// How often the caller's login is checked again.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(2);
+
+/// When a search ends early.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) records: u64,
+    pub(super) bytes: u64,
+}
+
+/// See the [module](self).
+pub(super) struct Scan {
+    caller: Rc<Caller>,
+    plan: Plan,
+    /// `None` while a background thread has it.
+    matcher: Option<Matcher>,
+    limits: Limits,
+    report: Report,
+    total: u64,
+    searched: u64,
+    bytes: u64,
+    matched: u64,
+    /// Since when each partition has been failing.
+    failing: BTreeMap<i32, Instant>,
+    login_checked: Instant,
+}
+
+/// The result of searching one partition's part of a response.
+struct Searched {
+    next: i64,
+    lines: Vec<u8>,
+    matched: u64,
+    damage: Option<String>,
+}
+
+impl Scan {
+    pub(super) fn new(
+        caller: Rc<Caller>,
+        plan: Plan,
+        matcher: Matcher,
+        limits: Limits,
+        report: Report,
+    ) -> Self {
+        Self {
+            total: plan.offsets_left(),
+            caller,
+            plan,
+            matcher: Some(matcher),
+            limits,
+            report,
+            searched: 0,
+            bytes: 0,
+            matched: 0,
+            failing: BTreeMap::new(),
+            login_checked: Instant::now(),
+        }
+    }
+
+    pub(super) async fn run(mut self) -> Result<(), Aborted> {
+        if self.report.has_events {
+            let announcement = self.plan.announcement(&self.caller).await;
+            self.report.event(&announcement).await?;
+        }
+        let mut round = 0;
+        let reason = loop {
+            self.keep_informed().await?;
+            match self.reason_to_end() {
+                Some(reason) => break reason,
+                None => self.read_round(round).await?,
+            }
+            round += 1;
+        };
+        let mut end = self.progress("end");
+        end["reason"] = reason.into();
+        self.report.event(&end).await?;
+        self.report.finish().await
+    }
+
+    fn reason_to_end(&self) -> Option<&'static str> {
+        match self.plan.ranges.is_empty() {
+            true if self.plan.skipped.0.is_empty() => Some("finished"),
+            true => Some("incomplete"),
+            false if self.matched >= self.limits.records => Some("limit"),
+            false if self.bytes >= self.limits.bytes => Some("bytes"),
+            false => None,
+        }
+    }
+
+    async fn read_round(&mut self, round: usize) -> Result<(), Aborted> {
+        let bytes_before = self.bytes;
+        for (leader, mut partitions) in self.due_partitions() {
+            // A full response leaves out the last partitions, so each must be first at some time.
+            let first = round % partitions.len();
+            partitions.rotate_left(first);
+            for partitions in partitions.chunks(PARTITIONS_MAX) {
+                if self.reason_to_end().is_none() {
+                    self.read(leader, partitions).await?;
+                    self.keep_informed().await?;
+                }
+            }
+        }
+        if self.bytes == bytes_before && self.reason_to_end().is_none() {
+            tokio::time::sleep(IDLE_PAUSE).await;
+        }
+        // Leaders may have changed.
+        if !self.failing.is_empty()
+            && let Ok(topic) = self.caller.kafka.topic(&self.plan.topic.name).await
+        {
+            self.plan.topic = topic;
+        }
+        Ok(())
+    }
+
+    /// The partitions for the next round, by leader.
+    fn due_partitions(&self) -> BTreeMap<Option<BrokerId>, Vec<i32>> {
+        let is_urgent = |(number, range): &(&i32, &Range)| {
+            range.is_likely && range.next < range.planned_end && !self.failing.contains_key(number)
+        };
+        let ranges = self.plan.ranges.iter();
+        let has_urgent = ranges.clone().any(|one| is_urgent(&one));
+        let mut due: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (number, _) in ranges.filter(|one| !has_urgent || is_urgent(one)) {
+            due.entry(self.leader_of(*number))
+                .or_default()
+                .push(*number);
+        }
+        due
+    }
+
+    fn leader_of(&self, partition: i32) -> Option<BrokerId> {
+        self.plan.topic.partition(partition).ok()?.leader
+    }
+
+    async fn read(&mut self, leader: Option<BrokerId>, partitions: &[i32]) -> Result<(), Aborted> {
+        let Plan {
+            topic,
+            ranges,
+            isolation,
+            ..
+        } = &self.plan;
+        let offsets: Vec<_> = partitions
+            .iter()
+            .map(|one| (*one, ranges[one].next))
+            .collect();
+        let Some(leader) = leader else {
+            for number in partitions {
+                let led = self
+                    .plan
+                    .topic
+                    .partition(*number)
+                    .and_then(|one| one.leader());
+                led.err()
+                    .into_iter()
+                    .for_each(|error| self.fail(*number, error));
+            }
+            return Ok(());
+        };
+        match self
+            .caller
+            .kafka
+            .fetch(leader, &topic.name, &offsets, *isolation)
+            .await
+        {
+            Ok(parts) => {
+                let has_records = parts.iter().any(|part| !part.batches.is_empty());
+                for part in parts {
+                    self.take(part, has_records).await?;
+                }
+            }
+            Err(error) => partitions
+                .iter()
+                .for_each(|one| self.fail(*one, error.clone().into())),
+        }
+        Ok(())
+    }
+
+    /// Handles one partition's part of a response. `has_records` is about the whole response.
+    async fn take(&mut self, part: Fetched, has_records: bool) -> Result<(), Aborted> {
+        let number = part.partition;
+        let Some(range) = self.plan.ranges.get(&number).copied() else {
+            return Ok(());
+        };
+        let name = format!("{}-{number}", self.plan.topic.name);
+        let failure = |code| ApiError::of_kafka(&name, code, None);
+        match part.error {
+            ErrorCode::OffsetOutOfRange => match self.begin_of(number).await {
+                // Retention has deleted records since the search began.
+                Some(begin) if begin > range.next => self.advance(number, begin),
+                _ => self.fail(number, failure(part.error)),
+            },
+            // Kafka calls this retriable, but the broker has retried already.
+            ErrorCode::CorruptMessage => self.plan.skip(number, failure(part.error)),
+            code if code.is_retriable() => self.fail(number, failure(code)),
+            code if !code.is_none() => self.plan.skip(number, failure(code)),
+            _ if !part.batches.is_empty() => self.search(part, range, &name).await?,
+            _ if range.next >= range.planned_end => drop(self.failing.remove(&number)),
+            // Other partitions may have filled the response.
+            _ if has_records => {}
+            _ => {
+                let text = format!("{name} returns no records from offset {}", range.next);
+                self.fail(number, ApiError::Unavailable(text));
+            }
+        }
+        Ok(())
+    }
+
+    async fn search(&mut self, part: Fetched, range: Range, name: &str) -> Result<(), Aborted> {
+        let number = part.partition;
+        // No partition gets more than its share of the limit at a time.
+        let left = self.limits.records - self.matched;
+        let share = self.limits.records.div_ceil(self.plan.ranges.len() as u64);
+        let share = share.min(left);
+        if share == 0 {
+            return Ok(());
+        }
+        self.bytes += part.batches.len() as u64;
+        let mut matcher = self.matcher.take().expect("it is returned after each use");
+        let (searched, matcher) =
+            in_background(move || (search_part(part, range, share, &mut matcher), matcher)).await;
+        self.matcher = Some(matcher);
+        self.report.records(searched.lines).await?;
+        self.matched += searched.matched;
+        self.advance(number, searched.next);
+        if let Some(damage) = searched.damage {
+            self.plan
+                .skip(number, ApiError::Refused(format!("{name}: {damage}")));
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, partition: i32, next: i64) {
+        self.failing.remove(&partition);
+        let range = self.plan.ranges.get_mut(&partition).expect("it was read");
+        self.searched += range.offsets_before(next.min(range.until.unwrap_or(next)));
+        range.next = next;
+        if range.is_done() {
+            self.plan.ranges.remove(&partition);
+        }
+    }
+
+    async fn begin_of(&self, partition: i32) -> Option<i64> {
+        let partitions = [self.plan.topic.partition(partition).ok()?];
+        let begins = self.caller.kafka.look_up(&partitions, Lookup::Begin).await;
+        begins.into_values().next()
+    }
+
+    /// Notes a failure that may pass, and gives the partition up if it has not.
+    fn fail(&mut self, partition: i32, error: ApiError) {
+        let since = self.failing.entry(partition).or_insert_with(Instant::now);
+        if since.elapsed() >= PATIENCE {
+            self.failing.remove(&partition);
+            self.plan.skip(partition, error);
+        }
+    }
+
+    /// Tells the client about problems and progress, if it may still read.
+    async fn keep_informed(&mut self) -> Result<(), Aborted> {
+        if self.login_checked.elapsed() >= LOGIN_INTERVAL {
+            self.caller.check_login().await.map_err(|_| Aborted)?;
+            self.login_checked = Instant::now();
+        }
+        for (partition, error) in std::mem::take(&mut self.plan.problems) {
+            if !self.report.has_events {
+                return Err(Aborted);
+            }
+            let problem = json!({
+                "event": "problem",
+                "partition": partition,
+                "broker": self.leader_of(partition).map(|leader| leader.0),
+                "error": error.to_string(),
+            });
+            self.report.event(&problem).await?;
+        }
+        if self.report.is_progress_due() {
+            self.report.event(&self.progress("progress")).await?;
+        }
+        Ok(())
+    }
+
+    fn progress(&self, event: &str) -> Value {
+        json!({
+            "event": event,
+            "searched": self.searched,
+            "total": self.total.max(self.searched),
+            "bytes": self.bytes,
+            "matched": self.matched,
+            "cursor": self.plan.cursor(),
+        })
+    }
+}
+
+/// Searches the records of a range in one part of a response, until `matches_max` have matched.
+fn search_part(part: Fetched, range: Range, matches_max: u64, matcher: &mut Matcher) -> Searched {
+    let (partition, mut next) = (part.partition, range.next);
+    let (mut lines, mut matched) = (Vec::new(), 0);
+    let walked = part.walk(&mut next, |record| {
+        let offset = record.offset.get();
+        let is_full = matched == matches_max || lines.len() >= LINES_BYTES_MAX;
+        if is_full || range.until.is_some_and(|until| offset >= until) {
+            return ControlFlow::Break(());
+        }
+        let is_archived = offset < range.local_begin;
+        matched += u64::from(matcher.write_if_matches(partition, record, is_archived, &mut lines));
+        ControlFlow::Continue(())
+    });
+    Searched {
+        next,
+        lines,
+        matched,
+        damage: walked.err(),
+    }
+}

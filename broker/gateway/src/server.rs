@@ -1,0 +1,242 @@
+//! The gateway's thread: accepts connections, and passes each request to the service of its path.
+//!
+//! Invariant: the number of connections is bounded, and strangers cannot push out those of users.
+
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::io;
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hyper::body::Incoming;
+use hyper::header::{CACHE_CONTROL, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use klamm_data_plane::background;
+use klamm_data_plane::clock::Clock;
+use klamm_data_plane::net::handshakes::TlsListener;
+use klamm_data_plane::tasks::Running;
+use klamm_search::Schemas;
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::task::LocalSet;
+
+use crate::error::ApiError;
+use crate::gateway::Gateway;
+use crate::host::Host;
+use crate::http::response::{self, Response};
+use crate::http::{
+    self, Accepted, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard,
+};
+use crate::kafka::Pool;
+use crate::sessions::Anonymous;
+use crate::{api, assets, search};
+
+/// Concurrent connections; a browser opens up to six. One more pushes out the oldest.
+const CONNECTIONS_MAX: usize = 128;
+/// How long the TLS handshake may take.
+const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
+/// How long a connection may wait for the head of its next request.
+const IDLE_TIME: Duration = Duration::from_secs(30);
+/// The longest head of a request. Hyper limits its target to 64 KiB.
+const HEAD_BYTES_MAX: usize = 128 << 10;
+/// How long accepting pauses when the process has no file descriptor left.
+const ACCEPT_ERROR_PAUSE: Duration = Duration::from_millis(100);
+/// Threads that search records.
+const SEARCH_THREADS: usize = 2;
+
+/// Headers of every response. They let pages run only our own scripts, and keep other sites from
+/// embedding a response.
+const PROTECTIONS: [(&str, &str); 5] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+         connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+    ("x-content-type-options", "nosniff"),
+];
+
+/// Where the gateway listens, and whom it serves.
+pub struct Config {
+    /// The sockets, which must not block.
+    pub listeners: Vec<TcpListener>,
+    /// The names under which browsers may open the console without TLS.
+    pub hosts: Vec<String>,
+    /// `None` for plaintext.
+    pub tls: Option<Arc<TlsListener>>,
+    /// From where clients need no login.
+    pub anonymous: Anonymous,
+    /// The schema registry.
+    pub schemas: Arc<dyn Schemas>,
+    /// The broker's clock.
+    pub clock: Clock,
+}
+
+/// Starts the thread, which runs until the process ends.
+pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .thread_name("klamm-search")
+        .max_blocking_threads(SEARCH_THREADS)
+        .build()?;
+    let listeners = {
+        let _runtime = runtime.enter();
+        let listeners = config.listeners.into_iter();
+        let listeners = listeners.map(tokio::net::TcpListener::from_std);
+        listeners.collect::<io::Result<Vec<_>>>()?
+    };
+    let thread = std::thread::Builder::new().name("klamm-gateway".to_owned());
+    thread.spawn(move || {
+        // The threads that this one starts inherit its priority.
+        background::lower_priority();
+        let server = Rc::new(Server {
+            gateway: Rc::new(Gateway {
+                host,
+                clock: config.clock,
+                schemas: config.schemas,
+                anonymous: config.anonymous,
+                sessions: RefCell::default(),
+                pool: Pool::default(),
+                large_record: Mutex::default(),
+                searches: Arc::new(Semaphore::new(search::RUNNING_MAX)),
+            }),
+            guard: WebGuard::new(config.hosts),
+            tls: config.tls,
+            open: RefCell::default(),
+        });
+        let accepting = join_all(listeners.iter().map(|one| accept(&server, one)));
+        let serving = async { tokio::join!(accepting, server.gateway.pool.close_idle()) };
+        LocalSet::new().block_on(&runtime, serving);
+    })?;
+    Ok(())
+}
+
+/// What all connections share.
+struct Server {
+    gateway: Rc<Gateway>,
+    guard: WebGuard,
+    tls: Option<Arc<TlsListener>>,
+    /// Oldest first.
+    open: RefCell<Vec<Connection>>,
+}
+
+struct Connection {
+    task: Running<()>,
+    /// Whether a request for data has succeeded on it.
+    has_user: Rc<Cell<bool>>,
+}
+
+async fn accept(server: &Rc<Server>, listener: &tokio::net::TcpListener) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => server.admit(stream),
+            Err(error) => {
+                tracing::debug!(%error, "the console cannot accept connections");
+                tokio::time::sleep(ACCEPT_ERROR_PAUSE).await;
+            }
+        }
+    }
+}
+
+impl Server {
+    fn admit(self: &Rc<Self>, stream: TcpStream) {
+        let mut open = self.open.borrow_mut();
+        open.retain(|connection| !connection.task.0.is_finished());
+        if open.len() >= CONNECTIONS_MAX {
+            let stranger = open.iter().position(|one| !one.has_user.get());
+            open.remove(stranger.unwrap_or(0));
+        }
+        let has_user = Rc::new(Cell::new(false));
+        let (server, noted) = (self.clone(), has_user.clone());
+        // Not spawned with `tasks`: a panic here must not end the process.
+        let task = Running(tokio::task::spawn_local(async move {
+            if let Err(error) = server.serve(stream, &noted).await {
+                tracing::debug!(%error, "a connection to the console has ended");
+            }
+        }));
+        open.push(Connection { task, has_user });
+    }
+
+    async fn serve(&self, stream: TcpStream, has_user: &Cell<bool>) -> Result<(), ConnectionError> {
+        let accepting = http::accept(stream, self.tls.as_deref());
+        let accepted = tokio::time::timeout(HANDSHAKE_TIME, accepting).await;
+        match accepted.map_err(io::Error::from)?? {
+            Accepted::Ready(socket, peer) => {
+                serve_requests(socket, |request| self.respond(request, &peer, has_user)).await
+            }
+            Accepted::WithoutTls(socket) => {
+                let refusal =
+                    || response::whole(StatusCode::BAD_REQUEST, "text/plain", NEEDS_HTTPS);
+                serve_requests(socket, async |_| refusal()).await
+            }
+        }
+    }
+
+    async fn respond(
+        &self,
+        request: Request<Incoming>,
+        peer: &Peer,
+        has_user: &Cell<bool>,
+    ) -> Response {
+        // Browsers also reach ports that are not on loopback, such as that of a container. With TLS,
+        // the certificate decides which names are ours.
+        if let Err(rejection) = self.guard.check(request.headers(), !peer.has_tls) {
+            return ApiError::Forbidden(explain(rejection)).response();
+        }
+        if request.uri().path().starts_with(api::PREFIX) {
+            let response = api::respond(&self.gateway, peer, request, has_user).await;
+            return response.unwrap_or_else(|error| error.response());
+        }
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        match assets::serve(request.uri().path(), request.headers()) {
+            Some(file) if is_read => file,
+            Some(_) => ApiError::Method("GET, HEAD").response(),
+            None => api::no_such_path().response(),
+        }
+    }
+}
+
+/// Passes each request to `respond`, and sends its response.
+async fn serve_requests<F: Future<Output = Response>>(
+    socket: impl Socket,
+    respond: impl Fn(Request<Incoming>) -> F,
+) -> Result<(), ConnectionError> {
+    let service = service_fn(|request| {
+        let response = respond(request);
+        async move { Ok::<_, Infallible>(protect(response.await)) }
+    });
+    let served = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_TIME)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .serve_connection(TokioIo::new(socket), service);
+    Ok(served.await?)
+}
+
+fn explain(rejection: Rejection) -> String {
+    match rejection {
+        Rejection::ForeignHost(host) => format!(
+            "this broker does not know the name in the address: use its IP address, or add the name \
+             to klamm.http.host.names host={host:?}"
+        ),
+        Rejection::ForeignOrigin(_) => rejection.to_string(),
+    }
+}
+
+fn protect(mut response: Response) -> Response {
+    let headers = response.headers_mut();
+    for (name, value) in PROTECTIONS {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    let no_store = HeaderValue::from_static("no-store");
+    headers.entry(CACHE_CONTROL).or_insert(no_store);
+    response
+}

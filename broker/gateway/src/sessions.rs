@@ -1,0 +1,128 @@
+//! The users that have signed in to this broker's console.
+//!
+//! Sessions exist only in memory. They end after eight hours, with the user's token, when the
+//! user's password changes, and when the broker stops. Passwords are not kept.
+
+use std::collections::BTreeMap;
+
+use klamm_metadata::MetadataImage;
+use klamm_model::{Principal, ScramMechanism, Timestamp};
+
+use crate::host::Login;
+
+/// How long a session lasts.
+pub(crate) const LIFETIME_SECONDS: i64 = 8 * 60 * 60;
+/// The sessions of one user; one more ends the oldest.
+const OF_USER_MAX: usize = 64;
+
+/// From where clients are served without a login. They need none where Kafka clients need none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Anonymous {
+    /// Everybody has to log in.
+    Nowhere,
+    /// From this machine.
+    Locally,
+    /// From all machines that reach the port.
+    Everywhere,
+}
+
+/// The random content of a cookie.
+pub(crate) type Token = [u8; 32];
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Sessions(BTreeMap<Token, Session>);
+
+/// A login, and for how long it holds.
+#[derive(Clone, Debug)]
+pub(crate) struct Session {
+    pub(crate) principal: Principal,
+    ends_at: Timestamp,
+    /// The salts of the user's passwords, which are new for each password.
+    salts: Salts,
+}
+
+type Salts = [Option<Vec<u8>>; ScramMechanism::ALL.len()];
+
+impl Session {
+    /// `image` must be from before the check of the password, so that a change during the check
+    /// ends the session.
+    pub(crate) fn new(login: Login, image: &MetadataImage, now: Timestamp) -> Self {
+        let latest = now.plus_millis(LIFETIME_SECONDS * 1_000);
+        Self {
+            salts: salts(&login.principal, image),
+            principal: login.principal,
+            ends_at: login.expires_at.map_or(latest, |at| at.min(latest)),
+        }
+    }
+
+    pub(crate) fn is_valid(&self, image: &MetadataImage, now: Timestamp) -> bool {
+        now < self.ends_at && self.salts == salts(&self.principal, image)
+    }
+}
+
+fn salts(principal: &Principal, image: &MetadataImage) -> Salts {
+    ScramMechanism::ALL.map(|mechanism| {
+        let credential = image.users().credential(principal.name(), mechanism);
+        credential.map(|credential| credential.salt.clone())
+    })
+}
+
+impl Sessions {
+    pub(crate) fn insert(&mut self, token: Token, session: Session, now: Timestamp) {
+        self.0.retain(|_, other| now < other.ends_at);
+        let is_of_user = |(_, other): &(&Token, &Session)| other.principal == session.principal;
+        let of_user = self.0.iter().filter(is_of_user);
+        if of_user.clone().count() >= OF_USER_MAX
+            && let Some((&oldest, _)) = of_user.min_by_key(|(_, other)| other.ends_at)
+        {
+            self.0.remove(&oldest);
+        }
+        self.0.insert(token, session);
+    }
+
+    pub(crate) fn get(&self, token: &Token) -> Option<&Session> {
+        self.0.get(token)
+    }
+
+    pub(crate) fn remove(&mut self, token: &Token) {
+        self.0.remove(token);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn session(user: &str, now: i64, expires_at: Option<i64>) -> Session {
+        let login = Login {
+            principal: Principal::user(user),
+            expires_at: expires_at.map(Timestamp),
+        };
+        Session::new(login, &MetadataImage::default(), Timestamp(now))
+    }
+
+    #[test]
+    fn a_session_ends_after_eight_hours_or_with_its_token() {
+        let check = |expires_at, end| {
+            let (session, image) = (session("alice", 0, expires_at), MetadataImage::default());
+            assert!(session.is_valid(&image, Timestamp(end - 1)));
+            assert!(!session.is_valid(&image, Timestamp(end)));
+        };
+        check(None, 28_800_000);
+        check(Some(60_000), 60_000);
+        check(Some(i64::MAX), 28_800_000);
+    }
+
+    #[test]
+    fn a_user_with_too_many_sessions_ends_only_their_own_oldest() {
+        let mut sessions = Sessions::default();
+        sessions.insert([255; 32], session("bob", 0, None), Timestamp(0));
+        for number in 0..=OF_USER_MAX as u8 {
+            let now = i64::from(number);
+            sessions.insert([number; 32], session("alice", now, None), Timestamp(now));
+        }
+        let exists = |number| sessions.get(&[number; 32]).is_some();
+        assert!(!exists(0) && exists(1) && exists(255));
+    }
+}

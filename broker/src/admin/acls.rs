@@ -1,0 +1,92 @@
+//! `GET /acls/check`: whether the ACLs allow an operation, and by which rule.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+
+use hyper::StatusCode;
+use klamm_data_plane::shard::Shard;
+use klamm_gateway::acl_names::Named;
+use klamm_metadata::acl::{Authorizer, CLUSTER_NAME, Operation, Resource, ResourceType};
+use klamm_model::Principal;
+use serde_json::{Value, json};
+
+use super::Subject;
+use super::archive::state_response;
+use super::routes::{Answer, text};
+use crate::broker::Broker;
+
+/// An operation that a client might request.
+struct Attempt {
+    principal: Principal,
+    address: IpAddr,
+    operation: Operation,
+    resource_type: ResourceType,
+    name: String,
+}
+
+pub(super) async fn check(subject: &Subject, query: &str) -> Answer {
+    match Attempt::parse(query) {
+        Ok(attempt) => {
+            let decide = |broker: Rc<Broker>| async move { attempt.decide(&broker.shard) };
+            state_response(subject.questions.ask(decide).await)
+        }
+        Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),
+    }
+}
+
+impl Attempt {
+    fn parse(query: &str) -> Result<Self, String> {
+        let pairs = form_urlencoded::parse(query.as_bytes()).into_owned();
+        let mut given: BTreeMap<_, _> = pairs.collect();
+        let mut take = |name: &str| given.remove(name).unwrap_or_default();
+        let resource_type = ResourceType::parse("resource", &take("resource"))?;
+        let operation = Operation::parse("operation", &take("operation"))?;
+        if !resource_type.operations().contains(&operation) {
+            let (resource, operation) = (resource_type.name(), operation.name());
+            return Err(format!(
+                "the resource {resource} has no operation {operation}"
+            ));
+        }
+        let attempt = Self {
+            principal: Principal::parse(&take("principal"))
+                .ok_or("principal must be like User:NAME")?,
+            address: match &*take("host") {
+                "" => Ipv4Addr::LOCALHOST.into(),
+                host => host.parse().map_err(|_| "host must be an IP address")?,
+            },
+            name: match take("name") {
+                _ if resource_type == ResourceType::Cluster => CLUSTER_NAME.to_owned(),
+                name if name.is_empty() => return Err("name is missing".to_owned()),
+                name => name,
+            },
+            operation,
+            resource_type,
+        };
+        match given.keys().next() {
+            Some(name) => Err(format!("unknown parameter {name:?}")),
+            None => Ok(attempt),
+        }
+    }
+
+    fn decide(&self, shard: &Shard) -> Value {
+        let Some(config) = shard.authorizer() else {
+            return json!({ "allowed": true, "rule": "there is no authorizer" });
+        };
+        let image = shard.image();
+        let authorizer = Authorizer {
+            acls: image.acls(),
+            settings: &config.settings,
+        };
+        let resource = Resource {
+            resource_type: self.resource_type,
+            name: &self.name,
+        };
+        let verdict = authorizer.decide(&self.principal, self.address, self.operation, resource);
+        let remark = match verdict.is_allowed || config.enforces {
+            true => "",
+            false => "; with klamm.authorizer.mode=report, the refusal is only reported",
+        };
+        json!({ "allowed": verdict.is_allowed, "rule": format!("{}{remark}", verdict.rule) })
+    }
+}

@@ -1,0 +1,156 @@
+//! Searches: their ranges, limits and cursors, transactions, and live views.
+
+use rdkafka::producer::Producer;
+use serde_json::{Value, json};
+
+use super::{Api, start};
+use crate::broker::Broker;
+use crate::requests::batch;
+use crate::support::{TempDir, eventually};
+use crate::transactional;
+
+/// Creates the topic `t` with three partitions. Their values are `0-0` to `2-N`, each padded to 1 KB.
+fn fill(broker: &Broker, api: &Api, count: usize) -> Vec<String> {
+    api.ok("POST /v1/topics", &json!({"topic": "t", "partitions": 3}));
+    let (mut client, mut all) = (broker.client(), Vec::new());
+    for partition in 0..3 {
+        let values = (0..count).map(|number| format!("{:1000}", format!("{partition}-{number}")));
+        let values: Vec<_> = values.collect();
+        for values in values.chunks(70) {
+            let values: Vec<_> = values.iter().map(String::as_bytes).collect();
+            let produced = client.try_produce("t", partition, &batch(&values));
+            produced.expect("a response").expect("it leads");
+        }
+        all.extend(values);
+    }
+    sorted(all)
+}
+
+fn sorted(values: Vec<String>) -> Vec<String> {
+    let mut values: Vec<_> = values.iter().map(|one| one.trim().to_owned()).collect();
+    values.sort();
+    values
+}
+
+#[test]
+fn a_search_reads_exactly_its_range() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    fill(&broker, &api, 100);
+    let check = |query: &str, expected: &[&str], searched: u64| {
+        let (values, end) = api.search("t", query);
+        assert_eq!(sorted(values), expected, "{query}");
+        assert_eq!(
+            (&end["reason"], &end["cursor"]),
+            (&json!("finished"), &Value::Null)
+        );
+        assert_eq!(
+            (&end["searched"], &end["total"]),
+            (&json!(searched), &json!(searched))
+        );
+    };
+    check("from=-1", &["0-99", "1-99", "2-99"], 3);
+    check("partition=1&from=69&until=71", &["1-69", "1-70"], 2);
+    check("partition=0,2&text=-42", &["0-42", "2-42"], 200);
+    check(
+        "filter=offset+%3D%3D+7+%26%26+partition+%3E+1",
+        &["2-7"],
+        300,
+    );
+    check("from=1000", &[], 0);
+    check("from=2000-01-01&until=2001-01-01", &[], 0);
+    check("from=2000-01-01&until=2200-01-01&key=absent", &[], 300);
+    broker.stop();
+}
+
+#[test]
+fn searches_that_end_at_their_limits_together_find_each_record_once() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    let all = fill(&broker, &api, 500);
+    for (limit, reason) in [("limit=97", "limit"), ("max_bytes=1", "bytes")] {
+        let (mut found, mut end) = api.search("t", limit);
+        assert_eq!(end["reason"], reason);
+        while let Some(cursor) = end["cursor"].as_str() {
+            let (more, next_end) = api.search("t", &format!("{limit}&cursor={cursor}"));
+            assert!(reason != "limit" || more.len() <= 97);
+            found.extend(more);
+            end = next_end;
+        }
+        assert_eq!(sorted(found), all, "{limit}");
+    }
+    // No partition crowds out the others.
+    assert_eq!(sorted(api.search("t", "limit=3").0), ["0-0", "1-0", "2-0"]);
+    broker.stop();
+}
+
+#[test]
+fn a_key_is_found_first_where_producers_put_it_and_then_anywhere() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    api.ok("POST /v1/topics", &json!({"topic": "t", "partitions": 20}));
+    let produce = |record| api.ok("POST /v1/topics/t/records", &record)["partition"].take();
+    let usual = produce(json!({"key": "4711", "value": "usual"}));
+    assert_ne!(usual, 0);
+    produce(json!({"key": "4711", "value": "elsewhere", "partition": 0}));
+    assert_eq!(api.search("t", "key=4711").0, ["usual", "elsewhere"]);
+    broker.stop();
+}
+
+#[test]
+fn only_committed_transactions_are_found_unless_all_are_wanted() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[("transaction.state.log.num.partitions", "1")]);
+    let producer = transactional::producer(&[broker.port()], "id");
+    for value in ["aborted", "committed", "open"] {
+        transactional::send(&producer, value).expect("it is sent");
+        match value {
+            "aborted" => producer.abort_transaction(transactional::LIMIT),
+            "committed" => producer.commit_transaction(transactional::LIMIT),
+            _ => Ok(()),
+        }
+        .expect("it ends");
+    }
+    assert_eq!(api.search("a", "").0, ["committed"]);
+    let all = api.search("a", "isolation=read_uncommitted").0;
+    assert_eq!(all, ["aborted", "committed", "open"]);
+    broker.stop();
+}
+
+#[test]
+fn a_live_view_shows_new_records_and_continues_from_its_cursor() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    fill(&broker, &api, 1);
+    let produce = |value| api.ok("POST /v1/topics/t/records", &json!({"value": value}));
+    let mut live = api.stream("t", "from=end&follow=true&text=new");
+    live.next_with("total");
+    produce("other");
+    produce("new 1");
+    assert_eq!(live.next_with("value")["value"], "new 1");
+    let cursor = live.next_with("cursor")["cursor"].take();
+    drop(live);
+    produce("new 2");
+    let cursor = cursor.as_str().expect("it never ends");
+    let mut live = api.stream("t", &format!("cursor={cursor}&follow=true&text=new"));
+    assert_eq!(live.next_with("value")["value"], "new 2");
+    broker.stop();
+}
+
+#[test]
+fn the_number_of_searches_is_limited_and_closed_ones_make_room() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    fill(&broker, &api, 1);
+    let mut running: Vec<_> = (0..32).map(|_| api.stream("t", "follow=true")).collect();
+    running
+        .iter_mut()
+        .for_each(|live| drop(live.next_with("total")));
+    let search = "GET /v1/topics/t/records";
+    api.refuses(search, &Value::Null, 429, "32 searches are running");
+    running.pop();
+    eventually("room for a search", || {
+        (api.send(search, &Value::Null).status == 200).then_some(())
+    });
+    broker.stop();
+}

@@ -41,6 +41,7 @@ mod admin;
 mod arguments;
 mod cluster;
 mod compaction;
+mod console;
 mod contestant;
 mod draining;
 mod failover;

@@ -10,8 +10,8 @@ use crate::latency::{self, Client, Load};
 use crate::machine;
 use crate::report::{Measurement, Report};
 use crate::{
-    compaction, draining, failover, growth, handshakes, highest_rate, idle, large_log, moving,
-    permissions, replicated, scale, start, throughput, transactions,
+    compaction, console, draining, failover, growth, handshakes, highest_rate, idle, large_log,
+    moving, permissions, replicated, scale, start, throughput, transactions,
 };
 
 /// The options of a comparison.
@@ -66,6 +66,8 @@ pub(crate) enum Part {
     Handshakes,
     /// What logins and ACLs cost Klamm.
     Permissions,
+    /// What the web console costs the clients of Klamm.
+    Console,
     /// Commits of transactions with one and three brokers, and reading committed records.
     Transactions,
     /// Latency with three brokers.
@@ -105,7 +107,12 @@ impl Part {
 
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let of_one = Self::OF_ONE.into_iter();
-        let of_one = of_one.chain([Self::Handshakes, Self::Permissions, Self::Transactions]);
+        let of_one = of_one.chain([
+            Self::Handshakes,
+            Self::Permissions,
+            Self::Console,
+            Self::Transactions,
+        ]);
         of_one.chain(Self::OF_THREE).chain([Self::Draining])
     }
 
@@ -121,6 +128,7 @@ impl Part {
             Self::Compaction => "compaction",
             Self::Handshakes => "handshakes",
             Self::Permissions => "permissions",
+            Self::Console => "console",
             Self::Transactions => "transactions",
             Self::Replicated => "replicated",
             Self::Failover => "failover",
@@ -262,6 +270,7 @@ impl Plan {
                 Part::Compaction => compaction::run(contestant, setting)?,
                 Part::Handshakes => handshakes::run(contestant, setting)?,
                 Part::Permissions => permissions::run(contestant, setting)?,
+                Part::Console => console::run(contestant, setting)?,
                 Part::Transactions => transactions::run(contestant, setting)?,
                 Part::Replicated => self.measure_replicated(contestant, setting)?,
                 Part::Failover => failover::run(contestant, setting, self.kills)?,

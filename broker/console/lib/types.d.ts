@@ -79,6 +79,7 @@ export interface KafkaRecord {
   format?: string | null;
   schema?: number | null;
   decoded?: string | null;
+  decoded_key?: string | null;
   problem?: string | null;
   truncated?: boolean;
 }

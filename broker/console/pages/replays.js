@@ -77,6 +77,7 @@ function columns(denied) {
   });
   return [
     { name: 'Replay', sort: ({ name }) => name, cell: ({ name }) => text(name) },
+    { name: 'State', kind: 'wraps', sort: ({ state }) => state, cell: stateOf },
     { name: 'Source', cell: ({ request }) => topic(request.topic) },
     { name: 'Target', cell: ({ request }) => topic(request.to) },
     {
@@ -84,7 +85,6 @@ function columns(denied) {
       cell: ({ request }) => html`
         <small>from ${bound(request.from, 'the beginning')}<br />until ${bound(request.until, 'the end')}</small>`,
     },
-    { name: 'State', kind: 'wraps', sort: ({ state }) => state, cell: stateOf },
     { name: 'User', cell: ({ user }) => text(userName(user)) },
     { name: 'Actions', kind: 'actions', cell: actions },
   ];

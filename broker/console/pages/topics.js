@@ -29,12 +29,12 @@ const COLUMNS = [
     cell: ({ topic, internal }) => html`
       <a href=${link(['topics', topic])}>${text(topic)}</a> ${internal && badge('internal')}`,
   },
+  { name: 'Health', cell: health, sort: (row) => -(row.without_leader * 1e6 + row.under_replicated) },
   numbers('Records (about)', (row) => row.records),
   numbers('Size on disk', (row) => row.bytes, size),
   numbers('Records/s', (row) => row.rate, decimal),
   numbers('Partitions', (row) => row.partitions),
   numbers('Replicas', (row) => row.replication),
-  { name: 'Health', cell: health, sort: (row) => -(row.without_leader * 1e6 + row.under_replicated) },
 ];
 
 export default function Topics() {

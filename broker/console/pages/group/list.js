@@ -23,10 +23,10 @@ const COLUMNS = [
     sort: ({ group }) => group,
     cell: ({ group }) => html`<a href=${link(['groups', group])}>${text(group || '(empty name)')}</a>`,
   },
-  { name: 'State', sort: ({ state }) => state, cell: groupState },
-  numbers('Members', (row) => row.members),
   numbers('Lag in records', (row) => row.lag),
   numbers('Lag in time', (row) => row.lag_seconds, duration),
+  { name: 'State', sort: ({ state }) => state, cell: groupState },
+  numbers('Members', (row) => row.members),
   {
     name: 'Topics',
     kind: 'wraps',

@@ -77,7 +77,7 @@ function Payload({ record, part, isLoading }) {
   const [error, setError] = useState(/** @type {Error | undefined} */ (undefined));
   const [content, base64, length] = [record[part], record[`${part}_base64`], record[`${part}_bytes`]];
   const bytes = useMemo(() => bytesOf(content, base64), [record]);
-  const json = part === 'value' ? record.decoded ?? (record.format === 'json' && content) : null;
+  const json = part === 'value' ? record.decoded ?? (record.format === 'json' && content) : record.decoded_key;
   const isBinary = base64 || (part === 'value' && record.format === 'binary');
   const views = [json && 'JSON', !isBinary && 'Text', 'Hex'].filter(Boolean);
   const view = chosen || views[0];
@@ -90,7 +90,7 @@ function Payload({ record, part, isLoading }) {
   if (!bytes.length) return html`<${Section} title=${title}><p>${summary(content)}</p><//>`;
 
   // Decoded text can be longer than the value. A cut between characters leaves up to three bytes unused.
-  const isDecodedCut = view === 'JSON' && record.truncated && bytesOf(record.decoded).length > SHOWN_BYTES - 4;
+  const isDecodedCut = view === 'JSON' && record.truncated && bytesOf(json || '').length > SHOWN_BYTES - 4;
   const isCut = bytes.length < (length ?? 0) || isDecodedCut;
   const copied = view === 'Hex' ? hex(bytes) : (view === 'JSON' && json) || content;
   const save = () => download(record.topic, `/partitions/${record.partition}/records/${record.offset}/${part}`)

@@ -70,7 +70,7 @@ function row(record, open) {
       <th scope="row" class="number">
         <button class="link" aria-label="Open offset ${offset} of partition ${partition}">${offset}</button>
       </th>
-      <td class="mono">${summary(record.key, record.key_base64)}</td>
+      <td class="mono">${summary(record.decoded_key ?? record.key, record.key_base64)}</td>
       <td class="mono">
         ${record.archived && badge('archived')}
         ${record.problem && badge('not decoded', 'warn')}

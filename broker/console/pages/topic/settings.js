@@ -46,7 +46,8 @@ export function Settings({ topic }) {
       name: 'Value',
       kind: 'wraps',
       cell: ({ name, value, sensitive }) => html`
-        <code>${sensitive ? '(hidden)' : text(value ?? '')}</code> <small>${meaning(name, value)}</small>`,
+        <code>${sensitive ? '(hidden)' : text(value ?? '')}</code>
+        ${meaning(name, value) && html` <small>(${meaning(name, value)})</small>`}`,
     },
     { name: 'Source', cell: (row) => (isChanged(row) ? badge('changed') : html`<small>${row.source}</small>`) },
     { name: 'Actions', kind: 'actions', cell: actions },

@@ -80,7 +80,6 @@ export interface KafkaRecord {
   schema?: number | null;
   decoded?: string | null;
   decoded_key?: string | null;
-  decoded_key?: string | null;
   problem?: string | null;
   truncated?: boolean;
 }

@@ -64,7 +64,7 @@ impl Decoders {
 }
 
 /// Registries count from 1. Small numbers of 64 bits, a common binary value, seem to have the id 0.
-fn has_possible_id(value: &FramedValue) -> bool {
+pub(crate) fn has_possible_id(value: &FramedValue) -> bool {
     !matches!(value.id(), SchemaId::Number(..=0))
 }
 

@@ -22,8 +22,8 @@
 //!
 //! | field | content |
 //! |---|---|
-//! | `key`, `value` | the bytes as text; for a value with a schema, the decoded JSON |
-//! | `value.a.b[0]`, `value["a b"]`, `key.a` | a part of JSON, or of a decoded value. Of a repeated name, the last counts |
+//! | `key`, `value` | the bytes as text; with a schema, the decoded JSON |
+//! | `value.a.b[0]`, `value["a b"]`, `key.a` | a part of JSON, or of a decoded key or value. Of a repeated name, the last counts |
 //! | `headers.NAME`, `headers["a.b"]` | the headers with this name. A comparison is true if it is true for any of them |
 //! | `partition`, `offset` | numbers |
 //! | `timestamp` | milliseconds since 1970. A string is a time, such as `"2026-11-25T10:00:00Z"` |

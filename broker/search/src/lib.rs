@@ -18,6 +18,7 @@ mod query;
 pub mod filter;
 
 mod decoding;
+mod keys;
 mod offsets;
 mod registry;
 mod subject;

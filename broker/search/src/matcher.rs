@@ -9,6 +9,7 @@ use klamm_view::json::Object;
 use klamm_view::record::{Content, Line};
 
 use crate::decoding::{Decoders, Decoding, Format};
+use crate::keys::KeyDecoder;
 use crate::subject::{self, Subject};
 use crate::{Query, Schemas};
 
@@ -19,15 +20,16 @@ pub struct Matcher {
     query: Query,
     presentation: Presentation,
     decoders: Decoders,
+    keys: KeyDecoder,
 }
 
 /// The form of the lines. The default is the line of `klamm consume --output json`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Presentation {
-    /// Whether to add `key_bytes`, `value_bytes`, `archived`, `format`, `schema`, `decoded` and
-    /// `problem`. Fields that do not apply are null.
+    /// Whether to add `key_bytes`, `value_bytes`, `archived`, `format`, `schema`, `decoded`,
+    /// `decoded_key` and `problem`. Fields that do not apply are null.
     pub decodes: bool,
-    /// Cuts key, value, `decoded` and header values after this many bytes, and adds `truncated`.
+    /// Cuts key, value, their decoded forms and header values after this many bytes, and adds `truncated`.
     pub preview_bytes: Option<usize>,
 }
 
@@ -43,6 +45,7 @@ impl Matcher {
             topic: topic.to_owned(),
             query,
             presentation,
+            keys: KeyDecoder::new(topic, schemas.clone()),
             decoders: Decoders::new(topic, schemas),
         }
     }
@@ -57,10 +60,10 @@ impl Matcher {
         out: &mut Vec<u8>,
     ) -> bool {
         let decoding = LazyCell::new(|| self.decoders.decode(record));
-        if !self
-            .query
-            .matches(&Subject::new(partition, record, &|| &*decoding))
-        {
+        let key = LazyCell::new(|| self.keys.decode(record));
+        let (decoded, decoded_key) = (|| &*decoding, || key.as_deref());
+        let subject = Subject::new(partition, record, &decoded, &decoded_key);
+        if !self.query.matches(&subject) {
             return false;
         }
         let mut line = line(&self.topic, partition, record);
@@ -68,7 +71,7 @@ impl Matcher {
             decodes,
             preview_bytes,
         } = self.presentation;
-        let mut details = decodes.then(|| Details::new(&decoding, line.value));
+        let mut details = decodes.then(|| Details::new(&decoding, key.as_deref(), line.value));
         let is_truncated = preview_bytes.map(|max| truncate(&mut line, details.as_mut(), max));
         line.write_with(out, |object| {
             if let Some(details) = details {
@@ -105,7 +108,9 @@ fn line<'a>(topic: &'a str, partition: i32, record: &'a Record) -> Line<'a> {
 /// Cuts every part after `bytes_max` bytes. Returns whether any part was longer.
 fn truncate<'a>(line: &mut Line<'a>, details: Option<&mut Details<'a>>, bytes_max: usize) -> bool {
     let headers = line.headers.iter_mut().map(|(_, value)| value);
-    let decoded = details.map(|details| &mut details.decoded);
+    let decoded = details
+        .into_iter()
+        .flat_map(|details| [&mut details.decoded, &mut details.decoded_key]);
     let mut is_truncated = false;
     for part in headers
         .chain([&mut line.key, &mut line.value])
@@ -119,16 +124,17 @@ fn truncate<'a>(line: &mut Line<'a>, details: Option<&mut Details<'a>>, bytes_ma
 /// The limit for a `problem`, which may quote the value or its schema.
 const PROBLEM_BYTES_MAX: usize = 512;
 
-/// The fields that describe a value.
+/// The fields that describe a key and a value.
 struct Details<'a> {
     format: Option<Format>,
     schema: Option<SchemaId>,
     decoded: Content<'a>,
+    decoded_key: Content<'a>,
     problem: Option<String>,
 }
 
 impl<'a> Details<'a> {
-    fn new(decoding: &'a Decoding, value: Content<'_>) -> Self {
+    fn new(decoding: &'a Decoding, key: Option<&'a str>, value: Content<'_>) -> Self {
         let (format, problem) = match &decoding.result {
             Some(Ok((format, _))) => (Some(*format), None),
             Some(Err(problem)) => (Format::of(value).0, Some(problem.clone())),
@@ -143,6 +149,7 @@ impl<'a> Details<'a> {
             format,
             schema: decoding.schema,
             decoded: decoded.unwrap_or(Content::Null),
+            decoded_key: key.map_or(Content::Null, Content::Text),
             problem,
         }
     }
@@ -153,9 +160,11 @@ impl<'a> Details<'a> {
             Some(SchemaId::Number(number)) => object.value("schema", number),
             other => object.value("schema", other.map(|guid| guid.to_string())),
         }
-        match self.decoded {
-            Content::Text(json) => object.text("decoded", json),
-            Content::Null | Content::Binary(_) => object.value("decoded", ()),
+        for (name, decoded) in [("decoded", self.decoded), ("decoded_key", self.decoded_key)] {
+            match decoded {
+                Content::Text(json) => object.text(name, json),
+                Content::Null | Content::Binary(_) => object.value(name, ()),
+            }
         }
         let problem = self.problem.as_deref();
         let problem = problem.map(|text| &text[..text.floor_char_boundary(PROBLEM_BYTES_MAX)]);

@@ -45,9 +45,8 @@ impl Query {
     }
 
     pub(crate) fn matches(&self, subject: &Subject<'_>) -> bool {
-        // The key comes first, because comparing it needs no decoding.
-        let has_key = |key| subject.record.key.as_deref() == Some(key);
-        self.key().is_none_or(has_key)
+        // The key comes first, because comparing it rarely needs decoding.
+        self.key().is_none_or(|key| subject.has_key(key))
             && self
                 .filter
                 .as_ref()

@@ -13,6 +13,7 @@ pub(crate) struct Subject<'a> {
     pub(crate) record: &'a Record,
     /// The caller owns the result, because `value_json` borrows from it.
     decoding: &'a dyn Fn() -> &'a Decoding,
+    decoded_key: &'a dyn Fn() -> Option<&'a str>,
     key_json: OnceCell<Option<RawJson<'a>>>,
     value_json: OnceCell<Option<RawJson<'a>>>,
 }
@@ -22,11 +23,13 @@ impl<'a> Subject<'a> {
         partition: i32,
         record: &'a Record,
         decoding: &'a dyn Fn() -> &'a Decoding,
+        decoded_key: &'a dyn Fn() -> Option<&'a str>,
     ) -> Self {
         Self {
             partition,
             record,
             decoding,
+            decoded_key,
             key_json: OnceCell::new(),
             value_json: OnceCell::new(),
         }
@@ -37,11 +40,26 @@ impl<'a> Subject<'a> {
         (self.decoding)().json()
     }
 
-    /// The key, if it is JSON.
+    /// The key as JSON text, if it has a schema and could be decoded.
+    pub(crate) fn decoded_key(&self) -> Option<&'a str> {
+        (self.decoded_key)()
+    }
+
+    /// Whether the key has these bytes, or is decoded to this string or this JSON.
+    pub(crate) fn has_key(&self, key: &[u8]) -> bool {
+        self.record.key.as_deref() == Some(key)
+            || self.decoded_key().is_some_and(|json| {
+                let string = serde_json::from_str::<String>(json);
+                string.as_deref().unwrap_or(json).as_bytes() == key
+            })
+    }
+
+    /// The decoded key, or the key itself if it is JSON.
     pub(crate) fn key_json(&self) -> Option<RawJson<'a>> {
-        *self
-            .key_json
-            .get_or_init(|| parse(self.record.key.as_deref()?))
+        *self.key_json.get_or_init(|| match self.decoded_key() {
+            Some(json) => RawJson::parse(json).ok(),
+            None => parse(self.record.key.as_deref()?),
+        })
     }
 
     /// The decoded value, or the value itself if it is JSON.

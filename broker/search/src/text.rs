@@ -31,9 +31,13 @@ impl Text {
         let record = subject.record;
         let finds = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.is_in_bytes(bytes));
         let mut headers = record.headers.iter();
-        finds(record.key.as_deref())
-            || headers
-                .any(|header| finds(Some(header.key.as_bytes())) || finds(header.value.as_deref()))
+        finds(
+            subject
+                .decoded_key()
+                .map(str::as_bytes)
+                .or(record.key.as_deref()),
+        ) || headers
+            .any(|header| finds(Some(header.key.as_bytes())) || finds(header.value.as_deref()))
             || finds(
                 subject
                     .decoded()

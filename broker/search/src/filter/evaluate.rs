@@ -24,7 +24,9 @@ impl Field {
     fn passes(&self, test: &Test, subject: &Subject<'_>) -> bool {
         let record = subject.record;
         let operand = match self {
-            Self::Key(path) if path.is_empty() => Operand::of_bytes(record.key.as_deref()),
+            Self::Key(path) if path.is_empty() && subject.decoded_key().is_none() => {
+                Operand::of_bytes(record.key.as_deref())
+            }
             Self::Key(path) => Operand::at(path, subject.key_json()),
             // A tombstone is null even if its key could be decoded.
             Self::Value(path)

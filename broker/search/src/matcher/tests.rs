@@ -6,7 +6,7 @@ use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::sample::{ORDER, SampleSchemas, record, with_headers};
+use crate::sample::{ORDER, SampleSchemas, matches, record, with_headers};
 
 const DECODED: Presentation = Presentation {
     decodes: true,
@@ -53,6 +53,39 @@ fn a_value_without_a_schema_has_a_format() {
     check(b"", "text");
     check(b"\xff", "binary");
     check(&42_i64.to_be_bytes(), "binary");
+}
+
+#[test]
+fn a_key_with_a_schema_is_decoded_and_searched() {
+    let json = r#"{"id":4711,"city":"Bonn"}"#;
+    let order = record(ORDER, "v");
+    let in_header = [("__key_schema_id", Some("\0\0\0\0\x01"))];
+    for record in [&order, &with_headers(record(&ORDER[5..], "v"), &in_header)] {
+        check(
+            "t",
+            DECODED,
+            record,
+            json!({"decoded_key": json, "decoded": null}),
+        );
+    }
+    let unknown = record(b"\0\0\0\0\x09x", "v");
+    check(
+        "t",
+        DECODED,
+        &unknown,
+        json!({"decoded_key": null, "problem": null}),
+    );
+
+    let string = record(b"\0\0\0\0\x04\x08Bonn", "v");
+    let finds = |record, key, text, filter| matches(Query::new(key, text, filter).unwrap(), record);
+    assert!(finds(&string, Some("Bonn"), None, None) && !finds(&string, Some("Bon"), None, None));
+    assert!(finds(&string, None, None, Some(r#"key == "Bonn""#)));
+    assert!(finds(
+        &order,
+        Some(json),
+        Some("4711"),
+        Some("key.id == 4711")
+    ));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Installs the programs that the tests need, on a new Debian machine.
 //!
 //! Only missing programs are installed: packages as root, Go programs under `target/`. The
-//! conformance tests install the client libraries by themselves (from Maven, PyPI, npm and the Go
-//! proxy), by name and version.
+//! conformance and console tests install their libraries by themselves (from Maven, PyPI, npm and
+//! the Go proxy), by name and version.
 
 use std::path::Path;
 use std::process::Command;
@@ -35,6 +35,17 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("npm", "npm"),
     ("python3", "python3-venv"),
     ("openssl", "openssl"),
+    ("setpriv", "util-linux"),
+    ("chromium", "chromium"),
+    // The only fonts in the console's screenshots.
+    (
+        "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf",
+        "fonts-dejavu-core",
+    ),
+    (
+        "/usr/share/fonts/truetype/noto/NotoColorEmoji.ttf",
+        "fonts-noto-color-emoji",
+    ),
 ];
 
 /// A Go program, its module and version, and the program's path in the module. These are not

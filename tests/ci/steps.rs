@@ -236,6 +236,13 @@ pub(crate) const STEPS: &[Step] = &[
         run: || tests_of_binary("cargo test --workspace --test wire"),
     },
     Step {
+        name: "console",
+        what: "the web console in Chromium: tasks, bad input, accessibility, screenshots; its types",
+        requires: Some("build"),
+        by_default: true,
+        run: || tests_of_binary("node tests/console/run.js"),
+    },
+    Step {
         name: "conformance",
         what: "real Kafka clients and Kafka's own tools against the binary",
         requires: Some("build"),

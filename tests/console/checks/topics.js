@@ -1,0 +1,63 @@
+// The life of a topic.
+
+import assert from "node:assert/strict";
+import { button, dialog, fact, field, fill, heading, link, openConsole, records } from "../bed/console.js";
+import { rows, shows, submit } from "../bed/console.js";
+import { group } from "../bed/suite.js";
+import { becomes } from "../bed/wait.js";
+import { laptop } from "../worlds/empty.js";
+
+const test = group("topics");
+
+test("a topic is created, written to, configured, enlarged and deleted", laptop, async ({ page, cluster }) => {
+  const changedSettings = async () => {
+    const changed = (await cluster.json("config", "get", "topic", "visits")).filter(({ source }) => source === "topic");
+    return changed.map(({ name, value }) => `${name}=${value}`);
+  };
+  await openConsole(page, cluster, "/");
+  await button(page, "Create topic").click();
+  await submit(page, "Create topic", { Name: "visits", Partitions: "2", Settings: "retention.ms=86400000" });
+  await heading(page, "visits").waitFor();
+  assert.deepEqual(await changedSettings(), ["retention.ms=86400000"]);
+
+  await button(page, "Produce record").click();
+  await submit(page, "Produce record", { Key: "ada", Value: "hello" }, "Produce");
+  await becomes(() => records(page, "Key", "Value"), [["ada", "hello"]]);
+  assert.equal(await cluster.klamm(["consume", "visits", "--exit-at-end", "--format", "%k %s"]), "ada hello");
+
+  await link(page, "Settings").click();
+  await button(page, "Edit max.message.bytes").click();
+  await submit(page, "Edit setting", { "max.message.bytes": "2000000" }, "Save");
+  await button(page, "Restore default of retention.ms").click();
+  await submit(page, "Restore default");
+  assert.deepEqual(await changedSettings(), ["max.message.bytes=2000000"]);
+
+  await link(page, "Partitions").click();
+  await button(page, "Add partitions").click();
+  await submit(page, "Add partitions", { "New total": "5" });
+  await becomes(() => fact(page, "Partitions"), "5");
+  assert.equal((await cluster.json("topic", "describe", "visits"))[0].partitions.length, 5);
+
+  await button(page, "Delete topic").click();
+  await field(page, "Type the name to confirm").fill("visit");
+  assert(await button(dialog(page, "Delete topic"), "Delete topic").isDisabled());
+  await submit(page, "Delete topic", { "Type the name to confirm": "visits" });
+  await heading(page, "Topics").waitFor();
+  assert(!(await cluster.json("topic", "list")).some(({ topic }) => topic === "visits"));
+  await becomes(async () => (await rows(page, "Topics", "Topic")).flat().includes("visits"), false);
+});
+
+test("a refused topic says why, and the form keeps its values", laptop, async ({ page, cluster }) => {
+  await cluster.create("taken");
+  await openConsole(page, cluster, "/");
+  await button(page, "Create topic").click();
+  const form = dialog(page, "Create topic");
+  const check = async (values, reason) => {
+    await fill(form, values);
+    await button(form, "Create topic").click();
+    await shows(form.getByRole("alert"), reason);
+  };
+  await check({ Name: "taken", Partitions: "7" }, /exists/);
+  await check({ Name: "free", Settings: "retention.ms=soon" }, /retention\.ms/);
+  assert.equal(await field(form, "Partitions").inputValue(), "7");
+});

@@ -50,7 +50,7 @@ test("key, text, header, partition and offsets select the right records", laptop
     await becomes(() => records(page, "Key"), keys);
   };
   await check({ Key: "order-1" }, ({ key }) => key === "order-1");
-  await check({ Text: "hana SATO" }, ({ value }) => value.includes("Hana Sato"));
+  await check({ Text: "shop OSAKA" }, ({ value }) => value.includes("Shop Osaka"));
   await check({ Filter: 'headers.type ~ "refund"' }, ({ headers }) => headers[0].value === "order.refunded");
   await check({ Key: "order-0" }, () => false);
   await status(page, /Finished: no records match/);

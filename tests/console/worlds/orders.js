@@ -5,13 +5,13 @@ export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 
 const CUSTOMERS = [
-  ["Ada Okafor", "NG"],
-  ["Mateo Ruiz", "ES"],
-  ["Hana Sato", "JP"],
-  ["Liam Byrne", "IE"],
-  ["Priya Nair", "IN"],
-  ["Jonas Weber", "DE"],
-  ["Maya Cohen", "US"],
+  ["Shop Lagos", "NG"],
+  ["Shop Madrid", "ES"],
+  ["Shop Osaka", "JP"],
+  ["Shop Dublin", "IE"],
+  ["Shop Mumbai", "IN"],
+  ["Shop Bremen", "DE"],
+  ["Shop Denver", "US"],
 ];
 const ARTICLES = ["trail-shoes", "rain-jacket", "headlamp", "rope-60m", "thermos"];
 const STATES = ["paid", "shipped", "paid", "created", "shipped", "refunded"];

@@ -24,6 +24,9 @@ const PARTITIONS_MAX: usize = 64;
 /// Output after which the rest of a response is fetched again later. Compressed records can be a
 /// thousand times larger than their response.
 const LINES_BYTES_MAX: usize = 16 << 20;
+/// Records after which a search offers its core to other threads. Despite its low priority, a thread
+/// that wakes behind it would otherwise wait for the kernel's next tick.
+const RECORDS_PER_YIELD: u32 = 16;
 /// The pause after a round that has found nothing to read.
 const IDLE_PAUSE: Duration = Duration::from_millis(200);
 /// How long a partition may be unreadable before the search goes on without it: longer than an
@@ -324,7 +327,12 @@ impl Scan {
 fn search_part(part: Fetched, range: Range, matches_max: u64, matcher: &mut Matcher) -> Searched {
     let (partition, mut next) = (part.partition, range.next);
     let (mut lines, mut matched) = (Vec::new(), 0);
+    let mut visited = 0;
     let walked = part.walk(&mut next, |record| {
+        visited += 1;
+        if visited % RECORDS_PER_YIELD == 0 {
+            std::thread::yield_now();
+        }
         let offset = record.offset.get();
         let is_full = matched == matches_max || lines.len() >= LINES_BYTES_MAX;
         if is_full || range.until.is_some_and(|until| offset >= until) {

@@ -163,7 +163,7 @@ impl Stream {
     }
 
     /// Reads to the end, and returns whether the broker has cut the response off.
-    pub(crate) fn is_cut_off(mut self) -> bool {
+    pub(crate) fn ends_incomplete(mut self) -> bool {
         const PARTIAL_FILE: i32 = 18;
         self.by_ref().for_each(drop);
         self.curl.wait().expect("it ends").code() == Some(PARTIAL_FILE)

@@ -1,9 +1,8 @@
 //! Searches a topic, and streams the matching records.
 //!
-//! The request becomes a [`Plan`](plan::Plan): a range of offsets for each partition. The
-//! [`Scan`](scan::Scan) reads them in small steps, and the [`Report`](report::Report) sends what it
-//! finds. A search has no state in the broker once its connection is closed: its
-//! [`Cursor`](cursor::Cursor) says what is left.
+//! The request becomes a [`Plan`]: a range of offsets for each partition. The [`Scan`] reads them in
+//! small steps, and the [`Report`] sends what it finds. A search has no state in the broker once its
+//! connection is closed: its [`Cursor`] says what is left.
 //!
 //! Invariant: a search ends as `finished` only if it has read every record of its ranges.
 

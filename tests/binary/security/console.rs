@@ -190,7 +190,7 @@ fn a_session_ends_when_its_user_signs_out_or_gets_another_password() {
         live.next_with("total");
         api.ok(request, body);
         browser.refuses("GET /v1/topics", NO_BODY, 401, "the session has ended");
-        assert!(live.is_cut_off(), "{request}");
+        assert!(live.ends_incomplete(), "{request}");
     }
     broker.stop();
 }

@@ -45,6 +45,17 @@ impl Named for ResourceType {
     const VALUES: &[Self] = &Self::ALL;
 }
 
+/// Refuses an operation that clients never request on this type of resource.
+pub fn check_operation(resource: ResourceType, operation: Operation) -> Result<(), String> {
+    if resource.operations().contains(&operation) {
+        return Ok(());
+    }
+    let (resource, operation) = (resource.name(), operation.name());
+    Err(format!(
+        "the resource {resource} has no operation {operation}"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

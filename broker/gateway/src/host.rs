@@ -1,4 +1,4 @@
-//! What the gateway needs from the broker that it runs in.
+//! The gateway's interface to the broker that it runs in.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -37,7 +37,7 @@ pub trait Host: Send {
     ) -> Pending<'_, Result<AdminResponse, String>>;
 }
 
-/// What a broker knows about its cluster at one moment.
+/// A snapshot of a broker's view of its cluster.
 #[derive(Clone)]
 pub struct ClusterState {
     /// The broker itself.

@@ -119,7 +119,7 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
     Ok(())
 }
 
-/// What all connections share.
+/// State that all connections share.
 struct Server {
     gateway: Rc<Gateway>,
     guard: WebGuard,

@@ -39,11 +39,6 @@ impl Query {
         self.key.as_deref().or_else(in_filter)
     }
 
-    /// Whether the query has no conditions.
-    pub fn is_empty(&self) -> bool {
-        self.key.is_none() && self.text.is_none() && self.filter.is_none()
-    }
-
     pub(crate) fn matches(&self, subject: &Subject<'_>) -> bool {
         // The key comes first, because comparing it rarely needs decoding.
         self.key().is_none_or(|key| subject.has_key(key))
@@ -78,7 +73,10 @@ mod tests {
 
     #[test]
     fn an_empty_key_is_a_condition_but_empty_text_is_not() {
-        let is_empty = |key, text, filter| Query::new(key, text, filter).expect("valid").is_empty();
+        let is_empty = |key, text, filter| {
+            let query = Query::new(key, text, filter).expect("valid");
+            query.key.is_none() && query.text.is_none() && query.filter.is_none()
+        };
         assert!(is_empty(None, Some(""), Some(" \n")));
         assert!(!is_empty(Some(""), None, None));
         assert!(!is_empty(None, Some(" "), None));

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use hyper::StatusCode;
 use klamm_data_plane::shard::Shard;
-use klamm_gateway::acl_names::Named;
+use klamm_gateway::acl_names::{Named, check_operation};
 use klamm_metadata::acl::{Authorizer, CLUSTER_NAME, Operation, Resource, ResourceType};
 use klamm_model::Principal;
 use serde_json::{Value, json};
@@ -42,12 +42,7 @@ impl Attempt {
         let mut take = |name: &str| given.remove(name).unwrap_or_default();
         let resource_type = ResourceType::parse("resource", &take("resource"))?;
         let operation = Operation::parse("operation", &take("operation"))?;
-        if !resource_type.operations().contains(&operation) {
-            let (resource, operation) = (resource_type.name(), operation.name());
-            return Err(format!(
-                "the resource {resource} has no operation {operation}"
-            ));
-        }
+        check_operation(resource_type, operation)?;
         let attempt = Self {
             principal: Principal::parse(&take("principal"))
                 .ok_or("principal must be like User:NAME")?,

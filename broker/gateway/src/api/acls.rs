@@ -7,7 +7,7 @@ use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::text_of;
 use serde_json::{Value, json};
 
-use crate::acl_names::Named;
+use crate::acl_names::{Named, check_operation};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Fields, malformed, missing};
@@ -111,10 +111,8 @@ fn parse(mut fields: Fields) -> Result<AclCreation, ApiError> {
 fn check_effect(acl: &AclCreation) -> Result<(), ApiError> {
     let resource = ResourceType::from_wire(acl.resource_type).expect("it was parsed");
     let operation = Operation::from_wire(acl.operation).expect("it was parsed");
-    if operation != Operation::All && !resource.operations().contains(&operation) {
-        let (resource, operation) = (resource.name(), operation.name());
-        let text = format!("the resource {resource} has no operation {operation}");
-        return Err(malformed(text));
+    if operation != Operation::All {
+        check_operation(resource, operation).map_err(malformed)?;
     }
     let is_prefix = acl.resource_pattern_type == PatternType::Prefixed as i8;
     match is_prefix && acl.resource_name.as_str() == "*" {

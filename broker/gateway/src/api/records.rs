@@ -69,7 +69,7 @@ pub(super) async fn produce(
 
 /// The partition that Java's client would choose.
 fn partition_for<'a>(input: &Input, topic: &'a Topic) -> Result<&'a Partition, ApiError> {
-    let count = i32::try_from(topic.partitions.len()).expect("numbers of partitions have 31 bits");
+    let count = topic.partition_count();
     match (input.partition, &input.key) {
         (Some(number), _) => topic.partition(number),
         (None, Some(key)) => topic.partition(partitioner::murmur2(key, count)),

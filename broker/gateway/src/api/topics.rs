@@ -25,7 +25,7 @@ use crate::kafka::{
 /// Kafka's number for topics among the resources that have settings.
 const TOPIC_RESOURCE: i8 = 2;
 
-/// What the leaders know about partitions.
+/// The offsets and sizes of partitions, from their leaders.
 struct Contents {
     bounds: BTreeMap<PartitionId, Bounds>,
     bytes: BTreeMap<PartitionId, i64>,

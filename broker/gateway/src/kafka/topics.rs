@@ -66,6 +66,10 @@ impl Topic {
         Self { name, partitions }
     }
 
+    pub(crate) fn partition_count(&self) -> i32 {
+        i32::try_from(self.partitions.len()).expect("numbers of partitions have 31 bits")
+    }
+
     pub(crate) fn partition(&self, number: i32) -> Result<&Partition, ApiError> {
         let index = usize::try_from(number).ok();
         let found = index.and_then(|index| self.partitions.get(index));

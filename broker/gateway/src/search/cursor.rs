@@ -1,4 +1,4 @@
-//! What is left to search, as text that a client can send back: `0:17..100,1:b..t1764064800000`.
+//! The rest of a search, as text that a client can send back: `0:17..100,1:b..t1764064800000`.
 //!
 //! Positions are usually offsets. Those of a partition that could not be reached stay as the user
 //! has named them, so that a later search can still find their offsets.

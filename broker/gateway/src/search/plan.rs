@@ -20,7 +20,7 @@ const ARCHIVE_LOOKUPS: u64 = 2;
 pub(super) struct Plan {
     pub(super) topic: Topic,
     pub(super) isolation: Isolation,
-    /// What is left to read, by partition.
+    /// The remaining range of each partition.
     pub(super) ranges: BTreeMap<i32, Range>,
     /// The partitions that have been given up, with what is left of them.
     pub(super) skipped: Cursor,
@@ -28,7 +28,7 @@ pub(super) struct Plan {
     pub(super) problems: Vec<(i32, ApiError)>,
 }
 
-/// What is left to read of one partition.
+/// The remaining offsets of one partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Range {
     pub(super) next: i64,
@@ -107,7 +107,7 @@ impl Plan {
         ranges.map(|one| one.offsets_before(one.planned_end)).sum()
     }
 
-    /// What is left; `None` if nothing is.
+    /// The cursor for the remaining ranges; `None` if there are none.
     pub(super) fn cursor(&self) -> Option<String> {
         let mut cursor = self.skipped.clone();
         let ranges = self.ranges.iter();
@@ -166,7 +166,7 @@ impl Plan {
 
 /// The partitions that Java's client and librdkafka choose for a key.
 fn likely_partitions(key: &[u8], topic: &Topic) -> [i32; 2] {
-    let count = i32::try_from(topic.partitions.len()).expect("numbers of partitions have 31 bits");
+    let count = topic.partition_count();
     [
         partitioner::murmur2(key, count),
         partitioner::crc32(key, count),

@@ -154,18 +154,26 @@ impl Scan {
         let has_urgent = ranges.clone().any(|one| is_urgent(&one));
         let mut due: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (number, _) in ranges.filter(|one| !has_urgent || is_urgent(one)) {
-            due.entry(self.leader_of(*number))
+            due.entry(self.leader_of(*number).ok())
                 .or_default()
                 .push(*number);
         }
         due
     }
 
-    fn leader_of(&self, partition: i32) -> Option<BrokerId> {
-        self.plan.topic.partition(partition).ok()?.leader
+    fn leader_of(&self, partition: i32) -> Result<BrokerId, ApiError> {
+        self.plan.topic.partition(partition)?.leader()
     }
 
     async fn read(&mut self, leader: Option<BrokerId>, partitions: &[i32]) -> Result<(), Aborted> {
+        let Some(leader) = leader else {
+            for number in partitions {
+                if let Err(error) = self.leader_of(*number) {
+                    self.fail(*number, error);
+                }
+            }
+            return Ok(());
+        };
         let Plan {
             topic,
             ranges,
@@ -176,19 +184,6 @@ impl Scan {
             .iter()
             .map(|one| (*one, ranges[one].next))
             .collect();
-        let Some(leader) = leader else {
-            for number in partitions {
-                let led = self
-                    .plan
-                    .topic
-                    .partition(*number)
-                    .and_then(|one| one.leader());
-                led.err()
-                    .into_iter()
-                    .for_each(|error| self.fail(*number, error));
-            }
-            return Ok(());
-        };
         match self
             .caller
             .kafka
@@ -300,7 +295,7 @@ impl Scan {
             let problem = json!({
                 "event": "problem",
                 "partition": partition,
-                "broker": self.leader_of(partition).map(|leader| leader.0),
+                "broker": self.leader_of(partition).ok().map(|leader| leader.0),
                 "error": error.to_string(),
             });
             self.report.event(&problem).await?;

@@ -21,7 +21,7 @@ const READING_TIME: Duration = Duration::from_secs(3);
 /// Records that are read at a time.
 const READS_MAX: usize = 4;
 
-/// What is needed to compute the lags of some groups.
+/// The offsets and record ages from which the lags of groups are computed.
 pub(super) struct Lags {
     topics: BTreeMap<Rc<str>, Topic>,
     bounds: BTreeMap<PartitionId, Bounds>,

@@ -15,7 +15,7 @@ GO_CLIENTS = ROOT / "tests/conformance/clients/go"
 GO_PROGRAMS = {
     "versitygw": "github.com/versity/versitygw/cmd/versitygw@v1.8.0",
     "minio": "github.com/minio/minio@v0.0.0-20260212201848-7aac2a2c5b7c",
-    "toxiproxy": "github.com/Shopify/toxiproxy/v2/cmd/server@v2.5.0",
+    "toxiproxy": "github.com/Shopify/toxiproxy/v2/cmd/server@v2.11.0",
 }
 
 

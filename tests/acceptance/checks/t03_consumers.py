@@ -1,6 +1,7 @@
 """Three consumers read the same records from the archive: Kafka's, librdkafka and franz-go."""
 
 from bed import install, kafka, records
+from bed.process import eventually
 
 SEGMENT_BYTES = 1 << 20
 
@@ -13,8 +14,14 @@ def check(world):
     records.produce(cluster, "orders", range(count))
     cluster.wait_until_archived("orders", count)
     cluster.wait_until_gone("orders")
+
+    def segments():
+        return list(cluster.brokers[0].directory.glob("data/orders-0/*.log"))
+
+    # Files are deleted some time after their records.
+    eventually("only the open segment is left on the disk", lambda: len(segments()) == 1)
     (partition,) = cluster.status("orders")
-    left = sum(file.stat().st_size for file in cluster.brokers[0].directory.glob("data/orders-0/*.log"))
+    left = segments()[0].stat().st_size
     assert left <= SEGMENT_BYTES, f"{left} bytes are still on the disk"
     expected = records.digest(line(number) for number in range(count))
     for name, read in [("Kafka", with_kafka), ("librdkafka", with_librdkafka), ("franz-go", with_franz_go)]:

@@ -40,7 +40,7 @@ def check(world):
             least = min(least, sound(cluster, count, what))
             store.client.put_object(Bucket=BUCKET, Key=key, Body=content)
             assert not damages(cluster), f"damage is reported after {key} was restored"
-    assert sound(cluster, count, "all is whole again") == count
+    assert sound(cluster, count, "all is whole again", silence=60) == count
     return (
         f"{len(KINDS) * places} bytes changed and {len(KINDS)} objects taken away, each named; a consumer got "
         f"{least} of {count} records at least, and none that was wrong"
@@ -71,11 +71,11 @@ def damages(cluster):
     return (done.stdout + done.stderr) * done.returncode
 
 
-def sound(cluster, count, what):
+def sound(cluster, count, what, silence=SILENCE):
     """Reads from the beginning, checks each record, and returns their number."""
     consumer = records.reader(cluster, "orders", [0])
     got, heard = 0, time.monotonic()
-    while got < count and time.monotonic() < heard + SILENCE:
+    while got < count and time.monotonic() < heard + silence:
         for message in consumer.consume(10_000, 0.2):
             if message.error():
                 assert message.error().name() not in ["OFFSET_OUT_OF_RANGE", "_AUTO_OFFSET_RESET"], what

@@ -169,6 +169,7 @@ impl Report {
             self.failures
                 .push(name.trim_start_matches("test ").to_owned());
         }
+        self.failures.extend(failed_check(&line).map(str::to_owned));
         if let Some(name) = self.tail.back().and_then(|last| announces_reason(last)) {
             let reason = self.reasons.entry(name.to_owned());
             reason.or_insert_with(|| line.trim().chars().take(REASON_CHARS_MAX).collect());
@@ -202,12 +203,16 @@ impl Report {
     }
 }
 
-/// The name of the test whose reason for failing follows this line, from libtest or from the
-/// conformance runner.
+/// The name in a line with which a runner in Python reports a failure.
+fn failed_check(line: &str) -> Option<&str> {
+    line.strip_prefix("FAIL ")?.split([' ', ':']).next()
+}
+
+/// The name of the test whose reason for failing follows this line.
 fn announces_reason(line: &str) -> Option<&str> {
     match line.strip_prefix("thread '") {
         Some(rest) if rest.contains(" panicked at ") => rest.split('\'').next(),
-        _ => Some(line.split_once(" ... FAILED (")?.0),
+        _ => failed_check(line).or_else(|| Some(line.split_once(" ... FAILED (")?.0)),
     }
 }
 
@@ -276,11 +281,17 @@ fn typed(command: &Command) -> String {
 fn failed_tests_are_listed_with_their_reasons() {
     let output = "test a::b ... FAILED\ntest c ... FAILED\ntest d ... ok\n\
         thread 'a::b' (17) panicked at a.rs:1:2:\nno leader\nstack backtrace:\n\
-        java/stop ... FAILED (1.5 s)\n    exit status: 1\n    more";
+        java/stop ... FAILED (1.5 s)\n    exit status: 1\n    more\n\
+        PASS T1: It works.\n    all\nFAIL T2: It lasts.\n    not within 60 s";
     let mut report = Report::default();
     for line in output.lines() {
         report.take(line.to_owned());
     }
-    let expected = ["a::b: no leader", "c", "java/stop: exit status: 1"];
+    let expected = [
+        "a::b: no leader",
+        "c",
+        "java/stop: exit status: 1",
+        "T2: not within 60 s",
+    ];
     assert_eq!(report.finish(false).failures, expected);
 }

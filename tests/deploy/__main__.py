@@ -66,8 +66,8 @@ def passes(name):
     try:
         all_checks()[name]()
         verdict, details = "PASS", ""
-    except Exception:
-        verdict, details = "FAIL", "\n" + traceback.format_exc()
+    except Exception as error:
+        verdict, details = "FAIL", f"\n{error!r}\n{traceback.format_exc()}"
     print(f"{verdict} {name} ({time.monotonic() - started:.0f} s){details}", flush=True)
     return verdict == "PASS"
 

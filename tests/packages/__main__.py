@@ -54,8 +54,8 @@ def passes(name: str, test: Callable[[], None]) -> bool:
     try:
         test()
         problem = ""
-    except Exception:
-        problem = traceback.format_exc()
+    except Exception as error:
+        problem = f"{error!r}\n{traceback.format_exc()}"
     print(f"{'FAIL' if problem else 'PASS'} {name} ({time.monotonic() - started:.0f} s)\n{problem}", end="", flush=True)
     return not problem
 

@@ -1,9 +1,10 @@
 //! A disk for a broker that can lose its power, fill up and fail: ext4 on a loop device. The
 //! device's sparse file lies in a small tmpfs.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::support::TempDir;
 
@@ -166,14 +167,15 @@ impl Drop for Disk {
     }
 }
 
-/// Writes a file until the filesystem is full.
+/// Grows a file until the filesystem is full. Its blocks are only allocated: if they were written,
+/// ext4 would make the broker's writes wait until hundreds of megabytes have reached the device.
 fn fill(path: &Path) {
-    let mut bytes = 1 << 20;
-    let zeros = vec![0; bytes];
-    let mut filler = std::fs::File::create(path).expect("it can be made");
+    let filler = std::fs::File::create(path).expect("it can be made");
+    let (mut end, mut bytes) = (0, 1 << 20);
     while bytes > 0 {
-        if filler.write_all(&zeros[..bytes]).is_err() {
-            bytes /= 2;
+        match fallocate(&filler, FallocateFlags::empty(), end, bytes) {
+            Ok(()) => end += bytes,
+            Err(_) => bytes /= 2,
         }
     }
 }

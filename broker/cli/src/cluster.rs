@@ -46,7 +46,21 @@ impl Cluster {
     /// # Errors
     /// librdkafka does not know a property, or no broker answers; the text says where and why.
     pub(crate) fn connect(connection: &Connection) -> Result<Self, CliError> {
-        let config = connection.properties()?;
+        Self::connect_with(connection, connection.properties()?)
+    }
+
+    /// Like [`Self::connect`], but partitions end behind their open transactions, as in Kafka's tools.
+    /// Otherwise a transaction that hangs would hide the lag that it causes.
+    pub(crate) fn connect_to_describe(connection: &Connection) -> Result<Self, CliError> {
+        const ISOLATION: &str = "isolation.level";
+        let mut config = connection.properties()?;
+        if config.get(ISOLATION).is_none() {
+            config.set(ISOLATION, "read_uncommitted");
+        }
+        Self::connect_with(connection, config)
+    }
+
+    fn connect_with(connection: &Connection, config: ClientConfig) -> Result<Self, CliError> {
         let mut own = config.clone();
         // Describing a topic must not create it.
         own.set("allow.auto.create.topics", "false");

@@ -93,7 +93,10 @@ const MEMBERS: &[Column] = &[
 
 impl Group {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let cluster = Cluster::connect(&self.connection)?;
+        let cluster = match self.action {
+            Action::Describe { .. } => Cluster::connect_to_describe(&self.connection)?,
+            _ => Cluster::connect(&self.connection)?,
+        };
         let mut printer = Printer::new(self.connection.output);
         match self.action {
             Action::List => list(&cluster, &mut printer),

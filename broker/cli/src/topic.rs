@@ -110,7 +110,10 @@ const CONFIGS: &[Column] = &[("SETTING", "name"), ("VALUE", "value"), ("FROM", "
 
 impl Topic {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let cluster = Cluster::connect(&self.connection)?;
+        let cluster = match self.action {
+            Action::Describe { .. } => Cluster::connect_to_describe(&self.connection)?,
+            _ => Cluster::connect(&self.connection)?,
+        };
         let mut printer = Printer::new(self.connection.output);
         match self.action {
             Action::List { internal } => list(&cluster, internal, &mut printer),

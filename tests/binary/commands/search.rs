@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::{Did, World, did, ended, limited};
 use crate::admin_port::port_of;
+use crate::http_api::Api;
 use crate::ports::Ports;
 use crate::process::{binary, command};
 use crate::support::{LIMIT, eventually};
@@ -235,7 +236,7 @@ fn the_lag_in_seconds_is_the_age_of_the_first_unread_record() {
 }
 
 #[test]
-fn a_transaction_marker_is_no_lag_in_seconds() {
+fn an_open_transaction_is_a_lag_in_seconds_but_a_marker_is_not() {
     let world = World::with_records(&[]);
     let mut config = ClientConfig::new();
     config
@@ -243,17 +244,17 @@ fn a_transaction_marker_is_no_lag_in_seconds() {
         .set("transactional.id", "i");
     let producer: BaseProducer = config.create().expect("valid");
     producer.init_transactions(LIMIT).expect("it responds");
-    producer.begin_transaction().expect("there is none yet");
-    let record = BaseRecord::<(), str>::to("t").partition(0).timestamp(1);
-    producer
-        .send(record)
-        .map_err(|(error, _)| error)
-        .expect("there is room");
+    let write = || {
+        producer.begin_transaction().expect("there is none yet");
+        let record = BaseRecord::<(), str>::to("t").partition(0).timestamp(1);
+        let sent = producer.send(record).map_err(|(error, _)| error);
+        sent.expect("there is room");
+        producer.flush(LIMIT).expect("it responds");
+    };
+    write();
     producer.commit_transaction(LIMIT).expect("it responds");
-    eventually("the marker is written", || {
-        let topic = world.json(&["topic", "describe", "t"]).remove(0);
-        (topic["partitions"][0]["end"] == 2).then_some(())
-    });
+    let end = || world.json(&["topic", "describe", "t"])[0]["partitions"][0]["end"].clone();
+    eventually("the marker is written", || (end() == 2).then_some(()));
     world.out(&[
         "group",
         "reset",
@@ -264,11 +265,17 @@ fn a_transaction_marker_is_no_lag_in_seconds() {
         "1",
         "--execute",
     ]);
-    let group = world.json(&["group", "describe", "g"]).remove(0);
-    assert_eq!(
-        (&group["lag"], &group["lag_seconds"]),
-        (&json!(1), &json!(0))
-    );
+    let check = |records: i64, is_old: bool| {
+        let of_command = world.json(&["group", "describe", "g"]).remove(0);
+        for group in [of_command, Api::of(&world.broker).get("/v1/groups/g")] {
+            let seconds = group["lag_seconds"].as_i64().expect("it is known");
+            assert_eq!((&group["lag"], seconds > 0), (&json!(records), is_old));
+        }
+    };
+    check(1, false);
+    write();
+    check(2, true);
+    assert_eq!(end(), 3);
 }
 
 #[test]

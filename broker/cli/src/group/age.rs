@@ -95,7 +95,7 @@ fn read_ages(
                     timestamp.map(|millis| age(millis, clock::unix_ms())),
                 )
             }
-            // Only transaction markers and aborted records are left.
+            // Only transaction markers are left.
             Some(Err(KafkaError::PartitionEOF(id))) => (id, Some(0)),
             Some(Err(error)) if is_lasting(&error) => break,
             Some(Err(_)) | None => continue,

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::error::ApiError;
 use crate::host::{ClusterState, Host};
-use crate::kafka::Pool;
+use crate::pool::Pool;
 use crate::sessions::{Anonymous, Sessions};
 
 /// How long the data plane may take to answer a question.

@@ -3,7 +3,6 @@
 
 mod fetch;
 mod offsets;
-mod pool;
 mod topics;
 
 use std::cell::RefCell;
@@ -20,7 +19,6 @@ use serde_json::Value;
 
 pub(crate) use self::fetch::{Fetched, Isolation};
 pub(crate) use self::offsets::{Bounds, Lookup, Position};
-pub(crate) use self::pool::Pool;
 pub(crate) use self::topics::{Partition, PartitionId, Topic};
 use crate::error::Unreachable;
 use crate::gateway::Gateway;

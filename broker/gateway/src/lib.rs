@@ -24,6 +24,7 @@ mod gateway;
 mod host;
 pub mod http;
 mod input;
+mod pool;
 
 pub use host::{ClusterState, DISCONNECTED, Host, Login, LoginError, Pending};
 pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};

@@ -33,7 +33,7 @@ use crate::http::response::{self, Response};
 use crate::http::{
     self, Accepted, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard,
 };
-use crate::kafka::Pool;
+use crate::pool::Pool;
 use crate::sessions::Anonymous;
 use crate::{api, assets, search};
 

@@ -36,7 +36,7 @@ struct Connection {
 impl Pool {
     /// Sends a frame, and returns the response without its length. The error says why there is
     /// none.
-    pub(super) async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         host: &dyn Host,
         broker: BrokerId,

@@ -18,6 +18,7 @@ mod query;
 pub mod filter;
 
 mod decoding;
+mod escapes;
 mod keys;
 mod offsets;
 mod registry;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::FilterError;
-use crate::text::escape;
+use crate::escapes::escape;
 
 /// A token, with its bytes in the filter.
 #[derive(Clone, Debug)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use klamm_archive::table::Registry;
 use klamm_data_plane::channel::DetachedChannel;
 use klamm_data_plane::clock::Clock;
+use klamm_data_plane::counters::Counters;
 use klamm_data_plane::net::connection::{Connection, Origin, Sender};
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::peer::wire::{Levels, Purpose};
@@ -34,6 +35,7 @@ pub(crate) struct BrokerHost {
     pub(crate) own: BrokerId,
     pub(crate) questions: Questions,
     pub(crate) admin: Relay,
+    pub(crate) counters: Arc<Counters>,
 }
 
 impl BrokerHost {
@@ -52,6 +54,10 @@ impl BrokerHost {
 impl Host for BrokerHost {
     fn cluster(&self) -> Pending<'_, Option<ClusterState>> {
         Box::pin(self.questions.ask(async |broker| cluster(&broker.shard)))
+    }
+
+    fn appended_records(&self) -> u64 {
+        self.counters.appended.records.get()
     }
 
     fn log_in(&self, login: HttpLogin, address: IpAddr) -> Pending<'_, Result<Login, LoginError>> {

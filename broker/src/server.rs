@@ -432,6 +432,7 @@ async fn serve(
         own: shard.node_id,
         questions,
         admin: broker.admin.get_or_init(|| relay).clone(),
+        counters: shard.counters().clone(),
     };
     let served = http_ports::serve(&broker, http_ports, tls_listeners.http, host);
     served.map_err(ServeError::Process)?;

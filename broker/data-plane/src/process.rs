@@ -51,7 +51,7 @@ thread_local! {
 
 /// How long the calling thread has waited for a processor since it started. [`Duration::ZERO`] if
 /// the kernel does not report it.
-pub(crate) fn thread_queue_time() -> Duration {
+pub fn thread_queue_time() -> Duration {
     let mut text = [0; 64];
     let read = |file: &Option<File>| file.as_ref()?.read_at(&mut text, 0).ok();
     let length = SCHEDULING.with(read).unwrap_or(0);

@@ -23,6 +23,9 @@ pub trait Host: Send {
     /// The current state of the cluster; `None` if the data plane has stopped.
     fn cluster(&self) -> Pending<'_, Option<ClusterState>>;
 
+    /// The number of records that this broker has appended as a leader. It does not wake the data plane.
+    fn appended_records(&self) -> u64;
+
     /// Checks a password or token. A refusal is logged, and delayed as on other listeners.
     fn log_in(&self, login: HttpLogin, address: IpAddr) -> Pending<'_, Result<Login, LoginError>>;
 

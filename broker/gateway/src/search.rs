@@ -7,6 +7,7 @@
 //! Invariant: a search ends as `finished` only if it has read every record of its ranges.
 
 mod cursor;
+mod pace;
 mod plan;
 mod report;
 mod scan;

@@ -12,6 +12,7 @@ use klamm_search::Matcher;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::pace::Effort;
 use super::plan::{Plan, Range};
 use super::report::{Aborted, Report};
 use crate::caller::Caller;
@@ -57,6 +58,7 @@ pub(super) struct Scan {
     /// Since when each partition has been failing.
     failing: BTreeMap<i32, Instant>,
     login_checked: Instant,
+    effort: Effort,
 }
 
 /// The result of searching one partition's part of a response.
@@ -87,6 +89,7 @@ impl Scan {
             matched: 0,
             failing: BTreeMap::new(),
             login_checked: Instant::now(),
+            effort: Effort::default(),
         }
     }
 
@@ -128,7 +131,9 @@ impl Scan {
             partitions.rotate_left(first);
             for partitions in partitions.chunks(PARTITIONS_MAX) {
                 if self.reason_to_end().is_none() {
+                    let appended = self.appended_records();
                     self.read(leader, partitions).await?;
+                    self.give_way(appended).await;
                     self.keep_informed().await?;
                 }
             }
@@ -143,6 +148,18 @@ impl Scan {
             self.plan.topic = topic;
         }
         Ok(())
+    }
+
+    fn appended_records(&self) -> u64 {
+        self.caller.gateway().host.appended_records()
+    }
+
+    /// Rests after a read, if producers have been active during it.
+    async fn give_way(&mut self, appended_before: u64) {
+        let rest = std::mem::take(&mut self.effort).rest();
+        if !rest.is_zero() && self.appended_records() != appended_before {
+            tokio::time::sleep(rest).await;
+        }
     }
 
     /// The partitions for the next round, by leader.
@@ -244,8 +261,13 @@ impl Scan {
         }
         self.bytes += part.batches.len() as u64;
         let mut matcher = self.matcher.take().expect("it is returned after each use");
-        let (searched, matcher) =
-            in_background(move || (search_part(part, range, share, &mut matcher), matcher)).await;
+        let mut effort = self.effort;
+        let (searched, matcher, effort) = in_background(move || {
+            let searched = effort.measure(|| search_part(part, range, share, &mut matcher));
+            (searched, matcher, effort)
+        })
+        .await;
+        self.effort = effort;
         self.matcher = Some(matcher);
         self.report.records(searched.lines).await?;
         self.matched += searched.matched;

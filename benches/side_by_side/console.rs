@@ -1,36 +1,65 @@
 //! What the web console costs Klamm's clients: the same load with and without it, alternately.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::contestant::{Broker, Contestant, Setting, free_port};
+use crate::contestant::{Contestant, Setting, free_port};
 use crate::filling;
 use crate::latency::{self, Client, Load};
 use crate::statistics::median;
 
 const RATE: u64 = 73_800;
 const LINGER_MS: f64 = 1.0;
-const MEASURED: Duration = Duration::from_secs(3);
-/// Many short rounds, because the noise of the machine is larger than the effect.
-const ROUNDS: usize = 25;
+/// How long each use is measured at a time. The machine's noise is larger than the effect and lasts
+/// for seconds, so uses take turns quickly.
+const WINDOW: Duration = Duration::from_secs(1);
+/// The time between two windows, in which the broker notices that a stream has ended.
+const GAP: Duration = Duration::from_millis(100);
+/// The load is started several times, which bounds the memory for its latencies.
+const LOADS: usize = 8;
+const ROUNDS_PER_LOAD: usize = 10;
+const LOAD_LIMIT: Duration = Duration::from_secs(150);
 /// The size of the topic that is searched.
 const RECORDS: u64 = 1_000_000;
 
-/// The requests of open pages, which repeat them at this interval.
-const PAGES: [&str; 4] = ["/v1/topics", "/v1/groups", "/v1/cluster", "/v1/latency"];
-const PAGE_INTERVAL: Duration = Duration::from_secs(2);
+/// The requests of open pages. Each is sent once per window, more often than pages do.
+const PAGES: &[&str] = &["/v1/topics", "/v1/groups", "/v1/cluster", "/v1/latency"];
 /// Both look for something that does not exist, so they read everything.
 const LIVE_VIEW: &str = "/v1/topics/load/records?from=end&follow=true&text=absent&events=true";
 const SEARCH: &str = "/v1/topics/old/records?text=absent&events=true";
 
-/// What users of the console do, and the stream that they keep open meanwhile.
-const USES: [(&str, Option<&str>); 3] = [
-    ("four open pages", None),
-    ("pages and a live view of the load", Some(LIVE_VIEW)),
-    ("pages and a search", Some(SEARCH)),
+/// What users of the console do.
+struct Use {
+    name: &'static str,
+    pages: &'static [&'static str],
+    /// Is requested again whenever it ends.
+    stream: Option<&'static str>,
+}
+
+/// All others are compared with the first. The second shows the error of the measurement.
+const USES: [Use; 5] = [
+    Use::of("no console", &[], None),
+    Use::of("no console again", &[], None),
+    Use::of("four open pages", PAGES, None),
+    Use::of("pages and a live view of the load", PAGES, Some(LIVE_VIEW)),
+    Use::of("pages and a search", PAGES, Some(SEARCH)),
 ];
+
+impl Use {
+    const fn of(
+        name: &'static str,
+        pages: &'static [&'static str],
+        stream: Option<&'static str>,
+    ) -> Self {
+        Self {
+            name,
+            pages,
+            stream,
+        }
+    }
+}
 
 /// Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
@@ -42,83 +71,95 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     let broker = setting.fresh_with(contestant, "PLAINTEXT", &settings)?;
     let broker = broker.start()?;
     filling::fill(&broker, "old", RECORDS, 200, Some(RECORDS))?;
-    let begun = Instant::now();
-    console.get(SEARCH, &AtomicBool::new(false))?;
-    let name = format!("search of {RECORDS} records for a text, without load, s");
-    let mut figures = vec![(name, begun.elapsed().as_secs_f64())];
-
-    p99(&broker)?;
-    let (mut without, mut ratios) = (Vec::new(), USES.map(|_| Vec::new()));
-    for _ in 0..ROUNDS {
-        let alone = p99(&broker)?;
-        without.push(alone);
-        for ((_, stream), ratios) in USES.iter().zip(&mut ratios) {
-            ratios.push(console.in_use(*stream, || p99(&broker))? / alone);
-        }
-    }
-    let load = format!("{RATE}/s, linger.ms={LINGER_MS}");
-    figures.push((format!("{load}, no console: p99, ms"), median(&without)));
-    figures.extend(
-        USES.iter()
-            .zip(&ratios)
-            .map(|((name, _), ratios)| (format!("{load}, {name}: factor of p99"), median(ratios))),
-    );
-    Ok(figures)
-}
-
-fn p99(broker: &Broker) -> Result<f64, String> {
+    let search = || {
+        let begun = Instant::now();
+        console.get(SEARCH, begun + LOAD_LIMIT)?;
+        Ok::<_, String>(begun.elapsed().as_secs_f64())
+    };
     let load = Load {
         linger_ms: LINGER_MS,
         ..Load::single(Client::Librdkafka, RATE, "load")
     };
-    Ok(latency::run(broker, &load, MEASURED)?.percentile_ms(99.0))
+    let name = format!("search of {RECORDS} records for a text");
+    let mut figures = vec![(format!("{name}, without load, s"), search()?)];
+    let (seconds, _) = latency::run_beside(&broker, &load, LOAD_LIMIT, search)?;
+    figures.push((format!("{name}, under load, s"), seconds));
+
+    let mut p99s = USES.map(|_| Vec::new());
+    for _ in 0..LOADS {
+        let (windows, timeline) =
+            latency::run_beside(&broker, &load, LOAD_LIMIT, || console.take_turns())?;
+        for (number, window) in windows {
+            p99s[number].push(timeline.during(window).percentile_ms(99.0));
+        }
+    }
+    let (load, alone) = (format!("{RATE}/s, linger.ms={LINGER_MS}"), median(&p99s[0]));
+    figures.push((format!("{load}, no console: p99, ms"), alone));
+    for (Use { name, .. }, p99s) in USES.iter().zip(&p99s).skip(1) {
+        figures.push((
+            format!("{load}, {name}: factor of p99"),
+            median(p99s) / alone,
+        ));
+    }
+    Ok(figures)
 }
 
 /// The address of a console.
 struct Console(String);
 
 impl Console {
-    /// Runs `measure` while the pages are open, and `stream` is requested again and again.
-    fn in_use(
-        &self,
-        stream: Option<&str>,
-        measure: impl FnOnce() -> Result<f64, String>,
-    ) -> Result<f64, String> {
-        let has_ended = AtomicBool::new(false);
-        let repeat = |paths: &[&str], pause| {
-            for path in paths.iter().cycle() {
-                if has_ended.load(Ordering::Relaxed) {
-                    break;
-                }
-                self.get(path, &has_ended)?;
-                std::thread::sleep(pause);
+    /// Returns the number of each window's use, and its time.
+    fn take_turns(&self) -> Result<Vec<(usize, Range<Instant>)>, String> {
+        // The load needs time to begin.
+        std::thread::sleep(2 * WINDOW);
+        let mut windows = Vec::new();
+        for round in 0..ROUNDS_PER_LOAD {
+            for turn in 0..USES.len() {
+                // The order changes, so that nothing periodic always hits the same use.
+                let number = (round + turn) % USES.len();
+                let begun = Instant::now();
+                self.be_used(&USES[number], begun + WINDOW)?;
+                windows.push((number, begun..begun + WINDOW));
+                std::thread::sleep(GAP);
             }
-            Ok::<_, String>(())
-        };
+        }
+        Ok(windows)
+    }
+
+    fn be_used(&self, by: &Use, until: Instant) -> Result<(), String> {
         std::thread::scope(|scope| {
-            let users = [
-                scope.spawn(|| repeat(&PAGES, PAGE_INTERVAL / PAGES.len() as u32)),
-                scope.spawn(|| repeat(stream.as_slice(), Duration::ZERO)),
-            ];
-            let measured = measure();
-            has_ended.store(true, Ordering::Relaxed);
-            for user in users {
-                user.join().expect("it does not panic")?;
+            let streaming = scope.spawn(|| {
+                while let Some(path) = by.stream.filter(|_| Instant::now() < until) {
+                    self.get(path, until)?;
+                }
+                Ok(())
+            });
+            for page in by.pages {
+                self.get(page, until)?;
+                std::thread::sleep(WINDOW / (by.pages.len() as u32 + 1));
             }
-            measured
+            std::thread::sleep(until.saturating_duration_since(Instant::now()));
+            streaming.join().expect("it does not panic")
         })
     }
 
-    /// Reads a response to its end, or until the measurement has ended.
-    fn get(&self, path: &str, has_ended: &AtomicBool) -> Result<(), String> {
+    /// Reads a response to its end, but no longer than `until`.
+    fn get(&self, path: &str, until: Instant) -> Result<(), String> {
         let mut buffer = [0; 16 << 10];
         let mut exchange = || {
             let mut stream = TcpStream::connect(&self.0)?;
             stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
             let mut status = [0; 12];
             stream.read_exact(&mut status)?;
-            while !has_ended.load(Ordering::Relaxed) && stream.read(&mut buffer)? > 0 {}
-            std::io::Result::Ok(status)
+            while let Some(left) = until.checked_duration_since(Instant::now()) {
+                stream.set_read_timeout(Some(left.max(Duration::from_micros(1))))?;
+                match stream.read(&mut buffer) {
+                    Ok(0) => break,
+                    Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
+                    Ok(_) | Err(_) => {}
+                }
+            }
+            Ok(status)
         };
         match exchange().map_err(|error| format!("{path}: {error}"))? {
             [.., b'2', b'0', b'0'] => Ok(()),

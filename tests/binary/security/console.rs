@@ -6,7 +6,7 @@ use super::admin::{AUDIT_LOG, AUTHORIZER, Network};
 use super::tls::Authority;
 use crate::broker::{Broker, serve};
 use crate::http_api::{Api, CONSOLE};
-use crate::process::{Process, command};
+use crate::process::{Process, binary, command};
 use crate::support::{TempDir, eventually};
 
 const NO_BODY: &Value = &Value::Null;
@@ -226,6 +226,22 @@ fn clients_log_in_over_tls_with_a_password_or_a_certificate() {
         signed_in.contains("HttpOnly; SameSite=Strict; Secure"),
         "{signed_in}"
     );
+    let admin = api.with(&["--user", "admin:of-admin"]);
+    admin.ok("POST /v1/topics", &json!({"topic": "t"}));
+    admin.ok("POST /v1/topics/t/records", &json!({"value": "found"}));
+    let properties = "sasl.username=admin\nsasl.password=of-admin\nssl.ca.location=ca.pem\n";
+    std::fs::write(dir.join("client.properties"), properties).expect("it is writable");
+    let mut search = command(binary());
+    search.current_dir(dir.path());
+    search.args([
+        "search",
+        "t",
+        "--client-config=client.properties",
+        "--http",
+        &api.url,
+    ]);
+    let searched = search.output().expect("it starts");
+    assert_eq!(searched.stdout, b"found\n", "{searched:?}");
     api.url = api.url.replace("https", "http");
     assert!(api.send("GET /", NO_BODY).text().contains("use https://"));
     broker.stop();

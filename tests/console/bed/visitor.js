@@ -7,6 +7,8 @@ import { PAGES } from "./places.js";
 import { PATIENCE_MS } from "./wait.js";
 
 export const DESKTOP = { width: 1280, height: 720 };
+/** What a desktop has room for at a zoom of 200 %. */
+export const ZOOMED = { width: DESKTOP.width / 2, height: DESKTOP.height / 2 };
 export const PHONE = { width: 390, height: 720 };
 
 /** @typedef {import("playwright-core").Page} Page */

@@ -1,5 +1,5 @@
 // Each page and the main dialogs, in both themes, on a desktop and on a phone: axe-core finds nothing, and nothing
-// scrolls sideways. Pages also look as in `screenshots/`.
+// scrolls sideways, also at a zoom of 200 %. Pages also look as in `screenshots/`.
 //
 // A test visits several views in one tab, because a new tab and loading axe-core cost more than the checks.
 
@@ -10,7 +10,7 @@ import { dialog, fill, heading, openConsole, table } from "../bed/console.js";
 import { options } from "../bed/options.js";
 import { compare } from "../bed/pictures.js";
 import { group } from "../bed/suite.js";
-import { DESKTOP, PHONE } from "../bed/visitor.js";
+import { DESKTOP, PHONE, ZOOMED } from "../bed/visitor.js";
 import { becomes } from "../bed/wait.js";
 import { own } from "../worlds/empty.js";
 import { showcase } from "../worlds/showcase.js";
@@ -84,6 +84,8 @@ async function examine(page, name, { hasPictures }) {
     const found = [...(await overflows(page)), ...(runsAxe ? await violations(page) : [])];
     findings.push(...found.map((finding) => `${variant}: ${finding}`));
   }
+  await page.setViewportSize(ZOOMED);
+  findings.push(...(await overflows(page)).map((finding) => `${name}, zoomed: ${finding}`));
   return findings;
 }
 

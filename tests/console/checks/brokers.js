@@ -1,7 +1,8 @@
 // Brokers that are drained, and brokers that are down.
 
 import assert from "node:assert/strict";
-import { button, goTo, heading, openConsole, records, rows, search, shows, status, submit } from "../bed/console.js";
+import { button, goTo, heading, openConsole, records, rows, search, shows, status } from "../bed/console.js";
+import { submit, table } from "../bed/console.js";
 import { group } from "../bed/suite.js";
 import { becomes, eventually } from "../bed/wait.js";
 import { ORDERS, degraded } from "../worlds/degraded.js";
@@ -9,7 +10,7 @@ import { own } from "../worlds/empty.js";
 
 const test = group("brokers");
 
-test("a broker is drained and undrained", own(3), async ({ page, cluster }) => {
+test("a broker is drained, undrained and given replicas again", own(3), async ({ page, cluster }) => {
   await cluster.create("orders", { partitions: 3, replication: 2 });
   await cluster.produce("orders", ORDERS);
   const third = async () => {
@@ -31,6 +32,12 @@ test("a broker is drained and undrained", own(3), async ({ page, cluster }) => {
   await submit(page, "Undrain broker 3", {}, "Undrain");
   await button(page, "Drain broker 3").waitFor();
   await becomes(async () => (await third()).duty, "full");
+
+  await eventually(async () => assert.match(await cluster.klamm(["cluster", "balance", "--dry-run"]), /orders-/));
+  await button(page, "Balance").click();
+  await table(page, "Planned moves").waitFor();
+  await submit(page, "Balance the cluster", {}, "Start balancing");
+  await becomes(shown, "ready | 2");
 });
 
 test("a broker that is down is named, and the rest is shown", degraded, async ({ page, cluster }) => {

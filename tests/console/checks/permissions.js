@@ -5,6 +5,7 @@ import { ADMIN } from "../bed/cluster.js";
 import { button, dialog, field, fill, goTo, link, openConsole, openRecord, rows, shows } from "../bed/console.js";
 import { signIn, status, submit } from "../bed/console.js";
 import { group } from "../bed/suite.js";
+import { token } from "../bed/tokens.js";
 import { becomes } from "../bed/wait.js";
 import { secured } from "../worlds/empty.js";
 
@@ -29,6 +30,23 @@ test("nothing is shown before a login, or after signing out", secured, async ({ 
   assert.doesNotMatch(await page.content(), /secret-plans/);
   const response = await fetch(`${cluster.url}/v1/topics`, { headers: { Cookie: `${cookie.name}=${cookie.value}` } });
   assert.equal(response.status, 401);
+});
+
+test("a token signs its user in, unless it has expired", secured, async ({ page, cluster }) => {
+  await cluster.create("invoices");
+  await cluster.klamm(["acl", "add", "--user", "billing", "--topic", "invoices", "--allow", "read"]);
+  await openConsole(page, cluster, "/");
+  const form = dialog(page, "Sign in");
+  await form.getByRole("checkbox", { name: "Use a token" }).check();
+  await fill(form, { Token: token("billing", -600) });
+  await button(form, "Sign in").click();
+  await form.getByRole("alert").waitFor();
+
+  await submit(page, "Sign in", { Token: token("billing", 600) });
+  await shows(page.getByRole("banner"), /Signed in as\s*billing/);
+  await becomes(() => rows(page, "Topics", "Topic"), [["invoices"]]);
+  const headers = { Authorization: `Bearer ${token("billing", 600)}` };
+  assert.equal((await (await fetch(`${cluster.url}/v1/session`, { headers })).json()).user, "User:billing");
 });
 
 test("a user gets ACLs, and the page says what they allow", secured, async ({ page, cluster }) => {

@@ -2,6 +2,7 @@
 
 import { Cluster } from "../bed/cluster.js";
 import { startRegistry } from "../bed/registry.js";
+import { trustTokens } from "../bed/tokens.js";
 
 const FEW_PARTITIONS = { "offsets.topic.num.partitions": 3 };
 
@@ -18,7 +19,7 @@ export async function connected() {
 
 /** A broker on which everybody has to sign in, and ACLs apply. */
 export function secured() {
-  return Cluster.start({ isSecured: true, settings: FEW_PARTITIONS });
+  return Cluster.start({ isSecured: true, settings: { ...FEW_PARTITIONS, ...trustTokens() } });
 }
 
 /** Returns a world for a single test, which may stop or drain its brokers. */

@@ -5,13 +5,13 @@ use std::net::TcpStream;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::contestant::{Contestant, Setting, free_port};
+use crate::contestant::{Broker, Contestant, Setting, free_port};
 use crate::filling;
-use crate::latency::{self, Client, Load};
+use crate::latency::{self, Client, Load, Timeline};
 use crate::statistics::median;
 
 const RATE: u64 = 73_800;
-const LINGER_MS: f64 = 1.0;
+const LINGERS_MS: [f64; 2] = [1.0, 0.0];
 /// How long each use is measured at a time. The machine's noise is larger than the effect and lasts
 /// for seconds, so uses take turns quickly.
 const WINDOW: Duration = Duration::from_secs(1);
@@ -20,6 +20,7 @@ const GAP: Duration = Duration::from_millis(100);
 /// The load is started several times, which bounds the memory for its latencies.
 const LOADS: usize = 8;
 const ROUNDS_PER_LOAD: usize = 10;
+const WARM_UP: Duration = Duration::from_secs(2);
 const LOAD_LIMIT: Duration = Duration::from_secs(150);
 /// The size of the topic that is searched.
 const RECORDS: u64 = 1_000_000;
@@ -71,47 +72,67 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     let broker = setting.fresh_with(contestant, "PLAINTEXT", &settings)?;
     let broker = broker.start()?;
     filling::fill(&broker, "old", RECORDS, 200, Some(RECORDS))?;
-    let search = || {
-        let begun = Instant::now();
-        console.get(SEARCH, begun + LOAD_LIMIT)?;
-        Ok::<_, String>(begun.elapsed().as_secs_f64())
-    };
-    let load = Load {
-        linger_ms: LINGER_MS,
-        ..Load::single(Client::Librdkafka, RATE, "load")
-    };
-    let name = format!("search of {RECORDS} records for a text");
-    let mut figures = vec![(format!("{name}, without load, s"), search()?)];
-    let (seconds, _) = latency::run_beside(&broker, &load, LOAD_LIMIT, search)?;
-    figures.push((format!("{name}, under load, s"), seconds));
+    let name = format!("no load: search of {RECORDS} records for a text, s");
+    let mut figures = vec![(name, console.search_seconds()?)];
+    for linger_ms in LINGERS_MS {
+        let load = Load {
+            linger_ms,
+            ..Load::single(Client::Librdkafka, RATE, "load")
+        };
+        let named = |(name, value)| (format!("{RATE}/s, linger.ms={linger_ms}, {name}"), value);
+        figures.extend(under_load(&broker, &load, &console)?.into_iter().map(named));
+    }
+    Ok(figures)
+}
 
+fn under_load(
+    broker: &Broker,
+    load: &Load,
+    console: &Console,
+) -> Result<Vec<(String, f64)>, String> {
+    let (seconds, _) = beside(broker, load, || console.search_seconds())?;
     let mut p99s = USES.map(|_| Vec::new());
     for _ in 0..LOADS {
-        let (windows, timeline) =
-            latency::run_beside(&broker, &load, LOAD_LIMIT, || console.take_turns())?;
+        let (windows, timeline) = beside(broker, load, || console.take_turns())?;
         for (number, window) in windows {
             p99s[number].push(timeline.during(window).percentile_ms(99.0));
         }
     }
-    let (load, alone) = (format!("{RATE}/s, linger.ms={LINGER_MS}"), median(&p99s[0]));
-    figures.push((format!("{load}, no console: p99, ms"), alone));
+    let alone = median(&p99s[0]);
+    let mut figures = vec![
+        ("the same search, s".to_owned(), seconds),
+        ("no console: p99, ms".to_owned(), alone),
+    ];
     for (Use { name, .. }, p99s) in USES.iter().zip(&p99s).skip(1) {
-        figures.push((
-            format!("{load}, {name}: factor of p99"),
-            median(p99s) / alone,
-        ));
+        figures.push((format!("{name}: factor of p99"), median(p99s) / alone));
     }
     Ok(figures)
+}
+
+/// Does `work` once the load has begun.
+fn beside<T>(
+    broker: &Broker,
+    load: &Load,
+    work: impl FnOnce() -> Result<T, String>,
+) -> Result<(T, Timeline), String> {
+    latency::run_beside(broker, load, LOAD_LIMIT, || {
+        std::thread::sleep(WARM_UP);
+        work()
+    })
 }
 
 /// The address of a console.
 struct Console(String);
 
 impl Console {
+    fn search_seconds(&self) -> Result<f64, String> {
+        let begun = Instant::now();
+        self.get(SEARCH, begun + LOAD_LIMIT)?;
+        Ok(begun.elapsed().as_secs_f64())
+    }
+
     /// Returns the number of each window's use, and its time.
     fn take_turns(&self) -> Result<Vec<(usize, Range<Instant>)>, String> {
-        // The load needs time to begin.
-        std::thread::sleep(2 * WINDOW);
         let mut windows = Vec::new();
         for round in 0..ROUNDS_PER_LOAD {
             for turn in 0..USES.len() {

@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::contestant::Brokers;
 use crate::machine::{self, InstructionCount, StealWatch};
 use crate::statistics::Latencies;
-pub(crate) use beside::run_beside;
+pub(crate) use beside::{Timeline, run_beside};
 pub(crate) use schedule::Schedule;
 
 /// The client that sends and receives.

@@ -32,8 +32,7 @@ def check(world):
         store.proxy.set_enabled(True)
         reader.read(count, 120)
         printed = printed.result()
-    # The broker may have read a segment ahead before the store went away.
-    assert before < count * 0.8, f"{before} records were read without a store"
+    assert before < count / 2, f"{before} records were read without a store"
     assert not reader.told & {"OFFSET_OUT_OF_RANGE", "_AUTO_OFFSET_RESET"}, reader.told
     asked = max(map(int, re.findall(r"at the moment .* times=(\d+)", cluster.brokers[0].process.log.read_text())))
     assert asked < away * ASKED_PER_SECOND_MAX, f"consumers asked {asked} times in vain within {away} s"

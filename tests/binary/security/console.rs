@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::admin::{AUDIT_LOG, AUTHORIZER, Network};
 use super::tls::Authority;
 use crate::broker::{Broker, serve};
+use crate::commands::{did, limited};
 use crate::http_api::{Api, CONSOLE};
-use crate::process::{Process, binary, command};
+use crate::process::{Process, command};
 use crate::support::{TempDir, eventually};
 
 const NO_BODY: &Value = &Value::Null;
@@ -231,17 +232,12 @@ fn clients_log_in_over_tls_with_a_password_or_a_certificate() {
     admin.ok("POST /v1/topics/t/records", &json!({"value": "found"}));
     let properties = "sasl.username=admin\nsasl.password=of-admin\nssl.ca.location=ca.pem\n";
     std::fs::write(dir.join("client.properties"), properties).expect("it is writable");
-    let mut search = command(binary());
-    search.current_dir(dir.path());
-    search.args([
-        "search",
-        "t",
-        "--client-config=client.properties",
-        "--http",
-        &api.url,
-    ]);
-    let searched = search.output().expect("it starts");
-    assert_eq!(searched.stdout, b"found\n", "{searched:?}");
+    let search = ["search", "t", "--client-config=client.properties"];
+    let searched = did(limited()
+        .current_dir(dir.path())
+        .args(search)
+        .args(["--http", &api.url]));
+    assert_eq!(searched.out, "found\n", "{}", searched.err);
     api.url = api.url.replace("https", "http");
     assert!(api.send("GET /", NO_BODY).text().contains("use https://"));
     broker.stop();

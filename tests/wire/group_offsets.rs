@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use klamm_protocol::ErrorCode;
 
 use crate::ask::{group_id, topic_name};
-use crate::client::Client;
+use crate::client::{Client, frame};
 use crate::member::Member;
 use crate::requests::text;
 use crate::world::World;
@@ -383,4 +383,21 @@ fn quirk_60_groups_disappear_with_the_offsets_topic() {
         assert_eq!(commit(&mut client, &commit_request(group, "t", 7, "")), 0);
         assert_eq!(committed(&mut client, group).1, 7);
     }
+}
+
+#[test]
+fn a_commit_right_behind_sync_group_is_stored() {
+    let world = World::with_topics(&["t"]);
+    let mut member = Member::new(&world, "g");
+    member.join();
+    let sync = member.sync_request(&[(&member.id, "all")]);
+    let commit = commit_request("g", "t", 7, "")
+        .with_member_id(text(&member.id))
+        .with_generation_id_or_member_epoch(member.generation);
+    let both = [frame(5, 1, &sync), frame(8, 2, &commit)].concat();
+    member.client.send_bytes(&both).expect("it takes requests");
+    for _ in 0..2 {
+        member.client.receive_frame().expect("an answer");
+    }
+    assert_eq!(committed(&mut member.client, "g").1, 7);
 }

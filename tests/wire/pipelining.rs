@@ -112,6 +112,21 @@ fn quirk_8_a_topic_exists_for_the_requests_after_its_creation() {
     }
 }
 
+#[test]
+fn quirk_8_a_fetch_finds_records_that_were_sent_before() {
+    let world = World::with_topics(&["t"]);
+    let mut client = world.client();
+    for round in 1..=ROUNDS {
+        let produce = produce_request("t", 0, -1, &batch(&[b"v"]));
+        client.send(9, &produce).expect("it takes requests");
+        let fetch = Fetch::of("t").request();
+        client.send(11, &fetch).expect("it takes requests");
+        client.receive::<ProduceRequest>(9).expect("an answer");
+        let fetched = client.receive::<FetchRequest>(11).expect("an answer");
+        assert_eq!(fetched.responses[0].partitions[0].high_watermark, round);
+    }
+}
+
 /// With Kafka, the fetch would end without records.
 #[test]
 fn a_fetch_that_waits_for_records_does_not_delay_the_requests_behind_it() {

@@ -273,6 +273,21 @@ pub trait Parked: std::fmt::Debug {
     fn abandoned(self: Rc<Self>);
 }
 
+/// Keeps the later requests of a connection from beginning, until it is dropped.
+#[derive(Debug)]
+#[must_use = "dropping it releases the connection"]
+pub struct Hold(Rc<Connection>);
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let connection = &self.0;
+        connection.unfinished.release();
+        if connection.unfinished.admits_waiting() == Some(true) {
+            connection.changed.notify_one();
+        }
+    }
+}
+
 /// Receives complete requests.
 pub trait FrameHandler {
     /// Handles one request. The response goes into `slot`, now or later. Returns both if the
@@ -366,6 +381,12 @@ impl Connection {
         self.closing.set(true);
         self.shared.unread.change(self.held_bytes.take(), 0);
         self.changed.notify_one();
+    }
+
+    /// Makes later requests wait, because the current one has no place in its log yet.
+    pub fn hold(self: &Rc<Self>) -> Hold {
+        self.unfinished.hold();
+        Hold(self.clone())
     }
 
     /// Notifies `parked` if the connection ends, until it is [removed](Self::unpark).

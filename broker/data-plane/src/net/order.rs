@@ -1,68 +1,81 @@
 //! The order in which the requests of a connection take effect.
 //!
-//! Kafka handles the requests of a connection one after the other. Here they are handled side by
-//! side, so that a fetch that waits for records delays nothing. But clients that send several
-//! requests at a time expect each of them to see what the earlier ones have changed. So a request
-//! waits until the earlier changes that matter to it have been answered, and the requests behind it
-//! wait with it. This delays no response, because responses leave in the order of the requests.
+//! Kafka handles the requests of a connection one after the other, and clients that send several at a
+//! time rely on that. So a request begins when the earlier ones have been answered, with the two
+//! exceptions in [`Order`]. The requests behind one that waits wait with it. This delays no response,
+//! because responses leave in the order of the requests.
 
 use std::cell::Cell;
 
-/// What a request changes for later ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// It appends records or committed offsets.
-    Append,
-    /// It changes anything else.
-    Change,
-}
-
 /// The place of a request among the others of its connection.
-#[derive(Clone, Copy, Debug)]
-pub struct Order {
-    /// What the request changes, until it is answered.
-    pub effect: Option<Effect>,
-    /// The effects of earlier requests that the request has to see.
-    pub waits_for: &'static [Effect],
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// The request begins after all earlier ones, and later ones begin after its response.
+    Alone,
+    /// The request may be in progress together with others of the same pipeline. Its handler fixes its
+    /// place in a log before it returns, or else [holds](super::connection::Connection::hold) the
+    /// connection.
+    Pipelined(Pipeline),
+    /// The request begins after all earlier ones, but later ones do not wait for it. It changes
+    /// nothing.
+    Passable,
 }
 
-/// The requests of a connection whose effects are not complete.
+/// Requests that append to logs, and then only wait for replication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pipeline {
+    /// Produce.
+    Records,
+    /// OffsetCommit.
+    Offsets,
+}
+
+/// The requests of a connection that later ones may have to wait for.
 #[derive(Debug, Default)]
 pub(super) struct Unfinished {
-    appends: Cell<usize>,
-    changes: Cell<usize>,
+    count: Cell<usize>,
+    /// The pipeline of these requests; `None` for one that is alone.
+    pipeline: Cell<Option<Pipeline>>,
+    holds: Cell<usize>,
     /// The request that waits for them.
     waiting: Cell<Option<Order>>,
 }
 
 impl Unfinished {
-    fn count(&self, effect: Effect) -> &Cell<usize> {
-        match effect {
-            Effect::Append => &self.appends,
-            Effect::Change => &self.changes,
-        }
-    }
-
     fn admits(&self, order: Order) -> bool {
-        let mut effects = order.waits_for.iter();
-        effects.all(|effect| self.count(*effect).get() == 0)
+        let joins = self.pipeline.get().map(Order::Pipelined) == Some(order);
+        self.holds.get() == 0 && (self.count.get() == 0 || joins)
     }
 
-    /// Begins the next request; `false` if it has to wait.
+    /// Begins the next request; `false` if it has to wait. Unless it is [`Order::Passable`], a request
+    /// that has begun must [end](Self::end).
     pub(super) fn begin(&self, order: Order) -> bool {
-        let may_begin = self.admits(order);
-        self.waiting.set((!may_begin).then_some(order));
-        if let (true, Some(effect)) = (may_begin, order.effect) {
-            let count = self.count(effect);
-            count.set(count.get() + 1);
+        if !self.admits(order) {
+            self.waiting.set(Some(order));
+            return false;
         }
-        may_begin
+        self.waiting.set(None);
+        match order {
+            Order::Alone => self.pipeline.set(None),
+            Order::Pipelined(pipeline) => self.pipeline.set(Some(pipeline)),
+            Order::Passable => return true,
+        }
+        self.count.set(self.count.get() + 1);
+        true
     }
 
     /// Ends a request that has begun.
-    pub(super) fn end(&self, effect: Effect) {
-        let count = self.count(effect);
-        count.set(count.get() - 1);
+    pub(super) fn end(&self) {
+        self.count.set(self.count.get() - 1);
+    }
+
+    /// Lets no request begin until [`release`](Self::release) is called.
+    pub(super) fn hold(&self) {
+        self.holds.set(self.holds.get() + 1);
+    }
+
+    pub(super) fn release(&self) {
+        self.holds.set(self.holds.get() - 1);
     }
 
     /// Whether the waiting request can begin; `None` if none waits.
@@ -75,41 +88,44 @@ impl Unfinished {
 mod tests {
     use super::*;
 
-    const APPEND: Order = Order {
-        effect: Some(Effect::Append),
-        waits_for: &[Effect::Change],
-    };
-    const CHANGE: Order = Order {
-        effect: Some(Effect::Change),
-        waits_for: &[],
-    };
-    const READ: Order = Order {
-        effect: None,
-        waits_for: &[Effect::Append, Effect::Change],
-    };
+    const PRODUCE: Order = Order::Pipelined(Pipeline::Records);
+    const COMMIT: Order = Order::Pipelined(Pipeline::Offsets);
+    const ALL: [Order; 4] = [Order::Alone, PRODUCE, COMMIT, Order::Passable];
 
     #[test]
-    fn a_read_waits_for_all_earlier_appends() {
+    fn only_requests_of_one_pipeline_overlap_and_only_passable_ones_are_overtaken() {
+        for earlier in ALL {
+            for later in ALL {
+                let unfinished = Unfinished::default();
+                assert!(unfinished.begin(earlier));
+                let expected =
+                    earlier == Order::Passable || (earlier == later && earlier != Order::Alone);
+                assert_eq!(unfinished.begin(later), expected, "{earlier:?} {later:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_request_waits_for_all_earlier_ones_of_a_pipeline() {
         let unfinished = Unfinished::default();
-        assert!(unfinished.begin(READ));
-        assert!(unfinished.begin(APPEND) && unfinished.begin(APPEND));
+        assert!(unfinished.begin(PRODUCE) && unfinished.begin(PRODUCE));
         assert_eq!(unfinished.admits_waiting(), None);
-        assert!(!unfinished.begin(READ));
-        unfinished.end(Effect::Append);
+        assert!(!unfinished.begin(Order::Alone));
+        unfinished.end();
         assert_eq!(unfinished.admits_waiting(), Some(false));
-        unfinished.end(Effect::Append);
+        unfinished.end();
         assert_eq!(unfinished.admits_waiting(), Some(true));
-        assert!(unfinished.begin(READ));
+        assert!(unfinished.begin(Order::Alone));
         assert_eq!(unfinished.admits_waiting(), None);
     }
 
     #[test]
-    fn only_effects_that_matter_delay_a_request() {
+    fn a_hold_stops_the_pipeline() {
         let unfinished = Unfinished::default();
-        assert!(unfinished.begin(APPEND) && unfinished.begin(CHANGE) && unfinished.begin(CHANGE));
-        assert!(!unfinished.begin(APPEND));
-        unfinished.end(Effect::Change);
-        unfinished.end(Effect::Change);
-        assert!(unfinished.begin(APPEND));
+        assert!(unfinished.begin(PRODUCE));
+        unfinished.hold();
+        assert!(!unfinished.begin(PRODUCE));
+        unfinished.release();
+        assert!(unfinished.begin(PRODUCE));
     }
 }

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use klamm_model::Instant;
 
-use super::{Connection, LENGTH_BYTES};
+use super::{Connection, LENGTH_BYTES, Sender};
 use crate::counters::RequestKind;
-use crate::net::order::{Effect, Order};
+use crate::net::order::Order;
 use crate::net::outbox::SlotNumber;
 
 /// The place for one request's response. Dropping it without a response closes the connection,
@@ -19,8 +19,8 @@ pub struct ReplySlot {
     charged_bytes: usize,
     arrived: Instant,
     kind: RequestKind,
-    /// What the request changes, once it has begun.
-    effect: Option<Effect>,
+    /// Whether later requests may have to wait for this one.
+    is_unfinished: bool,
     answered: bool,
 }
 
@@ -38,7 +38,7 @@ impl ReplySlot {
             number,
             charged_bytes,
             kind: RequestKind::Other,
-            effect: None,
+            is_unfinished: false,
             answered: false,
         }
     }
@@ -61,15 +61,20 @@ impl ReplySlot {
     /// Begins the request, unless it has to wait for earlier ones of the connection: see
     /// [`order`](crate::net::order). Returns `false` if it has to wait.
     pub fn begin(&mut self, order: Order) -> bool {
+        // The requests belong to different clients. The broker that forwards them keeps the order of
+        // each client.
+        if self.connection.sender == Sender::Broker {
+            return true;
+        }
         let begins = self.connection.unfinished.begin(order);
-        self.effect = order.effect.filter(|_| begins);
+        self.is_unfinished = begins && order != Order::Passable;
         begins
     }
 
     /// Lets later requests begin that wait for this one.
     fn end(&mut self) {
-        if let Some(effect) = self.effect.take() {
-            self.connection.unfinished.end(effect);
+        if std::mem::take(&mut self.is_unfinished) {
+            self.connection.unfinished.end();
         }
     }
 

@@ -42,6 +42,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::raft::{HardState, MetaEntry, MetaKind};
+use klamm_model::record_batch::BatchHeader;
 use klamm_model::{
     Instant, LeaderEpoch, LogIndex, Offset, Term, Timestamp, TopicId, TopicPartition,
 };
@@ -368,6 +369,11 @@ impl Log {
     /// The state of idempotent producers.
     pub fn producers(&self) -> &ProducerState {
         &self.producers
+    }
+
+    /// See [`ProducerState::note_refused`].
+    pub fn note_refused(&mut self, header: &BatchHeader, now: Timestamp) {
+        self.producers.note_refused(header, now);
     }
 
     /// Forgets producers that have been idle for `producer.id.expiration.ms`.

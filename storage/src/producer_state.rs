@@ -11,6 +11,7 @@
 mod check;
 mod ended;
 mod entry;
+mod refused;
 mod snapshot;
 mod staged;
 
@@ -22,6 +23,7 @@ use klamm_model::{Offset, ProducerId, RecordBatch, Timestamp};
 pub use check::{MarkerCheck, MarkerEpoch, ProducerCheck, ProducerRefusal};
 use ended::EndedTransactions;
 pub use entry::{BatchRange, ProducerEntry};
+use refused::RefusedBatches;
 pub(crate) use snapshot::{decode, encode};
 pub use staged::StagedProducers;
 
@@ -36,6 +38,8 @@ pub struct ProducerState {
     ongoing: BTreeMap<Offset, ProducerId>,
     /// Ended transactions whose markers are not committed yet.
     ended: EndedTransactions,
+    /// Only in memory.
+    refused: RefusedBatches,
 }
 
 /// An aborted transaction, which readers of committed records have to skip; a row of `.txnindex`.
@@ -84,6 +88,7 @@ impl ProducerState {
         if header.producer_id().0 < 0 {
             return None;
         }
+        self.refused.remove(header.producer_id());
         if header.is_control() {
             return self.end_transaction(batch);
         }
@@ -94,6 +99,15 @@ impl ProducerState {
                 .insert(header.base_offset(), header.producer_id());
         }
         None
+    }
+
+    /// Notes a batch that was refused and will be sent again. If its producer is unknown, the batches
+    /// behind it are refused until then.
+    pub fn note_refused(&mut self, header: &BatchHeader, now: Timestamp) {
+        let producer_id = header.producer_id();
+        if producer_id.0 >= 0 && header.base_sequence() >= 0 && self.get(producer_id).is_none() {
+            self.refused.add(header, now);
+        }
     }
 
     fn end_transaction(&mut self, batch: &RecordBatch) -> Option<AbortedTransaction> {
@@ -132,6 +146,7 @@ impl ProducerState {
     /// Forgets producers that have been idle for `expiration_ms` (`producer.id.expiration.ms`),
     /// unless they have an open transaction. Returns their number.
     pub fn expire(&mut self, now: Timestamp, expiration_ms: i64) -> usize {
+        self.refused.expire(now, expiration_ms);
         let before = self.entries.len();
         self.entries.retain(|_, entry| {
             entry.transaction_start().is_some()

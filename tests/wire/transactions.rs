@@ -2,17 +2,19 @@
 
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest,
-    ProducerId as WireProducerId, TransactionalId,
+    AddPartitionsToTxnRequest, EndTxnRequest, FetchRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, ProduceRequest, ProduceResponse, ProducerId as WireProducerId,
+    ResponseHeader, TransactionalId,
 };
+use kafka_protocol::protocol::{Decodable, HeaderVersion};
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
 use klamm_protocol::ErrorCode;
 
 use crate::ask::{Fetch, batch_at, millis, topic_name};
-use crate::client::Client;
+use crate::client::{Client, frame};
 use crate::requests::{produce_request, text};
-use crate::support::eventually;
+use crate::support::{LIMIT, eventually};
 use crate::world::World;
 
 /// A producer id with its epoch.
@@ -69,11 +71,90 @@ fn enlist(client: &mut Client, name: &str, (producer_id, epoch): Producer, topic
 
 /// Appends one record of a transaction.
 fn send(client: &mut Client, name: &str, (producer_id, epoch): Producer, topic: &str) {
-    let builder = BatchBuilder::new().producer(ProducerId(producer_id), ProducerEpoch(epoch), 0);
-    let sent = batch_at(builder.transactional(), &[millis()]);
-    let mut request = produce_request(topic, 0, -1, &sent);
-    request.transactional_id = Some(id(name));
+    let request = produce(name, (producer_id, epoch), topic, 0, 1);
     assert_eq!(client.append_request(9, &request).error_code, 0);
+}
+
+/// A request with a batch of a transaction.
+fn produce(
+    name: &str,
+    (producer_id, epoch): Producer,
+    topic: &str,
+    sequence: i32,
+    records: usize,
+) -> ProduceRequest {
+    let builder =
+        BatchBuilder::new().producer(ProducerId(producer_id), ProducerEpoch(epoch), sequence);
+    let sent = batch_at(builder.transactional(), &vec![millis(); records]);
+    produce_request(topic, 0, -1, &sent).with_transactional_id(Some(id(name)))
+}
+
+/// Sends requests in one write, and returns their error codes.
+fn pipeline(client: &mut Client, version: i16, requests: &[ProduceRequest]) -> Vec<i16> {
+    let frames = requests.iter().map(|request| frame(version, 0, request));
+    let bytes = frames.collect::<Vec<_>>().concat();
+    client.send_bytes(&bytes).expect("it takes requests");
+    let codes = requests.iter().map(|_| {
+        let mut answer = client.receive_frame().expect("an answer");
+        let header = ProduceResponse::header_version(version);
+        ResponseHeader::decode(&mut answer, header).expect("a header");
+        let answer = ProduceResponse::decode(&mut answer, version).expect("a response");
+        answer.responses[0].partition_responses[0].error_code
+    });
+    codes.collect()
+}
+
+#[test]
+fn batches_behind_the_first_one_of_a_transaction_wait_for_it() {
+    let world = World::with_topics(&["t"]);
+    let mut client = world.client();
+    let mut producer = init(&mut client, "t");
+    for transaction in 1..=3 {
+        let requests = (0..8).map(|sequence| produce("t", producer, "t", sequence, 1));
+        let codes = pipeline(&mut client, 12, &requests.collect::<Vec<_>>());
+        assert_eq!(codes, [0; 8], "transaction {transaction}");
+        let ended = client.call(5, &end("t", producer));
+        producer = (ended.producer_id.0, ended.producer_epoch);
+        eventually("the marker", || {
+            let found = Fetch::of("t").committed().first(&mut client, 12);
+            (found.last_stable_offset == 9 * transaction).then_some(())
+        });
+    }
+}
+
+#[test]
+fn batches_behind_a_refused_first_one_are_refused_until_it_is_sent_again() {
+    let world = World::new();
+    let mut client = world.client();
+    client.create_topic("t", &[("max.message.bytes", "1000")]);
+    let producer = init(&mut client, "t");
+    enlist(&mut client, "t", producer, "t");
+    let batch = |sequence, records| produce("t", producer, "t", sequence, records);
+    let first = [batch(0, 120), batch(120, 1), batch(121, 1)];
+    let out_of_order = ErrorCode::OutOfOrderSequenceNumber.code();
+    let expected = [
+        ErrorCode::MessageTooLarge.code(),
+        out_of_order,
+        out_of_order,
+    ];
+    assert_eq!(pipeline(&mut client, 9, &first), expected);
+    let again = [batch(0, 60), batch(60, 60), batch(120, 1), batch(121, 1)];
+    assert_eq!(pipeline(&mut client, 9, &again), [0; 4]);
+}
+
+#[test]
+fn a_marker_wakes_a_fetch_that_waits_for_the_bytes_of_its_transaction() {
+    let world = World::with_topics(&["t"]);
+    let (mut client, mut consumer) = (world.client(), world.client());
+    let producer = init(&mut client, "t");
+    let request = produce("t", producer, "t", 0, 500);
+    assert_eq!(client.append_request(12, &request).error_code, 0);
+    let fetch = Fetch::of("t").committed().min_bytes(1_000).wait(2 * LIMIT);
+    consumer.send(12, &fetch.request()).expect("it is sent");
+    assert_eq!(client.call(5, &end("t", producer)).error_code, 0);
+    let fetched = consumer.receive::<FetchRequest>(12);
+    let fetched = fetched.expect("it is answered before its time is up");
+    assert_eq!(fetched.responses[0].partitions[0].last_stable_offset, 501);
 }
 
 #[test]

@@ -29,8 +29,11 @@ impl StagedProducers {
         state: &ProducerState,
         header: &BatchHeader,
     ) -> Result<ProducerCheck, ProducerRefusal> {
-        let producer_id = header.producer_id();
-        check::check(self.known(state, producer_id), header)
+        let known = self.known(state, header.producer_id());
+        if known.is_none() {
+            state.refused.check(header)?;
+        }
+        check::check(known, header)
     }
 
     /// Decides about a marker as if the staged batches were in the log.

@@ -169,3 +169,21 @@ fn a_false_count_allocates_nothing() {
     bytes[2..6].copy_from_slice(&checksum.to_be_bytes());
     assert_eq!(decode(&bytes), None);
 }
+
+#[test]
+fn an_unknown_producer_cannot_skip_a_batch_that_was_refused() {
+    let mut state = ProducerState::default();
+    let accepts = |state: &ProducerState, epoch, sequence| {
+        said(state, &batch(7, epoch, sequence, 1, 0)) == "accept"
+    };
+    for sequence in [4, 3, 5] {
+        state.note_refused(batch(7, 0, sequence, 1, 0).header(), Timestamp(100));
+    }
+    assert!(accepts(&state, 0, 3) && !accepts(&state, 0, 4));
+    assert!(accepts(&state, 1, 4), "a new epoch has its own numbers");
+    let mut expired = state.clone();
+    expired.expire(Timestamp(200), 100);
+    assert!(accepts(&expired, 0, 4));
+    state.record(&batch(7, 0, 3, 1, 0));
+    assert!(accepts(&state, 0, 4));
+}

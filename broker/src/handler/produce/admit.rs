@@ -7,12 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_archive::pressure::{self, Pressure};
 use klamm_coordinator::transactions::{TransactionError, TransactionVersion};
+use klamm_data_plane::net::connection::Connection;
 use klamm_data_plane::partition::errors;
 use klamm_data_plane::partition::{AckWhen, Partition};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
-use klamm_model::record_batch::Compression;
+use klamm_model::record_batch::{BatchHeader, Compression};
 use klamm_partition::{AppendOrigin, StageError, Staged};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::validate::{Depth, ProduceError, ProduceRules, Validated, validate};
@@ -51,6 +52,7 @@ const ADMIN_CLIENT: &str = "__admin_client";
 /// Checks and stages the batches of one request.
 pub(super) struct Admission {
     broker: Rc<Broker>,
+    connection: Rc<Connection>,
     version: i16,
     acks: Acks,
     transaction: Option<Transaction>,
@@ -70,6 +72,14 @@ fn refused_at_staging(error: &StageError) -> PartitionReply {
     PartitionReply {
         message: Some(error.to_string()),
         ..PartitionReply::error(errors::of_stage(error))
+    }
+}
+
+/// Keeps the batches behind a refused one out of the log, if its producer will send it again. A
+/// transactional producer may do so after any error, for example in two halves if it was too large.
+fn note_refusal(partition: &Partition, header: &BatchHeader, error: ErrorCode, now: Timestamp) {
+    if header.is_transactional() || error.is_retriable() && error != ErrorCode::CorruptMessage {
+        partition.driver_mut().log_mut().note_refused(header, now);
     }
 }
 
@@ -128,6 +138,7 @@ impl Admission {
             pause: Cell::default(),
             now: shard.clock.wall(),
             broker: call.broker.clone(),
+            connection: call.slot.connection().clone(),
         }
     }
 
@@ -135,6 +146,21 @@ impl Admission {
     /// replicated far enough. Returns `None` if the batch has to wait for the coordinator of its
     /// transaction; `pending` gets the reply later.
     pub(super) fn admit(
+        &self,
+        partition: &Rc<Partition>,
+        records: Option<Bytes>,
+        pending: Rc<PendingProduce>,
+        part: usize,
+    ) -> Result<Option<PartitionReply>, PartitionReply> {
+        let header = records.as_deref().map(BatchHeader::peek);
+        let admitted = self.try_admit(partition, records, pending, part);
+        if let (Err(reply), Some(Ok(header))) = (&admitted, header) {
+            note_refusal(partition, &header, reply.error, self.now);
+        }
+        admitted
+    }
+
+    fn try_admit(
         &self,
         partition: &Rc<Partition>,
         records: Option<Bytes>,
@@ -170,7 +196,8 @@ impl Admission {
     }
 
     /// Stages a batch of a transaction. The first one in a partition has to wait until the
-    /// coordinator knows about the partition.
+    /// coordinator knows about the partition. The connection is held meanwhile: the next batch would
+    /// be checked against a log that lacks this one.
     fn stage_in(
         &self,
         transaction: &Transaction,
@@ -192,18 +219,26 @@ impl Admission {
         };
         let partition = staging.partition.id().clone();
         let of = transaction.clone();
+        let (hold, now) = (self.connection.hold(), self.now);
         let resume = move |enlisted: Result<(), TransactionError>| {
             let (pending, part) = (staging.pending.clone(), staging.part);
-            let staged = match enlisted {
-                Ok(()) => staging.stage(origin),
-                Err(error) => {
-                    return pending.refuse_late(part, PartitionReply::error(of.refusal(error)));
-                }
-            };
+            let (partition, header) =
+                (staging.partition.clone(), *staging.validated.batch.header());
+            let staged = enlisted
+                .map_err(|error| PartitionReply::error(of.refusal(error)))
+                .and_then(|()| {
+                    staging
+                        .stage(origin)
+                        .map_err(|error| refused_at_staging(&error))
+                });
             match staged {
                 Ok(reply) => pending.staged(part, reply),
-                Err(error) => pending.refuse_late(part, refused_at_staging(&error)),
+                Err(reply) => {
+                    note_refusal(&partition, &header, reply.error, now);
+                    pending.refuse_late(part, reply);
+                }
             }
+            drop(hold);
         };
         let producer = (&*transaction.transactional_id, transaction.producer);
         Enlisting::add(coordinators, &partition, producer, client, Box::new(resume));

@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use klamm_model::record_batch::BatchBuilder;
+use klamm_model::{ProducerEpoch, ProducerId};
 use klamm_protocol::ErrorCode;
 
 use crate::ask::{Fetch, batch_at, batches, millis};
 use crate::client::Client;
-use crate::requests::{batch, produce_request};
-use crate::support::LIMIT;
+use crate::requests::{batch, now, produce_request};
+use crate::support::{LIMIT, eventually};
 use crate::world::World;
 
 /// A wait time that a test reaches only if the broker fails to respond immediately.
@@ -310,4 +311,55 @@ fn a_fetch_waits_no_longer_than_the_broker_allows() {
     assert_eq!(answer.error_code, 0);
     let waited = begun.elapsed();
     assert!(waited >= Duration::from_millis(190), "{waited:?}");
+}
+
+#[test]
+fn a_fetch_does_not_wait_for_min_bytes_while_there_is_a_backlog() {
+    let world = World::new();
+    let mut client = world.client();
+    client.create_topic("t", &[("segment.bytes", "1048576")]);
+    // Segments: [0, 1, 2] [3, 4, 5]
+    for _ in 0..6 {
+        client.append(9, "t", &batch(&[&vec![b'x'; 300_000]]));
+    }
+    let fetch = Fetch::of("t").min_bytes(500_000).wait(2 * LONG);
+    let mut check = |fetch: Fetch, expected: &[i64]| {
+        assert_eq!(offsets(&mut client, &fetch), [expected]);
+    };
+    check(fetch.clone().from(2), &[2]);
+    check(fetch.clone().from(3).partition_bytes(500_000), &[3]);
+    check(fetch.from(3).bytes(500_000), &[3]);
+}
+
+#[test]
+fn batches_without_records_are_not_sent_while_records_follow() {
+    let world = World::with(&[
+        ("log.cleaner.backoff.ms", "1"),
+        ("log.cleaner.min.cleanable.ratio", "0"),
+    ]);
+    let mut client = world.client();
+    let settings = [("cleanup.policy", "compact"), ("segment.bytes", "1048576")];
+    client.create_topic("t", &settings);
+    // Segments: [0, 1, 2] [3, 4] [5]. Offset 1 is the last of its producer, and 2 of its segment.
+    let records = [
+        ("a", 600_000),
+        ("k", 1),
+        ("k", 1),
+        ("b", 600_000),
+        ("k", 1),
+        ("c", 600_000),
+    ];
+    for (producer, (key, bytes)) in (0..).zip(records) {
+        let mut builder = BatchBuilder::new().producer(ProducerId(producer), ProducerEpoch(0), 0);
+        builder.append(now(), Some(key.as_bytes()), Some(&vec![b'x'; bytes]), &[]);
+        assert_eq!(client.append(9, "t", &builder.build()).error_code, 0);
+    }
+    eventually("the compaction", || {
+        (client.read_all("t", 0).len() == 4).then_some(())
+    });
+    for (from, expected) in [(0, &[0][..]), (1, &[3, 4]), (2, &[3, 4])] {
+        assert_eq!(offsets(&mut client, &Fetch::of("t").from(from)), [expected]);
+    }
+    let one_at_a_time = Fetch::of("t").from(1).partition_bytes(1);
+    assert_eq!(offsets(&mut client, &one_at_a_time), [[3]]);
 }

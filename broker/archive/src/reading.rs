@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use klamm_data_plane::partition::Partition;
 use klamm_model::Offset;
+use klamm_model::record_batch::without_empty_batches;
 use klamm_protocol::ErrorCode;
 use klamm_storage::AbortedTransaction;
 use klamm_tiering::{
@@ -61,6 +62,8 @@ pub struct Wanted {
     pub bytes_max: usize,
     /// Whether the consumer needs the list of aborted transactions.
     pub read_committed: bool,
+    /// Whether to read on if no batch has records, as long as the archive has more.
+    pub wants_records: bool,
 }
 
 /// Batches from the archive.
@@ -210,10 +213,14 @@ async fn read_from(
                 let object = objects.find(from).await?;
                 let object = object.ok_or(ReadError::NotThere)?;
                 let records = reader.read(group, &object, from, wanted.bytes_max).await?;
-                if !records.records.is_empty() {
+                from = records.next_offset;
+                let is_passed = records.records.is_empty()
+                    || wanted.wants_records
+                        && without_empty_batches(&records.records).is_empty()
+                        && objects.find(from).await?.is_some();
+                if !is_passed {
                     break records;
                 }
-                from = records.next_offset;
             };
             let range = wanted.from..records.next_offset;
             let aborted = match wanted.read_committed {

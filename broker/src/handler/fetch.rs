@@ -10,6 +10,7 @@ mod delayed;
 mod nearby;
 mod plan;
 mod read;
+mod records;
 
 use klamm_protocol::messages::{FetchRequest, FetchResponse};
 

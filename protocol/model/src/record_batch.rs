@@ -37,6 +37,7 @@ pub use facts::{RecordFacts, RecordFactsIter};
 pub use header::{BatchHeader, Compression, TimestampType};
 pub use marker::Marker;
 pub use records::{Header, Record, RecordError, Records};
+pub use retain::without_empty_batches;
 
 use bytes::{Buf, Bytes, BytesMut};
 

@@ -212,6 +212,16 @@ impl Log {
         Ok(())
     }
 
+    /// Whether compaction may have removed records from the segment that contains an offset.
+    pub fn is_compacted_at(&self, offset: Offset) -> bool {
+        self.segments[self.segment_of(offset)].is_sparse()
+    }
+
+    /// The end of the segment that contains an offset. No read goes beyond it.
+    pub fn segment_end(&self, offset: Offset) -> Offset {
+        self.segments[self.segment_of(offset)].end_offset()
+    }
+
     /// The segment that contains an offset.
     pub(super) fn segment_of(&self, offset: Offset) -> usize {
         let after = self

@@ -131,6 +131,7 @@ async fn read_archived(
         from,
         bytes_max,
         read_committed: true,
+        wants_records: false,
     };
     let read = reading::read(archiver, partition, wanted).await;
     read.map_err(TableError::Archived)?

@@ -110,7 +110,7 @@ impl DelayedFetch {
         } else if self.is_due.get() || self.plan.is_satisfied(&look) {
             self.answer(look);
         } else {
-            let missing_bytes = self.plan.bytes_min.saturating_sub(look.bytes);
+            let missing_bytes = self.plan.bytes_min.saturating_sub(look.available_bytes);
             self.missing_bytes.set(missing_bytes);
             if look.awaits_successor {
                 self.await_successor();

@@ -162,7 +162,7 @@ impl Plan {
 
     /// Whether there is enough in `look` to respond without waiting.
     pub(super) fn is_satisfied(&self, look: &Look) -> bool {
-        look.bytes >= self.bytes_min || look.urgent || self.partitions.is_empty()
+        look.available_bytes >= self.bytes_min || look.urgent || self.partitions.is_empty()
     }
 }
 

@@ -7,9 +7,10 @@ use klamm_model::{LeaderEpoch, Offset, ProducerId};
 use klamm_partition::PartitionDriver;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{AbortedTransaction, EpochEndOffset, FetchablePartition};
-use klamm_storage::{Attempt, PopulateTicket, ReadError, ReadResult};
+use klamm_storage::PopulateTicket;
 
 use super::plan::{Plan, PlannedPartition};
+use super::records::{self, Limits, Unread, of_read};
 use crate::handler::leader_epoch;
 
 /// The first version whose clients know the error code for a failed disk (KIP-112).
@@ -21,6 +22,8 @@ pub(super) struct Look {
     /// whose state the client knows already are left out.
     pub(super) partitions: Vec<(usize, Found)>,
     pub(super) bytes: usize,
+    /// The bytes that count towards `min_bytes`.
+    pub(super) available_bytes: usize,
     /// Whether the client should get the response without waiting.
     pub(super) urgent: bool,
     /// Some partition has no known leader yet. The response says nothing about it until then.
@@ -39,29 +42,6 @@ impl Look {
     }
 }
 
-/// Limits for reading one partition.
-#[derive(Clone, Copy)]
-struct Limits {
-    bytes: usize,
-    /// The first batch is returned even if it is larger than `bytes`.
-    at_least_one: bool,
-    /// Records that are not in memory are read from disk at once, which blocks this thread.
-    waits: bool,
-}
-
-/// Why a partition has no records to return.
-enum Unread {
-    Refused(ErrorCode),
-    Cold(PopulateTicket),
-    Archived(Wanted),
-}
-
-impl From<ErrorCode> for Unread {
-    fn from(error: ErrorCode) -> Self {
-        Self::Refused(error)
-    }
-}
-
 /// The result of reading one partition.
 pub(super) struct Found {
     pub(super) partition: FetchablePartition,
@@ -69,7 +49,10 @@ pub(super) struct Found {
     pub(super) records: u64,
     /// Size of those batches.
     pub(super) bytes: usize,
-    /// Whether they come from the archive.
+    /// How much the partition counts towards `min_bytes`. As in Kafka, this includes records that a
+    /// limit or the end of a segment has kept out of the response.
+    available_bytes: usize,
+    /// Whether the batches come from the archive.
     pub(super) is_archived: bool,
 }
 
@@ -80,6 +63,7 @@ pub(super) fn look(plan: &Plan, waits: bool) -> Look {
     let mut look = Look {
         partitions: Vec::with_capacity(plan.answer_capacity()),
         bytes: 0,
+        available_bytes: 0,
         urgent: false,
         awaits_successor: false,
         cold: Vec::new(),
@@ -127,6 +111,7 @@ pub(super) fn look(plan: &Plan, waits: bool) -> Look {
             archived += found.bytes;
         }
         look.bytes += found.bytes;
+        look.available_bytes += found.available_bytes;
         let partition = &found.partition;
         look.urgent |= partition.error_code != 0
             || partition.diverging_epoch.is_some()
@@ -251,27 +236,25 @@ fn read_from(
     } else {
         driver.high_watermark()
     };
-    let mut next_offset = from;
-    let mut records = 0;
-    let is_archived = from < driver.log_start_offset();
-    if from < upper && (limits.bytes > 0 || limits.at_least_one) {
-        let read = match is_archived {
-            true => read_archived(plan, planned, from, limits)?,
-            false => read_records(planned, driver, (from, upper), limits)?,
-        };
-        next_offset = read.next_offset;
-        if !read.records.is_empty() {
-            records = u64::try_from(next_offset.since(read.base_offset)).unwrap_or(0);
-            found.records.push(read.records);
-        }
-    }
+    let read = records::read(plan, planned, driver, from..upper, limits)?;
     if plan.read_committed {
-        found.aborted_transactions = Some(aborted(planned, driver, from, next_offset)?);
+        found.aborted_transactions = Some(aborted(planned, driver, from, read.next_offset)?);
     }
+    found.records = read.pieces;
+    let found = Found::from(found);
+    let available_bytes = if read.next_offset >= upper {
+        found.bytes
+    } else if read.is_archived || driver.log().segment_end(from) < upper {
+        // New records go to another segment, so waiting would add nothing.
+        plan.bytes_min
+    } else {
+        found.bytes.max(limits.bytes)
+    };
     Ok(Found {
-        records,
-        is_archived,
-        ..found.into()
+        records: read.records,
+        is_archived: read.is_archived,
+        available_bytes,
+        ..found
     })
 }
 
@@ -280,56 +263,10 @@ impl From<FetchablePartition> for Found {
         Self {
             records: 0,
             bytes: partition.records.iter().map(Bytes::len).sum(),
+            available_bytes: 0,
             is_archived: false,
             partition,
         }
-    }
-}
-
-fn read_records(
-    planned: &PlannedPartition,
-    driver: &mut PartitionDriver,
-    (from, upper): (Offset, Offset),
-    limits: Limits,
-) -> Result<ReadResult, Unread> {
-    let log = driver.log_mut();
-    let attempt = match limits.waits {
-        true => log
-            .read(from, upper, limits.bytes, limits.at_least_one)
-            .map(Attempt::Done),
-        false => log.try_read(from, upper, limits.bytes, limits.at_least_one),
-    };
-    match attempt {
-        Ok(Attempt::Done(read)) => Ok(read),
-        Ok(Attempt::Cold(ticket)) => Err(Unread::Cold(ticket)),
-        Err(error) => Err(of_read(planned, &error).into()),
-    }
-}
-
-/// The records that the archive has returned; if it was not asked yet, a request for them.
-fn read_archived(
-    plan: &Plan,
-    planned: &PlannedPartition,
-    from: Offset,
-    limits: Limits,
-) -> Result<ReadResult, Unread> {
-    match &*planned.archived.borrow() {
-        Some(Ok(Some(archived))) => Ok(ReadResult {
-            records: archived.records.records.clone(),
-            base_offset: archived.records.base_offset,
-            next_offset: archived.records.next_offset,
-        }),
-        Some(Ok(None)) => Ok(ReadResult {
-            records: Bytes::new(),
-            base_offset: from,
-            next_offset: from,
-        }),
-        Some(Err(error)) => Err((*error).into()),
-        None => Err(Unread::Archived(Wanted {
-            from,
-            bytes_max: limits.bytes,
-            read_committed: plan.read_committed,
-        })),
     }
 }
 
@@ -389,16 +326,6 @@ fn diverging_epoch(
         epoch: epoch.0,
         end_offset: end.get(),
     }))
-}
-
-fn of_read(planned: &PlannedPartition, error: &ReadError) -> ErrorCode {
-    if let (ReadError::Corrupt(_) | ReadError::Unreadable(_), Ok(partition)) =
-        (error, &planned.partition)
-    {
-        tracing::error!(partition = %partition.id(), %error,
-            "a consumer requested records that cannot be read");
-    }
-    errors::of_read(error)
 }
 
 #[test]

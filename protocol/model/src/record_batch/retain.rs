@@ -7,8 +7,26 @@ use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{BatchBuilder, Compression, RecordBatch, RecordFacts, TimestampType, varint};
+use super::{
+    BatchBuilder, BatchHeader, Compression, RecordBatch, RecordFacts, TimestampType, varint,
+};
 use crate::{LeaderEpoch, Offset, Timestamp};
+
+/// The runs of batches that have records. `batches` are whole batches that have been checked.
+pub fn without_empty_batches(batches: &Bytes) -> Vec<Bytes> {
+    let mut runs = Vec::new();
+    let (mut start, mut position) = (0, 0);
+    while let Some(Ok(header)) = batches.get(position..).map(BatchHeader::peek) {
+        let end = position + header.size_bytes();
+        if header.record_count() == 0 {
+            runs.extend((start < position).then(|| batches.slice(start..position)));
+            start = end;
+        }
+        position = end;
+    }
+    runs.extend((start < batches.len()).then(|| batches.slice(start..)));
+    runs
+}
 
 impl RecordBatch {
     /// A batch with only the `kept` records, compressed with the same codec. A `delete_horizon`
@@ -150,6 +168,28 @@ mod tests {
         let twice = keep(&once, &[3], None);
         assert_eq!(twice.header().delete_horizon(), horizon);
         assert_eq!(records(&twice), records(&once)[1..]);
+    }
+
+    #[test]
+    fn empty_batches_are_cut_out_wherever_they_are() {
+        let mut builder = BatchBuilder::new();
+        builder.append(Timestamp(1), None, Some(b"v"), &[]);
+        let full = builder.build();
+        let bytes = |pattern: &str| {
+            let batches = pattern.chars().map(|kind| match kind {
+                'r' => full.to_bytes(),
+                _ => full.emptied().to_bytes(),
+            });
+            Bytes::from(batches.collect::<Vec<_>>().concat())
+        };
+        let check = |pattern, runs: &[&str]| {
+            let runs: Vec<_> = runs.iter().map(|run| bytes(run)).collect();
+            assert_eq!(without_empty_batches(&bytes(pattern)), runs, "{pattern}");
+        };
+        check("", &[]);
+        check("--", &[]);
+        check("rr", &["rr"]);
+        check("-rr--r-", &["rr", "r"]);
     }
 
     #[test]

@@ -1,0 +1,153 @@
+//! Reads the batches of one partition for a consumer, from the log or from the archive.
+//!
+//! Compaction leaves batches without records, and the archive has one in place of lost records. They
+//! are left out: KafkaJS stops at a response that has no others, and kafka-go loses its position. Only
+//! if no record follows is one sent, because other clients wait until their position is the end offset.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use klamm_archive::reading::Wanted;
+use klamm_data_plane::partition::errors;
+use klamm_model::Offset;
+use klamm_model::record_batch::without_empty_batches;
+use klamm_partition::PartitionDriver;
+use klamm_protocol::ErrorCode;
+use klamm_storage::{Attempt, PopulateTicket, ReadError, ReadResult};
+
+use super::plan::{Plan, PlannedPartition};
+
+/// Limits for reading one partition.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    pub(super) bytes: usize,
+    /// The first batch is returned even if it is larger than `bytes`.
+    pub(super) at_least_one: bool,
+    /// Records that are not in memory are read from disk at once, which blocks this thread.
+    pub(super) waits: bool,
+}
+
+/// Why a partition has no records to return.
+pub(super) enum Unread {
+    Refused(ErrorCode),
+    Cold(PopulateTicket),
+    Archived(Wanted),
+}
+
+impl From<ErrorCode> for Unread {
+    fn from(error: ErrorCode) -> Self {
+        Self::Refused(error)
+    }
+}
+
+/// The batches for one partition of a response.
+pub(super) struct Batches {
+    pub(super) pieces: Vec<Bytes>,
+    /// Number of offsets in the batches.
+    pub(super) records: u64,
+    /// The offset at which the read has stopped.
+    pub(super) next_offset: Offset,
+    pub(super) is_archived: bool,
+}
+
+/// Reads the first batches of `offsets` that are in one segment, or in one object of the archive.
+pub(super) fn read(
+    plan: &Plan,
+    planned: &PlannedPartition,
+    driver: &mut PartitionDriver,
+    offsets: Range<Offset>,
+    limits: Limits,
+) -> Result<Batches, Unread> {
+    let mut from = offsets.start;
+    loop {
+        let is_archived = from < driver.log_start_offset();
+        let read = if from >= offsets.end || limits.bytes == 0 && !limits.at_least_one {
+            nothing(from)
+        } else if is_archived {
+            read_archived(plan, planned, from, limits)?
+        } else {
+            read_log(planned, driver, from..offsets.end, limits)?
+        };
+        let mut pieces = Vec::new();
+        if !read.records.is_empty() && (is_archived || driver.log().is_compacted_at(from)) {
+            pieces = without_empty_batches(&read.records);
+            let next = driver.after_gap(read.next_offset);
+            if pieces.is_empty() && (driver.log_start_offset()..offsets.end).contains(&next) {
+                from = next;
+                continue;
+            }
+        }
+        if pieces.is_empty() && !read.records.is_empty() {
+            pieces.push(read.records);
+        }
+        return Ok(Batches {
+            pieces,
+            records: u64::try_from(read.next_offset.since(read.base_offset)).unwrap_or(0),
+            next_offset: read.next_offset,
+            is_archived,
+        });
+    }
+}
+
+fn nothing(at: Offset) -> ReadResult {
+    ReadResult {
+        records: Bytes::new(),
+        base_offset: at,
+        next_offset: at,
+    }
+}
+
+fn read_log(
+    planned: &PlannedPartition,
+    driver: &mut PartitionDriver,
+    Range { start, end }: Range<Offset>,
+    limits: Limits,
+) -> Result<ReadResult, Unread> {
+    let log = driver.log_mut();
+    let attempt = if limits.waits {
+        log.read(start, end, limits.bytes, limits.at_least_one)
+            .map(Attempt::Done)
+    } else {
+        log.try_read(start, end, limits.bytes, limits.at_least_one)
+    };
+    match attempt {
+        Ok(Attempt::Done(read)) => Ok(read),
+        Ok(Attempt::Cold(ticket)) => Err(Unread::Cold(ticket)),
+        Err(error) => Err(of_read(planned, &error).into()),
+    }
+}
+
+/// The records that the archive has returned; if it was not asked yet, a request for them.
+fn read_archived(
+    plan: &Plan,
+    planned: &PlannedPartition,
+    from: Offset,
+    limits: Limits,
+) -> Result<ReadResult, Unread> {
+    match &*planned.archived.borrow() {
+        Some(Ok(Some(archived))) => Ok(ReadResult {
+            records: archived.records.records.clone(),
+            base_offset: archived.records.base_offset,
+            next_offset: archived.records.next_offset,
+        }),
+        Some(Ok(None)) => Ok(nothing(from)),
+        Some(Err(error)) => Err((*error).into()),
+        None => Err(Unread::Archived(Wanted {
+            from,
+            bytes_max: limits.bytes,
+            read_committed: plan.read_committed,
+            wants_records: true,
+        })),
+    }
+}
+
+/// The error code for a failed read. Faults of the disk are logged.
+pub(super) fn of_read(planned: &PlannedPartition, error: &ReadError) -> ErrorCode {
+    if let (ReadError::Corrupt(_) | ReadError::Unreadable(_), Ok(partition)) =
+        (error, &planned.partition)
+    {
+        tracing::error!(partition = %partition.id(), %error,
+            "a consumer requested records that cannot be read");
+    }
+    errors::of_read(error)
+}

@@ -3,8 +3,8 @@
 use std::process::{Command, Stdio};
 
 use crate::Measured;
-use crate::s3_server::{ACCESS_KEY, SECRET_KEY};
 use crate::world::{World, root, run};
+use klamm_test_support::s3_server::{ACCESS_KEY, SECRET_KEY};
 
 /// A Python program that queries repeatedly, and prints the largest and the median age in seconds.
 const WATCH: &str = "\
@@ -74,7 +74,7 @@ pub(crate) fn measure() -> Measured {
     Ok(())
 }
 
-/// Path of the Python with DuckDB that the tests in `tests/tables` have installed.
+/// Path of the Python with DuckDB that the tests in `tests/process/tables` have installed.
 fn python() -> Result<String, String> {
     let found = run(Command::new("find").arg(root().join("target/tmp")).args([
         "-maxdepth",

@@ -10,7 +10,7 @@
 //! priority, since it would normally run elsewhere.
 //!
 //! Needs `target/release/klamm` and `cargo ci prerequisites`. `freshness` also needs a Python with
-//! DuckDB, which the tests in `tests/tables` install.
+//! DuckDB, which the tests in `tests/process/tables` install.
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,
@@ -23,9 +23,6 @@ mod latency;
 mod outage;
 mod reading;
 mod recovery;
-#[path = "../../tests/support/s3_server.rs"]
-#[allow(dead_code, reason = "tests need the rest")]
-mod s3_server;
 mod world;
 
 use std::process::ExitCode;

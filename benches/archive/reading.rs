@@ -8,8 +8,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 
 use crate::Measured;
-use crate::s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY};
 use crate::world::{World, root, run};
+use klamm_test_support::s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY};
 
 /// Number of records of one kilobyte.
 const COUNT: i64 = 1_000_000;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::s3_server::S3Server;
+use klamm_test_support::s3_server::S3Server;
 
 /// See the [module](self). When dropped, its processes end, but its folder stays.
 pub(crate) struct World {

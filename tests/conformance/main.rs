@@ -25,8 +25,6 @@ mod install;
 mod listeners;
 mod permissions;
 mod places;
-#[path = "../support/ports.rs"]
-mod ports;
 mod process;
 mod protocol;
 mod report;
@@ -37,6 +35,7 @@ mod suite;
 use std::process::ExitCode;
 
 use args::{Args, Command};
+use klamm_test_support::ports;
 use places::Places;
 
 fn main() -> ExitCode {

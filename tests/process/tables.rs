@@ -1,43 +1,14 @@
 //! Topics as tables: a real query engine reads the files of a real broker with the statement that
 //! `klamm table ddl` prints.
 //!
-//! DuckDB is installed once into the target directory. `KLAMM_BINARY` selects another binary than
-//! `target/release/klamm`.
-#![forbid(unsafe_code)]
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a test from outside: it starts processes, opens sockets and files, and measures time"
-)]
+//! DuckDB is installed once into the target directory.
 
-#[path = "../support/broker.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod broker;
-#[path = "../support/client.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod client;
-#[path = "../support/http.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod http;
-#[path = "../support/process.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod process;
 #[path = "../../tiering/s3/tests/bucket/proxy.rs"]
 #[expect(clippy::unwrap_used, reason = "a test may panic")]
 mod proxy;
 #[path = "../../tiering/table/tests/engines/python.rs"]
 #[expect(clippy::unwrap_used, reason = "a test may panic")]
 mod python;
-#[path = "../support/requests.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod requests;
-#[path = "../support/s3_server.rs"]
-mod s3_server;
-#[path = "../support/support.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod support;
-#[path = "../support/transactional.rs"]
-#[allow(dead_code, reason = "other tests need the rest")]
-mod transactional;
 
 mod denied;
 mod dropped;
@@ -55,11 +26,11 @@ mod world;
 
 use std::net::SocketAddr;
 
-use crate::proxy::Proxy;
 use crate::requests::batch;
 use crate::s3_server::{ACCESS_KEY, S3Server, SECRET_KEY, settings_at};
 use crate::support::{TempDir, eventually};
-use crate::world::{TABLE, World};
+use crate::tables::proxy::Proxy;
+use crate::tables::world::{TABLE, World};
 
 const BATCHES: i64 = 30;
 const RECORDS: i64 = 100;

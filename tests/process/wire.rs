@@ -9,29 +9,7 @@
 //! - 61–66: consumer, share and streams groups;
 //! - 71: SASL.
 //!
-//! Each test starts its own broker on a free port. `KLAMM_BINARY` selects another binary than
-//! `target/release/klamm`.
-#![forbid(unsafe_code)]
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a test from outside: it starts processes, opens sockets and files, and measures time"
-)]
-
-#[path = "../support/broker.rs"]
-#[allow(dead_code, reason = "shared; each target uses its part")]
-mod broker;
-#[path = "../support/client.rs"]
-#[allow(dead_code, reason = "shared; each target uses its part")]
-mod client;
-#[path = "../support/process.rs"]
-#[allow(dead_code, reason = "shared; each target uses its part")]
-mod process;
-#[path = "../support/requests.rs"]
-#[allow(dead_code, reason = "shared; each target uses its part")]
-mod requests;
-#[path = "../support/support.rs"]
-#[allow(dead_code, reason = "shared; each target uses its part")]
-mod support;
+//! Each test starts its own broker on a free port.
 
 mod admin;
 mod ask;

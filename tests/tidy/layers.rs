@@ -75,7 +75,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("klamm-tiering", &["klamm-model", "klamm-storage"]),
     // The S3 store is a separate crate because it brings an SDK: crates that use only klamm-tiering
     // need not build it.
-    ("klamm-s3", &["klamm-tiering"]),
+    ("klamm-s3", &["klamm-test-support", "klamm-tiering"]),
     ("klamm-table", &["klamm-model", "klamm-tiering"]),
     ("klamm-view", &[]),
     // Decodes with the parsers of the tables, and the schemas of the coordinators.
@@ -104,8 +104,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     // A normal Kafka client, independent of the broker's code.
     ("klamm-cli", &["klamm-view"]),
-    // Stands in for the crate of that name on crates.io.
-    ("openssl-sys", &[]),
     (
         "klamm-broker",
         &[
@@ -128,6 +126,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-tiering",
         ],
     ),
+    ("klamm-test-attribute", &[]),
+    ("klamm-test-support", &[]),
     (
         "klamm-tests",
         &[
@@ -146,6 +146,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-settings",
             "klamm-simulation",
             "klamm-storage",
+            "klamm-test-support",
             "klamm-tiering",
         ],
     ),
@@ -160,6 +161,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-replication",
             "klamm-storage",
             "klamm-table",
+            "klamm-test-support",
             "klamm-tiering",
         ],
     ),
@@ -204,7 +206,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("prometheus-client", &["klamm-broker"]),
     ("rdkafka", &["klamm-cli", "klamm-tests", "klamm-benches"]),
     ("hdrhistogram", &["klamm-cli"]),
-    ("openssl-src", &["openssl-sys"]),
+    ("openssl-src", &[]),
     ("parquet", &["klamm-table"]),
     ("aws-config", &["klamm-s3"]),
     ("aws-credential-types", &["klamm-s3"]),
@@ -344,13 +346,13 @@ fn nothing_depends_on_tests_or_benches() {
 }
 
 #[test]
-fn only_tests_link_the_simulation_tools() {
+fn only_tests_and_benches_link_the_tools_for_tests() {
     let members = members();
-    let others = members.iter().filter(|one| one.name != "klamm-simulation");
+    let others = members.iter().filter(|one| one.name != "klamm-benches");
     let findings: Vec<_> = others
-        .flat_map(|member| links(member, &["klamm-simulation"]))
+        .flat_map(|member| links(member, &["klamm-simulation", "klamm-test-support"]))
         .collect();
-    assert_none(&findings, "klamm-simulation is only a dev-dependency");
+    assert_none(&findings, "tools for tests are only dev-dependencies");
 }
 
 #[test]

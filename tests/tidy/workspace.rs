@@ -41,6 +41,8 @@ fn member(id: &str, packages: &BTreeMap<&str, &Value>, nodes: &BTreeMap<&str, &V
         name: text(&package["name"]).to_owned(),
         dependencies: array(&package["dependencies"])
             .iter()
+            // The broker's dev-dependencies are those of `tests/process`.
+            .filter(|dependency| package["name"] != "klamm-broker" || dependency["kind"] != "dev")
             .map(|dependency| text(&dependency["name"]).to_owned())
             .collect(),
         linked: linked(id, packages, nodes),

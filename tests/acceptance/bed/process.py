@@ -27,7 +27,7 @@ def eventually(what, found, seconds=60):
 
 def free_port():
     """Returns a free TCP port, and reserves it for this process by opening the UDP port with the same number, as
-    `tests/support/ports.rs` does. The kernel releases it when the process ends."""
+    `tests/support/src/ports.rs` does. The kernel releases it when the process ends."""
     while True:
         port = PORTS[(os.getpid() * 61 + next(_tried)) % len(PORTS)]
         reservation = socket.socket(type=socket.SOCK_DGRAM)

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import http from "node:http";
 import net from "node:net";
 
-/** The same range and method as in `tests/support/ports.rs`: a UDP port reserves the TCP port with its number. */
+/** The same range and method as in `tests/support/src/ports.rs`: a UDP port reserves the TCP port with its number. */
 const FIRST = 20_000;
 const COUNT = 10_000;
 let next = process.pid * 61;

@@ -14,6 +14,7 @@ use rustix::process::Signal;
 
 use crate::broker::{Broker, refuses, serve};
 use crate::http::{Answer, ask, connect, read_answer};
+use crate::needs;
 use crate::ports::Ports;
 use crate::process::{Process, command};
 use crate::requests::{ALL, OFFSET_OUT_OF_RANGE, batch, produce_request, text};
@@ -449,6 +450,8 @@ fn the_broker_starts_without_the_default_port_if_it_is_in_use() {
     let first = format!("{binary} serve --set log.dirs=a");
     let second = format!("{binary} serve --set log.dirs=b --set listeners=PLAINTEXT://:0");
     // All processes end with the first one.
+    needs::user_namespaces();
+    needs::program("ip");
     let mut twice = command("unshare");
     twice.current_dir(dir.path());
     twice.args([

@@ -253,7 +253,7 @@ fn start_with_bucket(dir: &TempDir, server: &S3Server) -> Broker {
 }
 
 #[test]
-fn an_unavailable_bucket_does_not_stop_producers_and_loses_nothing() {
+fn an_unavailable_s3_bucket_does_not_stop_producers_and_loses_nothing() {
     let dir = TempDir::new();
     let bucket = TempDir::new();
     let mut server = S3Server::start(bucket.path(), &[]);
@@ -288,7 +288,7 @@ fn an_unavailable_bucket_does_not_stop_producers_and_loses_nothing() {
 }
 
 #[test]
-fn the_archive_of_another_cluster_is_not_changed() {
+fn the_s3_bucket_of_another_cluster_is_not_changed() {
     let bucket = TempDir::new();
     let server = S3Server::start(bucket.path(), &[]);
     let (one, other) = (TempDir::new(), TempDir::new());

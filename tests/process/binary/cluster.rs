@@ -45,13 +45,13 @@ use kafka_protocol::messages::{
     TopicName,
 };
 
+use crate::binary::small_disk::SmallDisk;
 use crate::broker::{Broker, serve};
 use crate::client::Client;
 use crate::ports::Ports;
 use crate::process::Process;
 use crate::requests::{NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, text, texts};
 use crate::segments::common_segments;
-use crate::small_disk::SmallDisk;
 use crate::support::{LIMIT, TempDir, eventually};
 
 /// Brokers of one cluster. Each keeps its directory and ports when it restarts.

@@ -5,6 +5,7 @@ use std::path::Path;
 use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
 use crate::broker::{Broker, read, refuses, serve};
+use crate::needs;
 use crate::process::command;
 use crate::requests::{batch, text};
 use crate::support::{TempDir, eventually, files};
@@ -44,6 +45,7 @@ fn a_file_instead_of_a_directory_is_refused() {
 fn a_read_only_directory_is_refused() {
     let dir = TempDir::new();
     let serve = serve(&dir, &[]);
+    needs::user_namespaces();
     let mut command = command("unshare");
     command.current_dir(dir.path());
     command.args(["--mount", "--map-root-user", "sh", "-c"]);

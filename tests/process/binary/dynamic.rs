@@ -1,7 +1,7 @@
 //! Settings that can be changed while the broker runs.
 
+use crate::binary::limits::is_served;
 use crate::broker::Broker;
-use crate::limits::is_served;
 use crate::requests::{MESSAGE_TOO_LARGE, batch, produce_request};
 use crate::support::TempDir;
 

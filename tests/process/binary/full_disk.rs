@@ -3,11 +3,11 @@
 
 use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
+use crate::binary::small_disk::SmallDisk;
 use crate::broker::{refusal, serve};
 use crate::client::Client;
 use crate::ports::Ports;
 use crate::requests::{ALL, KAFKA_STORAGE_ERROR, batch, produce_request, text};
-use crate::small_disk::SmallDisk;
 use crate::support::eventually;
 
 /// Produces until the disk is full. Returns the number of acknowledged batches.

@@ -6,14 +6,14 @@ use std::process::Command;
 
 use kafka_protocol::messages::ApiVersionsRequest;
 
-use crate::admin_port::{SOMEWHERE, port_of};
+use crate::binary::admin_port::{SOMEWHERE, port_of};
 use crate::broker::Broker;
 use crate::http::ask;
 use crate::process::binary;
 use crate::support::TempDir;
 
 /// One line for each API with its versions, and for each command, flag, metric, route and setting.
-const INTERFACE: &str = include_str!("../released/1ce8539.interface.txt");
+const INTERFACE: &str = include_str!("../../released/1ce8539.interface.txt");
 
 /// Returns the lines of a kind, each as words without the kind.
 fn lines(kind: &str) -> Vec<Vec<&'static str>> {

@@ -9,10 +9,10 @@ use kafka_protocol::messages::{
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
 
+use crate::binary::strace;
 use crate::broker::{Broker, STOP_LIMIT};
 use crate::client::Client;
 use crate::requests::{now, text};
-use crate::strace;
 use crate::support::{TempDir, eventually};
 use crate::transactional::{TOPICS, committed, producer};
 

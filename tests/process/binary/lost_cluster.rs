@@ -201,7 +201,7 @@ fn a_fresh_start_does_not_change_the_archive_of_the_lost_cluster() {
 }
 
 #[test]
-fn an_unreachable_archive_might_belong_to_a_lost_cluster() {
+fn an_unreachable_s3_bucket_might_belong_to_a_lost_cluster() {
     let (bucket, dir) = (TempDir::new(), TempDir::new());
     let mut server = S3Server::start(bucket.path(), &[]);
     server.kill();

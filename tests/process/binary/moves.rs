@@ -15,11 +15,11 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest, TopicName,
 };
 
+use crate::binary::directories::copy_all;
+use crate::binary::small_disk::SmallDisk;
 use crate::broker::{Broker, refuses, serve};
 use crate::client::Client;
-use crate::directories::copy_all;
 use crate::requests::{batch, idempotent_batch, produce_request, text};
-use crate::small_disk::SmallDisk;
 use crate::support::{Draw, TempDir, eventually, files};
 
 const LOG_DIR_NOT_FOUND: i16 = 57;

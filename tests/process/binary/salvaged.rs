@@ -3,9 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::binary::directories::copy_all;
+use crate::binary::lost_cluster::{archive_orders, klamm, lose_cluster, start};
 use crate::broker::Broker;
-use crate::directories::copy_all;
-use crate::lost_cluster::{archive_orders, klamm, lose_cluster, start};
 use crate::requests::batch;
 use crate::support::{TempDir, files};
 

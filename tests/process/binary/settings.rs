@@ -2,10 +2,10 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use crate::binary::start::in_own_network;
 use crate::broker::{Broker, add_settings, refuses, serve};
 use crate::client::Client;
 use crate::process::{Process, binary, command};
-use crate::start::in_own_network;
 use crate::support::{LIMIT, TempDir};
 
 /// The settings file that Kafka provides for a single KRaft node.

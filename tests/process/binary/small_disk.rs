@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::broker::{Broker, serve};
+use crate::needs;
 use crate::process::{Process, command};
 use crate::support::TempDir;
 
@@ -17,6 +18,7 @@ pub(crate) struct SmallDisk {
 impl SmallDisk {
     pub(crate) fn mount(mebibytes: u32) -> Self {
         let dir = TempDir::new();
+        needs::user_namespaces();
         let mut unshare = command("unshare");
         unshare.current_dir(dir.path());
         unshare.args(["--mount", "--map-root-user", "sh", "-c"]);

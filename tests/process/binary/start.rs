@@ -10,6 +10,7 @@ use rustix::process::Signal;
 
 use crate::broker::{Broker, refuses, serve};
 use crate::client::Client;
+use crate::needs;
 use crate::process::{Process, binary, command};
 use crate::requests::{batch, text};
 use crate::support::{TempDir, eventually};
@@ -18,6 +19,8 @@ const CLEAN_MARK: &str = ".kafka_cleanshutdown";
 
 /// Prepares a shell command in a private network namespace, where all ports are free.
 pub(crate) fn in_own_network(dir: &TempDir, line: &str) -> Command {
+    needs::user_namespaces();
+    needs::program("ip");
     let mut command = command("unshare");
     command.current_dir(dir.path());
     command.args(["--net", "--map-root-user", "sh", "-c"]);

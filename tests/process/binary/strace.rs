@@ -2,11 +2,13 @@
 
 use std::process::{Child, Stdio};
 
+use crate::needs;
 use crate::process::command;
 use crate::support::eventually;
 
 /// Attaches strace with these arguments to a process and all its threads.
 pub(crate) fn attach(process: u32, arguments: &[&str]) -> Child {
+    needs::tracing();
     let mut strace = command("strace");
     strace.arg("-f").args(arguments);
     strace.args(["-p", &process.to_string()]);

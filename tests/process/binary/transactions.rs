@@ -5,8 +5,8 @@ use rdkafka::producer::{BaseRecord, Producer};
 use rdkafka::types::RDKafkaErrorCode;
 use rdkafka::{Offset, TopicPartitionList};
 
+use crate::binary::compaction::{COMPACTED, EAGER, keyed, value};
 use crate::broker::Broker;
-use crate::compaction::{COMPACTED, EAGER, keyed, value};
 use crate::support::{Draw, TempDir, eventually};
 use crate::transactional::{LIMIT, TOPICS, committed, consumer, producer, send, values};
 

@@ -21,8 +21,8 @@ use rustix::process::Signal;
 
 use crate::broker::add_settings;
 use crate::client::Client;
-use crate::disks::{self, Disk};
-use crate::network::{self, Network};
+use crate::cluster::disks::{self, Disk};
+use crate::cluster::network::{self, Network};
 use crate::process::{Process, binary, command};
 use crate::requests::text;
 use crate::support::{TempDir, eventually};
@@ -115,14 +115,13 @@ pub(crate) enum Disks {
 }
 
 impl Bed {
-    /// Starts three brokers. Prints the reason and returns `None` if this machine does not allow
-    /// it.
-    pub(crate) fn start(disks: Disks, settings: &[(&str, &str)]) -> Option<Self> {
+    /// Starts three brokers. Skips the test if this machine does not allow it.
+    pub(crate) fn start(disks: Disks, settings: &[(&str, &str)]) -> Self {
         Self::of(BROKERS, disks, settings)
     }
 
     /// Like [`Bed::start`], with this number of brokers, which is at least three.
-    pub(crate) fn of(brokers: usize, disks: Disks, settings: &[(&str, &str)]) -> Option<Self> {
+    pub(crate) fn of(brokers: usize, disks: Disks, settings: &[(&str, &str)]) -> Self {
         Self::set_up(&Setup {
             brokers,
             hosts: brokers,
@@ -134,13 +133,12 @@ impl Bed {
     }
 
     /// Like [`Bed::start`], for any cluster.
-    pub(crate) fn set_up(setup: &Setup<'_>) -> Option<Self> {
+    pub(crate) fn set_up(setup: &Setup<'_>) -> Self {
         let disks = setup.disks;
         let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_disks = || (disks == Disks::Own).then(disks::obstacle).flatten();
-        if let Some(obstacle) = network::obstacle().or_else(of_disks) {
-            println!("skipped: {obstacle}");
-            return None;
+        network::require();
+        if disks == Disks::Own {
+            disks::require();
         }
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let founders = ("klamm.cluster.size".to_owned(), setup.brokers.to_string());
@@ -162,7 +160,7 @@ impl Bed {
         eventually("three brokers vote on the metadata", || {
             (bed.voters() == Some(METADATA_VOTERS)).then_some(())
         });
-        Some(bed)
+        bed
     }
 
     /// The number of hosts, including spare ones.

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use rustix::fs::{FallocateFlags, fallocate};
 
+use crate::needs;
 use crate::support::TempDir;
 
 /// Size of the tmpfs. The disk must fit in it with room for the filesystem's own data.
@@ -27,16 +28,16 @@ pub(crate) struct Disk {
     mounted_at: PathBuf,
 }
 
-/// Returns why this machine cannot mount such disks; `None` if it can.
-pub(crate) fn obstacle() -> Option<String> {
-    if let Some(missing) = PROGRAMS.iter().find(|program| !is_on_path(program)) {
-        return Some(format!("{missing} is not installed"));
-    }
+/// Skips the test unless this machine can mount such disks, and slow them down.
+pub(crate) fn require() {
+    PROGRAMS.into_iter().for_each(needs::program);
+    needs::tracing();
     remove_left_over();
     let dir = TempDir::new();
     // The disk is unmounted again immediately.
-    let problem = Disk::try_mount(&dir).err()?;
-    Some(format!("no disk can be mounted: {problem}"))
+    if let Err(problem) = Disk::try_mount(&dir) {
+        needs::skip(&format!("needs loop devices: {problem}"));
+    }
 }
 
 /// Unmounts disks of killed test runs. The last mount comes first, because a disk is mounted from a
@@ -53,11 +54,6 @@ fn remove_left_over() {
             let _ = run("umount", ["--lazy"], &[&PathBuf::from(path)]);
         }
     }
-}
-
-fn is_on_path(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }
 
 impl Disk {
@@ -151,7 +147,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        if std::thread::panicking() {
+        if needs::is_failing() {
             // Keep the directory's content for inspection; the disk itself is unmounted.
             let kept = self.pool.with_file_name("kept");
             let _ = run(

@@ -5,13 +5,15 @@
 
 use serde_json::Value;
 
-use crate::bed::{Bed, Disks};
-use crate::clients::own::now_us;
-use crate::clients::real::Programs;
-use crate::operator::{self, await_removal, await_status, broker, note, operate, set, settle};
-use crate::run::{Clients, LARGE_BYTES, run_with_large_log};
-use crate::storms::{DISRUPTIONS_NAME, number, seed};
-use crate::waits::assert_no_errors;
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::clients::real::Programs;
+use crate::cluster::operator::{
+    self, await_removal, await_status, broker, note, operate, set, settle,
+};
+use crate::cluster::run::{Clients, LARGE_BYTES, run_with_large_log};
+use crate::cluster::storms::{DISRUPTIONS_NAME, number, seed};
+use crate::cluster::waits::assert_no_errors;
 
 const RATE_NAME: &str = "klamm.move.bytes.per.second";
 /// Stretches the copy of the large log to 17 s, so that the drain cannot end before the kill.
@@ -56,9 +58,7 @@ const VICTIMS: [Victim; 3] = [Victim::Draining, Victim::Receiver, Victim::Contro
 #[test]
 fn a_drain_survives_a_kill_in_every_phase() {
     let programs = Programs::install();
-    let Some(mut bed) = operator::start(3, 5, Disks::Shared) else {
-        return;
-    };
+    let mut bed = operator::start(3, 5, Disks::Shared);
     let seed = seed();
     println!("KLAMM_SEED={seed}");
     let passes = number(DISRUPTIONS_NAME).map_or(1, |_| VICTIMS.len());

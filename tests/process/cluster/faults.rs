@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::bed::Bed;
+use crate::cluster::bed::Bed;
 use crate::support::Draw;
 
 /// A fault in one broker or all of them, which lasts until the test cluster is healed.

@@ -1,17 +1,15 @@
 //! Measures how long a full disk interrupts the partitions that its broker leads.
 
-use crate::bed::Disks;
-use crate::clients::own::now_us;
-use crate::operator::{self, await_status, broker, note, settle};
-use crate::run::{Clients, TOPIC, await_records, run};
-use crate::waits::Waits;
+use crate::cluster::bed::Disks;
+use crate::cluster::clients::own::now_us;
+use crate::cluster::operator::{self, await_status, broker, note, settle};
+use crate::cluster::run::{Clients, TOPIC, await_records, run};
+use crate::cluster::waits::Waits;
 
 #[test]
 fn a_full_disk_causes_no_error_and_no_long_wait() {
     let waits = Waits::limited(Clients::Own);
-    let Some(mut bed) = operator::start(3, 3, Disks::Own) else {
-        return;
-    };
+    let mut bed = operator::start(3, 3, Disks::Own);
     let mut begun_us = 0;
     let history = run(&mut bed, Clients::Own, |bed| {
         settle(bed);

@@ -1,19 +1,17 @@
 //! A leader that is cut off from the other brokers, but not from its clients.
 
-use crate::bed::{Bed, Disks};
-use crate::clients::own::{Task, fetch, send_one};
-use crate::faults::Fault;
-use crate::history::event::Partition;
-use crate::run::TOPIC;
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::own::{Task, fetch, send_one};
+use crate::cluster::faults::Fault;
+use crate::cluster::history::event::Partition;
+use crate::cluster::run::TOPIC;
 use crate::support::eventually;
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 
 #[test]
 fn an_isolated_leader_refuses_consumers() {
-    let Some(mut bed) = Bed::start(Disks::Shared, &[]) else {
-        return;
-    };
+    let mut bed = Bed::start(Disks::Shared, &[]);
     bed.create_topic(TOPIC, 1);
     let task = Task::of(&bed, Partition::new(TOPIC, 0));
     let (last, _) = send_one(&task, 1);

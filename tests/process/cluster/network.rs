@@ -9,8 +9,11 @@ use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+use crate::needs;
 
 /// The directory of named namespaces, as `ip netns` uses it.
 const NAMES: &str = "/run/netns";
@@ -28,33 +31,25 @@ pub(crate) struct Network {
     home: File,
 }
 
-/// Returns why this machine does not allow such a network; `None` if it does.
-pub(crate) fn obstacle() -> Option<String> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_there =
-        |program: &&&str| std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
-    if let Some(missing) = PROGRAMS.iter().find(|program| !is_there(program)) {
-        return Some(format!("{missing} is not installed"));
+/// Skips the test unless this machine allows such a network.
+pub(crate) fn require() {
+    static OBSTACLE: LazyLock<Option<String>> = LazyLock::new(|| probe().err());
+    needs::root();
+    PROGRAMS.into_iter().for_each(needs::program);
+    if let Some(obstacle) = &*OBSTACLE {
+        needs::skip(&format!(
+            "needs network namespaces with nftables: {obstacle}"
+        ));
     }
+}
+
+fn probe() -> Result<(), String> {
     let probe = format!("{PREFIX}-{}-probe", std::process::id());
-    let made = try_run("ip", &["netns", "add", &probe]);
-    if let Err(problem) = made {
-        return Some(format!("no network namespace can be made: {problem}"));
-    }
-    let ruled = try_run(
-        "nsenter",
-        &[
-            &namespace_flag(&probe),
-            "nft",
-            "add",
-            "table",
-            "inet",
-            "faults",
-        ],
-    );
+    try_run("ip", &["netns", "add", &probe])?;
+    let flag = namespace_flag(&probe);
+    let ruled = try_run("nsenter", &[&flag, "nft", "add table inet faults"]);
     run("ip", &["netns", "del", &probe]);
-    let problem = ruled.err()?;
-    Some(format!("nftables do not work in a namespace: {problem}"))
+    ruled
 }
 
 impl Network {

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::bed::{Bed, Disks, Setup};
 use crate::client::{Client, socket_to};
-use crate::clients::own::now_us;
+use crate::cluster::bed::{Bed, Disks, Setup};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::run::await_records;
 use crate::http::ask_over;
 use crate::process::{binary, command};
-use crate::run::await_records;
 use crate::support::{LIMIT, eventually};
 
 /// Time limit for a change of the cluster, including its copies.
@@ -28,7 +28,7 @@ pub(crate) const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// Starts brokers whose partitions have three replicas, on some of the hosts.
-pub(crate) fn start(brokers: usize, hosts: usize, disks: Disks) -> Option<Bed> {
+pub(crate) fn start(brokers: usize, hosts: usize, disks: Disks) -> Bed {
     let bed = Bed::set_up(&Setup {
         brokers,
         hosts,
@@ -36,11 +36,11 @@ pub(crate) fn start(brokers: usize, hosts: usize, disks: Disks) -> Option<Bed> {
         disks,
         binary: binary(),
         settings: SETTINGS,
-    })?;
+    });
     if disks == Disks::Shared {
         ignore_disk_usage(&bed);
     }
-    Some(bed)
+    bed
 }
 
 /// Lets replicas move even if other programs have used up most of this machine's disk.

@@ -1,6 +1,6 @@
 //! Compares the replicas of a partition on the brokers' disks, byte by byte.
 
-use crate::bed::Bed;
+use crate::cluster::bed::Bed;
 use crate::segments::common_segments;
 use crate::support::eventually;
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::bed::{Bed, Disks};
-use crate::clients::own::now_us;
-use crate::clients::real::Programs;
-use crate::run::{Clients, PARTITIONS, TOPIC, run};
-use crate::waits::Waits;
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::clients::real::Programs;
+use crate::cluster::run::{Clients, PARTITIONS, TOPIC, run};
+use crate::cluster::waits::Waits;
 
 /// The pause between two restarts.
 const CALM: Duration = Duration::from_secs(2);
@@ -23,9 +23,7 @@ fn a_rolling_restart_causes_no_error_in_real_clients() {
 
 fn restart_all(clients: Clients<'_>) {
     let waits = Waits::limited(clients);
-    let Some(mut bed) = Bed::start(Disks::Shared, &[]) else {
-        return;
-    };
+    let mut bed = Bed::start(Disks::Shared, &[]);
     let mut begun_us = 0;
     let history = run(&mut bed, clients, |bed| {
         begun_us = now_us();

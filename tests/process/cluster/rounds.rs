@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use crate::bed::{Bed, Disks};
-use crate::clients::own::now_us;
-use crate::clients::real::Programs;
-use crate::faults::{Fault, Kind, below};
-use crate::operator::{self, await_removal, await_status, broker, note, operate, set, settle};
-use crate::run::{Clients, run_with_large_log};
-use crate::storms::{DISRUPTIONS_NAME, number, seed};
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::clients::real::Programs;
+use crate::cluster::faults::{Fault, Kind, below};
+use crate::cluster::operator::{
+    self, await_removal, await_status, broker, note, operate, set, settle,
+};
+use crate::cluster::run::{Clients, run_with_large_log};
+use crate::cluster::storms::{DISRUPTIONS_NAME, number, seed};
+use crate::cluster::waits::assert_no_errors;
 use crate::support::Draw;
-use crate::waits::assert_no_errors;
 
 const BROKERS_MIN: usize = 3;
 const BROKERS_MAX: usize = 7;
@@ -42,9 +44,7 @@ enum Round {
 #[test]
 fn random_rounds_of_scaling_and_faults_lose_nothing() {
     let programs = Programs::install();
-    let Some(mut bed) = operator::start(4, BROKERS_MAX, Disks::Own) else {
-        return;
-    };
+    let mut bed = operator::start(4, BROKERS_MAX, Disks::Own);
     let (seed, rounds) = (seed(), number(DISRUPTIONS_NAME).unwrap_or(ROUNDS));
     println!("KLAMM_SEED={seed} {DISRUPTIONS_NAME}={rounds}");
     let draw = &mut Draw(seed);

@@ -3,14 +3,14 @@
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ListOffsetsRequest, TopicName};
 
-use crate::bed::Bed;
-use crate::clients::own::{OwnClients, Task, drain, send_bytes, send_one};
-use crate::clients::real::{Programs, RealClients};
-use crate::history::History;
-use crate::history::checker::check;
-use crate::history::event::{Entry, Partition};
-use crate::history::figures::Figures;
-use crate::replicas;
+use crate::cluster::bed::Bed;
+use crate::cluster::clients::own::{OwnClients, Task, drain, send_bytes, send_one};
+use crate::cluster::clients::real::{Programs, RealClients};
+use crate::cluster::history::History;
+use crate::cluster::history::checker::check;
+use crate::cluster::history::event::{Entry, Partition};
+use crate::cluster::history::figures::Figures;
+use crate::cluster::replicas;
 use crate::requests::text;
 use crate::support::eventually;
 

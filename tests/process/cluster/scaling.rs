@@ -1,11 +1,13 @@
 //! Grows a cluster from three brokers to five, shrinks it again, and replaces all its founders.
 
-use crate::bed::{Bed, Disks};
-use crate::clients::own::now_us;
-use crate::clients::real::Programs;
-use crate::operator::{self, Operation, await_removal, broker, note, operate, settle, waiting};
-use crate::run::{Clients, run_with_large_log};
-use crate::waits::Waits;
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::clients::real::Programs;
+use crate::cluster::operator::{
+    self, Operation, await_removal, broker, note, operate, settle, waiting,
+};
+use crate::cluster::run::{Clients, run_with_large_log};
+use crate::cluster::waits::Waits;
 
 const FOUNDERS: usize = 3;
 
@@ -21,9 +23,7 @@ fn scaling_out_and_in_causes_no_error_in_real_clients() {
 
 fn scale(clients: Clients<'_>) {
     let waits = Waits::limited(clients);
-    let Some(mut bed) = operator::start(FOUNDERS, 2 * FOUNDERS, Disks::Shared) else {
-        return;
-    };
+    let mut bed = operator::start(FOUNDERS, 2 * FOUNDERS, Disks::Shared);
     let mut begun_us = 0;
     let history = run_with_large_log(&mut bed, clients, |bed| {
         settle(bed);

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::bed::{Bed, Disks};
-use crate::clients::real::Programs;
-use crate::faults::{DISK_KINDS, Disruption, Fault, KINDS, Kind};
-use crate::run::{Clients, PARTITIONS, TOPIC, run};
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::real::Programs;
+use crate::cluster::faults::{DISK_KINDS, Disruption, Fault, KINDS, Kind};
+use crate::cluster::run::{Clients, PARTITIONS, TOPIC, run};
 use crate::support::Draw;
 
 pub(crate) const DISRUPTIONS_NAME: &str = "KLAMM_FAULTS";
@@ -17,9 +17,7 @@ const DISRUPTIONS: u64 = 4;
 /// After this, no broker remembers the high watermark that consumers have seen.
 #[test]
 fn brokers_that_are_all_killed_at_once_lose_nothing() {
-    let Some(mut bed) = Bed::start(Disks::Shared, &[]) else {
-        return;
-    };
+    let mut bed = Bed::start(Disks::Shared, &[]);
     run(&mut bed, Clients::Own, |bed| {
         for _ in 0..2 {
             std::thread::sleep(CALM);
@@ -34,9 +32,7 @@ fn brokers_that_are_all_killed_at_once_lose_nothing() {
 /// first three disruptions are always the same, because every run must contain them.
 #[test]
 fn a_storm_of_faults_loses_nothing() {
-    let Some(bed) = Bed::start(Disks::Shared, &[]) else {
-        return;
-    };
+    let bed = Bed::start(Disks::Shared, &[]);
     let first: &[Kind] = match number(DISRUPTIONS_NAME) {
         None => &[Fault::Kill, Fault::Pause, Fault::Isolate],
         Some(_) => &[],
@@ -47,23 +43,16 @@ fn a_storm_of_faults_loses_nothing() {
 /// Two of five brokers may be down at any time.
 #[test]
 fn a_storm_over_five_brokers_loses_nothing() {
-    let Some(bed) = Bed::of(5, Disks::Shared, &[]) else {
-        return;
-    };
+    let bed = Bed::of(5, Disks::Shared, &[]);
     storm(bed, Clients::Own, &[Fault::Kill, Fault::Isolate], KINDS);
 }
 
-/// Only in long runs. The short runs test Java, librdkafka and franz-go with rolling restarts.
 #[test]
 fn a_storm_of_faults_loses_nothing_of_real_clients() {
-    if number(DISRUPTIONS_NAME).is_none() {
-        println!("skipped: {DISRUPTIONS_NAME} is not set, this test is only for long runs");
-        return;
-    }
-    let Some(bed) = Bed::start(Disks::Shared, &[]) else {
-        return;
-    };
-    storm(bed, Clients::AndReal(&Programs::install()), &[], KINDS);
+    // First, because the clients' network namespace reaches no package registry.
+    let programs = Programs::install();
+    let bed = Bed::start(Disks::Shared, &[]);
+    storm(bed, Clients::AndReal(&programs), &[], KINDS);
 }
 
 /// Brokers sync each record before they acknowledge it: several may lose their power at the same
@@ -71,9 +60,7 @@ fn a_storm_of_faults_loses_nothing_of_real_clients() {
 #[test]
 fn a_storm_of_disk_faults_loses_nothing() {
     let strict = [("log.flush.interval.messages", "1")];
-    let Some(bed) = Bed::start(Disks::Own, &strict) else {
-        return;
-    };
+    let bed = Bed::start(Disks::Own, &strict);
     storm(bed, Clients::Own, &[|_| Fault::CutAllPower], DISK_KINDS);
 }
 

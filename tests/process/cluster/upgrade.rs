@@ -4,52 +4,46 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::bed::{Bed, Disks, Setup, metadata};
-use crate::clients::own::now_us;
-use crate::clients::real::Programs;
-use crate::operator::{
+use crate::cluster::bed::{Bed, Disks, Setup, metadata};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::clients::real::Programs;
+use crate::cluster::operator::{
     Operation, SETTINGS, assert_rejected, await_everywhere, await_removal, broker,
     ignore_disk_usage, note, operate, settle, waiting,
 };
+use crate::cluster::run::{Clients, TOPIC, await_records, run_with_large_log};
+use crate::cluster::waits::Waits;
 use crate::process::binary;
-use crate::run::{Clients, TOPIC, await_records, run_with_large_log};
-use crate::support::{LIMIT, eventually};
-use crate::waits::Waits;
+use crate::support::{LIMIT, eventually, root};
 
 /// The commit to upgrade from, unless another one is given.
 const RELEASED: &str = "1ce8539";
 /// The environment variable with a binary to use instead of building a commit.
 const OLD_BINARY_NAME: &str = "KLAMM_OLD_BINARY";
 /// The alias `upgrade-test` passes this name, followed by its own arguments.
-const TEST_NAME: &str = "upgrade::an_upgrade_can_be_undone_until_it_is_finalized";
+const TEST_NAME: &str = "cluster::upgrade::an_upgrade_can_be_undone_until_it_is_finalized";
 const BROKERS: usize = 3;
 
 /// Runs only if it is asked for by name, because building another commit takes minutes.
 #[test]
 fn an_upgrade_can_be_undone_until_it_is_finalized() {
+    let programs = Programs::install();
     let mut arguments = std::env::args().skip_while(|argument| argument != TEST_NAME);
-    if arguments.next().is_none() {
-        println!("skipped: only `cargo upgrade-test` runs this test");
-        return;
-    }
     let new = binary();
     let old = match std::env::var_os(OLD_BINARY_NAME) {
         Some(path) => PathBuf::from(path),
-        None => build(&arguments.next().unwrap_or_else(|| RELEASED.to_owned())),
+        None => build(&arguments.nth(1).unwrap_or_else(|| RELEASED.to_owned())),
     };
-    let programs = Programs::install();
     let clients = Clients::AndReal(&programs);
     let waits = Waits::limited(clients);
-    let Some(mut bed) = Bed::set_up(&Setup {
+    let mut bed = Bed::set_up(&Setup {
         brokers: BROKERS,
         hosts: BROKERS + 1,
         replication_factor: BROKERS,
         disks: Disks::Shared,
         binary: old.clone(),
         settings: SETTINGS,
-    }) else {
-        return;
-    };
+    });
     let mut begun_us = 0;
     let history = run_with_large_log(&mut bed, clients, |bed| {
         begun_us = now_us();
@@ -144,10 +138,10 @@ fn finalize(bed: &mut Bed, old: &Path, new: &Path) {
 
 /// Builds the broker of a commit in a tree of its own under `target`, and returns the binary.
 fn build(commit: &str) -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = root();
     let git = |words: &[&str]| {
         let mut git = Command::new("git");
-        git.current_dir(&root).args(words);
+        git.current_dir(root).args(words);
         git
     };
     let found = git(&["rev-parse", "--verify", &format!("{commit}^{{commit}}")]).output();

@@ -1,10 +1,12 @@
 //! Judges what applications noticed: errors, and how long their sends waited.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::history::History;
-use crate::history::figures::Figures;
-use crate::run::Clients;
+use crate::cluster::history::History;
+use crate::cluster::history::figures::Figures;
+use crate::cluster::run::Clients;
+use crate::needs;
+use crate::support::LIMIT;
 
 /// Largest CPU pressure (percent of the time in which a process waits for a processor) before the
 /// test starts. Above it, measured waits say nothing about the brokers.
@@ -28,17 +30,21 @@ impl Waits {
             Clients::Own => WAIT_MAX,
             Clients::AndReal(_) => REAL_WAIT_MAX,
         };
+        // The average still contains the load of the previous test.
+        let deadline = Instant::now() + LIMIT;
+        while pressure() > PRESSURE_MAX && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_secs(1));
+        }
         let pressure = pressure();
         Self { wait_max, pressure }
     }
 
-    /// Panics if an application has seen an error or waited too long since `begun_us`.
+    /// Panics if an application has seen an error or waited too long since `begun_us`. Skips the
+    /// test if the machine was too busy.
     pub(crate) fn judge(&self, history: &History, begun_us: u64) {
         let figures = assert_no_errors(history, begun_us);
-        let pressure = self.pressure;
-        if pressure > PRESSURE_MAX {
-            println!("waits are not judged: others keep the machine busy, {pressure} %");
-            return;
+        if self.pressure > PRESSURE_MAX {
+            needs::skip("needs an idle machine to judge waits; its other checks have passed");
         }
         let longest = Duration::from_micros(figures.ack_max_us);
         assert!(longest <= self.wait_max, "{figures}");

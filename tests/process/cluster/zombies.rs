@@ -2,15 +2,15 @@
 
 use serde_json::Value;
 
-use crate::bed::{Bed, Disks};
-use crate::clients::own::now_us;
-use crate::clients::real::Programs;
-use crate::operator::{
+use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::clients::own::now_us;
+use crate::cluster::clients::real::Programs;
+use crate::cluster::operator::{
     self, await_everywhere, await_status, broker, items, note, operate, set, settle, waiting,
 };
+use crate::cluster::run::{Clients, TOPIC, run_with_large_log};
+use crate::cluster::waits::assert_no_errors;
 use crate::requests::{batch, produce_request};
-use crate::run::{Clients, TOPIC, run_with_large_log};
-use crate::waits::assert_no_errors;
 
 const DEAD_NAME: &str = "klamm.broker.dead.ms";
 const ALL_REPLICAS: i16 = -1;
@@ -19,9 +19,7 @@ const ALL_REPLICAS: i16 = -1;
 #[test]
 fn zombies_and_old_disks_do_no_harm() {
     let programs = Programs::install();
-    let Some(mut bed) = operator::start(4, 6, Disks::Shared) else {
-        return;
-    };
+    let mut bed = operator::start(4, 6, Disks::Shared);
     let mut begun_us = 0;
     let history = run_with_large_log(&mut bed, Clients::AndReal(&programs), |bed| {
         settle(bed);

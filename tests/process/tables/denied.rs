@@ -1,9 +1,9 @@
 //! The store denies access to archived objects, as S3 does if a rule has moved them to a storage class
 //! without immediate access.
 
-use crate::interrupted::Unreliable;
-use crate::recovery::{find_all, produce};
 use crate::requests::CORRUPT_MESSAGE;
+use crate::tables::interrupted::Unreliable;
+use crate::tables::recovery::{find_all, produce};
 
 #[test]
 fn a_denied_object_is_reported_to_consumers_and_operators() {

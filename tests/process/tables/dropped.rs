@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::interrupted::Unreliable;
-use crate::recovery::produce;
 use crate::support::eventually;
-use crate::world::TABLE;
+use crate::tables::interrupted::Unreliable;
+use crate::tables::recovery::produce;
+use crate::tables::world::TABLE;
 
 const ARCHIVED: i64 = 500;
 const ALL: i64 = 1500;

@@ -1,15 +1,15 @@
 //! The set of columns or records changes while table files are written: each record is still in the
 //! table exactly once.
 
-use crate::proxy::Proxy;
-use crate::recovery::find_all;
-use crate::registry::Registry;
 use crate::requests::batch;
 use crate::s3_server::{S3Server, settings_at};
 use crate::support::{TempDir, eventually};
-use crate::typed::{FIRST, LATE, avro};
-use crate::with_secret_of;
-use crate::world::{TABLE, World};
+use crate::tables::proxy::Proxy;
+use crate::tables::recovery::find_all;
+use crate::tables::registry::Registry;
+use crate::tables::typed::{FIRST, LATE, avro};
+use crate::tables::with_secret_of;
+use crate::tables::world::{TABLE, World};
 
 /// A broker that archives to a server through a proxy that can lose responses.
 pub(crate) struct Unreliable {

@@ -2,9 +2,9 @@
 
 use klamm_model::record_batch::BatchBuilder;
 
-use crate::interrupted::COUNTS;
 use crate::requests::{batch, now};
-use crate::world::{TABLE, World};
+use crate::tables::interrupted::COUNTS;
+use crate::tables::world::{TABLE, World};
 
 const SCHEMA: &str = r#"{"type": "object", "additionalProperties": false, "properties": {
     "lat": {"type": "number"}, "n": {"type": "integer"}, "state": {"enum": ["on", "off", 7]}}}"#;

@@ -1,12 +1,12 @@
 //! A cluster loses its disks after it has written the first of a plan's files.
 
-use crate::interrupted::{COUNTS, Unreliable};
-use crate::recovery::{find_all, json_of, produce, wait_until_archived};
 use crate::requests::batch;
 use crate::s3_server::settings_at;
 use crate::support::eventually;
-use crate::with_secret_of;
-use crate::world::{TABLE, World};
+use crate::tables::interrupted::{COUNTS, Unreliable};
+use crate::tables::recovery::{find_all, json_of, produce, wait_until_archived};
+use crate::tables::with_secret_of;
+use crate::tables::world::{TABLE, World};
 
 const SELDOM: &str = "klamm.archive.interval.ms=3600000";
 

@@ -6,7 +6,7 @@ use klamm_model::{RecordBatch, Timestamp};
 
 use crate::requests::batch;
 use crate::support::eventually;
-use crate::world::{TABLE, World};
+use crate::tables::world::{TABLE, World};
 
 /// 2020-01-01T00:00:00Z.
 const LONG_AGO: Timestamp = Timestamp(1_577_836_800_000);

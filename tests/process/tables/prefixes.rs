@@ -1,12 +1,14 @@
 //! A table whose prefix has changed: its earlier files still belong to it.
 
-use crate::interrupted::COUNTS;
-use crate::recovery::{assert_damaged, find_all, flip_in_the_middle, produce, wait_until_archived};
-use crate::registry::Registry;
 use crate::requests::batch;
 use crate::support::{TempDir, eventually};
-use crate::typed::{FIRST, avro};
-use crate::world::{TABLE, World};
+use crate::tables::interrupted::COUNTS;
+use crate::tables::recovery::{
+    assert_damaged, find_all, flip_in_the_middle, produce, wait_until_archived,
+};
+use crate::tables::registry::Registry;
+use crate::tables::typed::{FIRST, avro};
+use crate::tables::world::{TABLE, World};
 
 const MOVED: &str = "klamm.table.prefix=moved/!{timestamp:yyyy}/";
 

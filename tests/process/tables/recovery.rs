@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use kafka_protocol::messages::DescribeClientQuotasRequest;
 use serde_json::{Value, json};
 
-use crate::python::python;
 use crate::requests::{CORRUPT_MESSAGE, batch};
 use crate::s3_server::S3Server;
 use crate::support::{TempDir, eventually};
-use crate::world::{TABLE, World};
+use crate::tables::python::python;
+use crate::tables::world::{TABLE, World};
 
 const COUNT: i64 = 500;
 

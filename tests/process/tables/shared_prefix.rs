@@ -2,7 +2,7 @@
 
 use crate::requests::batch;
 use crate::support::eventually;
-use crate::world::{TABLE, World};
+use crate::tables::world::{TABLE, World};
 
 #[test]
 fn rows_of_a_deleted_topic_are_not_in_the_next_topics_table() {

@@ -6,8 +6,8 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use crate::requests::batch;
 use crate::support::eventually;
+use crate::tables::world::{TABLE, World};
 use crate::transactional::{LIMIT, producer, values};
-use crate::world::{TABLE, World};
 
 const TRANSACTIONS: i64 = 60;
 

@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use crate::registry::Registry;
 use crate::requests::batch;
 use crate::support::eventually;
-use crate::world::{TABLE, World};
+use crate::tables::registry::Registry;
+use crate::tables::world::{TABLE, World};
 
 pub(crate) const FIRST: &str =
     r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}"#;

@@ -7,9 +7,10 @@ use serde_json::Value;
 use crate::broker::{Broker, serve};
 use crate::client::Client;
 use crate::http::ask;
+use crate::needs;
 use crate::process::{binary, command};
-use crate::python::python;
 use crate::support::{TempDir, eventually};
+use crate::tables::python::python;
 
 /// Settings of a topic with a table whose rows appear after a second.
 pub(crate) const TABLE: [(&str, &str); 3] = [
@@ -43,6 +44,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn start(settings: &[(&str, &str)]) -> Self {
+        needs::program("python3");
         let soon = [
             ("klamm.admin.listener", "127.0.0.1:0"),
             ("klamm.archive.interval.ms", "1000"),

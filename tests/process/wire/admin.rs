@@ -13,10 +13,10 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::ErrorCode;
 
-use crate::ask::topic_name;
 use crate::client::Client;
 use crate::requests::batch;
-use crate::world::World;
+use crate::wire::ask::topic_name;
+use crate::wire::world::World;
 
 /// Returns the sizes of the partitions of `t`, in the only log directory.
 fn sizes(answer: &DescribeLogDirsResponse) -> Vec<i64> {

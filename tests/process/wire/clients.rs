@@ -9,10 +9,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use klamm_protocol::{ApiKey, ErrorCode};
 
-use crate::ask::topic_name;
 use crate::client::Client;
-use crate::raw::Raw;
-use crate::world::World;
+use crate::wire::ask::topic_name;
+use crate::wire::raw::Raw;
+use crate::wire::world::World;
 
 #[test]
 fn quirk_76_the_list_of_features_is_equal_in_all_versions() {

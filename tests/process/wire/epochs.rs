@@ -8,10 +8,10 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::EpochEndOffset;
 use kafka_protocol::messages::{BrokerId, DeleteTopicsRequest};
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, batches, epoch_in, epoch_of, list_offsets_request, topic_name};
 use crate::client::Client;
 use crate::requests::{OFFSET_OUT_OF_RANGE, batch};
-use crate::world::World;
+use crate::wire::ask::{Fetch, batches, epoch_in, epoch_of, list_offsets_request, topic_name};
+use crate::wire::world::World;
 
 fn end_of_epoch(client: &mut Client, current: i32, asked: i32) -> EpochEndOffset {
     let partition = OffsetForLeaderPartition::default()

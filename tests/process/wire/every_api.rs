@@ -7,9 +7,9 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use klamm_protocol::request::sample_frame;
 use klamm_protocol::{APIS, ApiKey, Request as Served};
 
-use crate::member::Member;
-use crate::raw::{correlation_id, framed};
-use crate::world::World;
+use crate::wire::member::Member;
+use crate::wire::raw::{correlation_id, framed};
+use crate::wire::world::World;
 
 /// Number of sample requests for each version.
 pub(crate) const SEEDS: u64 = 12;

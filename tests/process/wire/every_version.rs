@@ -15,10 +15,10 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::{ApiKey, ErrorCode};
 
-use crate::ask::{Fetch, batch_at, batches, group_id, millis, topic_name};
 use crate::client::Client;
 use crate::requests::{produce_request, text};
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, batches, group_id, millis, topic_name};
+use crate::wire::world::World;
 
 fn versions(key: ApiKey) -> std::ops::RangeInclusive<i16> {
     key.api().accepted_min..=key.api().max

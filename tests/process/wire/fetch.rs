@@ -6,11 +6,11 @@ use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, batch_at, batches, millis};
 use crate::client::Client;
 use crate::requests::{batch, now, produce_request};
 use crate::support::{LIMIT, eventually};
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, batches, millis};
+use crate::wire::world::World;
 
 /// A wait time that a test reaches only if the broker fails to respond immediately.
 const LONG: Duration = LIMIT;
@@ -266,7 +266,7 @@ fn quirk_43_a_waiting_fetch_returns_when_its_topic_is_deleted() {
         .request();
     consumer.send(12, &fetch).expect("open");
     let request = kafka_protocol::messages::DeleteTopicsRequest::default()
-        .with_topic_names(vec![crate::ask::topic_name("u")]);
+        .with_topic_names(vec![crate::wire::ask::topic_name("u")]);
     assert_eq!(admin.call(5, &request).responses[0].error_code, 0);
     let answer = consumer.receive::<kafka_protocol::messages::FetchRequest>(12);
     let answer = answer.expect("an answer");
@@ -284,7 +284,7 @@ fn quirk_43_adding_partitions_does_not_end_a_waiting_fetch() {
     consumer.send(12, &fetch).expect("open");
     let topic =
         kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic::default()
-            .with_name(crate::ask::topic_name("t"))
+            .with_name(crate::wire::ask::topic_name("t"))
             .with_count(3)
             .with_assignments(None);
     let request = kafka_protocol::messages::CreatePartitionsRequest::default()

@@ -3,10 +3,10 @@
 use kafka_protocol::messages::FetchResponse;
 use klamm_protocol::ErrorCode;
 
-use crate::ask::Fetch;
 use crate::client::Client;
 use crate::requests::batch;
-use crate::world::World;
+use crate::wire::ask::Fetch;
+use crate::wire::world::World;
 
 /// Begins a session with two topics and returns its ID.
 fn begin(client: &mut Client) -> i32 {
@@ -136,7 +136,7 @@ fn quirk_45_a_session_survives_neither_the_broker_nor_a_deleted_topic() {
     let mut client = world.client();
     let id = begin(&mut client);
     let request = kafka_protocol::messages::DeleteTopicsRequest::default()
-        .with_topic_names(vec![crate::ask::topic_name("u")]);
+        .with_topic_names(vec![crate::wire::ask::topic_name("u")]);
     assert_eq!(client.call(5, &request).responses[0].error_code, 0);
     let answer = Fetch::none().session(id, 1).ask(&mut client, 12);
     assert_eq!((answer.error_code, names(&answer)), (0, vec!["u"]));

@@ -10,12 +10,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use klamm_protocol::{APIS, Api, ApiKey, ErrorCode};
 
-use crate::ask::{Fetch, topic_name};
 use crate::client::frame;
-use crate::raw::{Raw, correlation_id, framed};
 use crate::requests::{batch, produce_request, text};
 use crate::support::LIMIT;
-use crate::world::World;
+use crate::wire::ask::{Fetch, topic_name};
+use crate::wire::raw::{Raw, correlation_id, framed};
+use crate::wire::world::World;
 
 const METADATA: i16 = MetadataRequest::KEY;
 const API_VERSIONS: i16 = ApiVersionsRequest::KEY;

@@ -6,12 +6,12 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::ErrorCode;
 
-use crate::ask::group_id;
 use crate::client::Client;
-use crate::member::{Member, gather};
 use crate::requests::text;
 use crate::support::eventually;
-use crate::world::World;
+use crate::wire::ask::group_id;
+use crate::wire::member::{Member, gather};
+use crate::wire::world::World;
 
 /// Returns the group's state, protocol and member IDs.
 pub(crate) fn described(client: &mut Client, group: &str) -> (String, String, Vec<String>) {

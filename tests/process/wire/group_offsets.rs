@@ -15,11 +15,11 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{group_id, topic_name};
 use crate::client::{Client, frame};
-use crate::member::Member;
 use crate::requests::text;
-use crate::world::World;
+use crate::wire::ask::{group_id, topic_name};
+use crate::wire::member::Member;
+use crate::wire::world::World;
 
 fn commit_request(group: &str, topic: &str, offset: i64, note: &str) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition::default()

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::SyncGroupRequest;
 use klamm_protocol::ErrorCode;
 
-use crate::group_admin::{described, state};
-use crate::member::{Member, gather};
 use crate::requests::text;
 use crate::support::eventually;
-use crate::world::World;
+use crate::wire::group_admin::{described, state};
+use crate::wire::member::{Member, gather};
+use crate::wire::world::World;
 
 #[test]
 fn quirk_52_since_version_4_a_new_member_must_first_get_an_id() {

@@ -8,11 +8,11 @@ use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, batch_at, batches, millis, topic_name};
 use crate::client::Client;
 use crate::requests::{produce_request, text};
 use crate::support::eventually;
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, batches, millis, topic_name};
+use crate::wire::world::World;
 
 const OUT_OF_ORDER: Result<i64, i16> = Err(ErrorCode::OutOfOrderSequenceNumber.code());
 

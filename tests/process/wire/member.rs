@@ -10,11 +10,11 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::ErrorCode;
 
-use crate::ask::group_id;
 use crate::client::Client;
 use crate::requests::text;
 use crate::support::eventually;
-use crate::world::World;
+use crate::wire::ask::group_id;
+use crate::wire::world::World;
 
 const JOIN_VERSION: i16 = 7;
 const SYNC_VERSION: i16 = 5;

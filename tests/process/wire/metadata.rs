@@ -10,10 +10,10 @@ use klamm_model::record_batch::BatchBuilder;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::Uuid;
 
-use crate::ask::{Fetch, batch_at, epoch_of, group_id, millis, topic_name};
 use crate::client::Client;
 use crate::requests::batch;
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, epoch_of, group_id, millis, topic_name};
+use crate::wire::world::World;
 
 fn named(name: &str) -> MetadataRequestTopic {
     MetadataRequestTopic::default().with_name(Some(topic_name(name)))

@@ -4,10 +4,10 @@ use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use klamm_model::record_batch::{BatchBuilder, Compression};
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, batch_at, epoch_of, list_offsets_request, millis};
 use crate::client::{Client, frame};
 use crate::requests::batch;
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, epoch_of, list_offsets_request, millis};
+use crate::wire::world::World;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -16,13 +16,13 @@ use kafka_protocol::messages::{
 use klamm_metadata::acl::{Operation, PatternType, Permission, ResourceType};
 use klamm_protocol::{APIS, ApiKey, ErrorCode};
 
-use crate::ask::{group_id, topic_name};
 use crate::client::Client;
-use crate::every_api::{SEEDS, check, sample};
-use crate::raw::framed;
 use crate::requests::text;
 use crate::support::eventually;
-use crate::world::World;
+use crate::wire::ask::{group_id, topic_name};
+use crate::wire::every_api::{SEEDS, check, sample};
+use crate::wire::raw::framed;
+use crate::wire::world::World;
 
 const AUDIT_LOG: &str = "audit.log";
 

@@ -14,10 +14,10 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, list_offsets_request, topic_name};
 use crate::client::Client;
 use crate::requests::{batch, produce_request};
-use crate::world::World;
+use crate::wire::ask::{Fetch, list_offsets_request, topic_name};
+use crate::wire::world::World;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -8,10 +8,10 @@ use klamm_model::record_batch::{BatchBuilder, Compression, TimestampType};
 use klamm_model::{ProducerEpoch, ProducerId, RecordBatch, Timestamp};
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, batch_at, batches, epoch_in, epoch_of, millis, topic_name};
 use crate::client::Client;
 use crate::requests::{batch, now, produce_request};
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, batches, epoch_in, epoch_of, millis, topic_name};
+use crate::wire::world::World;
 
 /// Appends bytes that need not be a valid batch.
 fn append_bytes(client: &mut Client, version: i16, records: Bytes) -> PartitionProduceResponse {

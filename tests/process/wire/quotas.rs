@@ -15,11 +15,11 @@ use kafka_protocol::messages::{
 };
 use klamm_protocol::ErrorCode;
 
-use crate::ask::Fetch;
 use crate::client::Client;
 use crate::requests::{ALL, batch, produce_request, text};
 use crate::support;
-use crate::world::World;
+use crate::wire::ask::Fetch;
+use crate::wire::world::World;
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 

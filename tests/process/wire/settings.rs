@@ -19,7 +19,7 @@ use klamm_protocol::ErrorCode;
 
 use crate::client::Client;
 use crate::requests::{batch, text};
-use crate::world::World;
+use crate::wire::world::World;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

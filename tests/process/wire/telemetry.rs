@@ -13,7 +13,7 @@ use klamm_protocol::{ApiKey, ErrorCode};
 
 use crate::client::Client;
 use crate::requests::text;
-use crate::world::World;
+use crate::wire::world::World;
 
 const CLIENT_METRICS: i8 = 16;
 const SET: i8 = 0;

@@ -9,11 +9,11 @@ use kafka_protocol::protocol::Request;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::Uuid;
 
-use crate::ask::{Fetch, batches, topic_name};
 use crate::client::Client;
-use crate::raw::Raw;
 use crate::requests::batch;
-use crate::world::World;
+use crate::wire::ask::{Fetch, batches, topic_name};
+use crate::wire::raw::Raw;
+use crate::wire::world::World;
 
 fn produce_by_id(client: &mut Client, id: Uuid) -> i16 {
     let data = PartitionProduceData::default()

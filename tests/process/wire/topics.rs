@@ -14,10 +14,10 @@ use kafka_protocol::messages::{
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::Uuid;
 
-use crate::ask::topic_name;
 use crate::client::Client;
 use crate::requests::{batch, text};
-use crate::world::World;
+use crate::wire::ask::topic_name;
+use crate::wire::world::World;
 
 fn topic(name: &str, partitions: i32, replicas: i16) -> CreatableTopic {
     CreatableTopic::default()

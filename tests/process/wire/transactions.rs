@@ -11,11 +11,11 @@ use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
 use klamm_protocol::ErrorCode;
 
-use crate::ask::{Fetch, batch_at, millis, topic_name};
 use crate::client::{Client, frame};
 use crate::requests::{produce_request, text};
 use crate::support::{LIMIT, eventually};
-use crate::world::World;
+use crate::wire::ask::{Fetch, batch_at, millis, topic_name};
+use crate::wire::world::World;
 
 /// A producer id with its epoch.
 type Producer = (i64, i16);

@@ -1,17 +1,36 @@
-//! Small helpers for several tests: temporary directories, waiting, pseudo-random numbers.
+//! Helpers for tests that start processes: child processes, an S3 server, free ports, temporary
+//! directories, waiting, pseudo-random numbers.
+#![forbid(unsafe_code)]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "tests from outside start processes, open sockets and files, and measure time"
+)]
+#![expect(missing_docs, reason = "only tests use this crate")]
+
+pub mod needs;
+pub mod ports;
+pub mod process;
+pub mod s3_server;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// A test that waits for longer has failed.
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
+pub const LIMIT: Duration = Duration::from_secs(30);
+
+/// The root of the workspace.
+pub fn root() -> &'static Path {
+    let mut above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    above.nth(2).expect("this crate is in tests/support")
+}
 
 /// A directory that is removed when the test ends.
-pub(crate) struct TempDir(PathBuf);
+pub struct TempDir(PathBuf);
 
 impl TempDir {
-    pub(crate) fn new() -> Self {
+    #[expect(clippy::new_without_default, reason = "it creates a directory")]
+    pub fn new() -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("klamm-binary-{}-{number}", std::process::id());
@@ -20,23 +39,23 @@ impl TempDir {
         Self(path)
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.0
     }
 
     /// Default data directory of the broker.
-    pub(crate) fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.0.join("data")
     }
 
-    pub(crate) fn join(&self, name: &str) -> PathBuf {
+    pub fn join(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 }
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        if std::thread::panicking() {
+        if needs::is_failing() {
             eprintln!("left for inspection: {}", self.0.display());
         } else {
             // A failure to remove it does not matter: it is in the system's temporary directory.
@@ -46,7 +65,7 @@ impl Drop for TempDir {
 }
 
 /// Calls `found` until it returns a value; panics after the time limit.
-pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+pub fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + LIMIT;
     loop {
         if let Some(found) = found() {
@@ -58,7 +77,7 @@ pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) ->
 }
 
 /// Returns the sorted names of the directory's files that end in `suffix`.
-pub(crate) fn files(directory: &Path, suffix: &str) -> Vec<String> {
+pub fn files(directory: &Path, suffix: &str) -> Vec<String> {
     let entries = std::fs::read_dir(directory).expect("the directory exists");
     let mut names: Vec<String> = entries
         .map(|entry| {
@@ -72,10 +91,11 @@ pub(crate) fn files(directory: &Path, suffix: &str) -> Vec<String> {
 }
 
 /// Pseudo-random numbers from a seed (splitmix64).
-pub(crate) struct Draw(pub(crate) u64);
+pub struct Draw(pub u64);
 
 impl Draw {
-    pub(crate) fn next(&mut self) -> u64 {
+    #[expect(clippy::should_implement_trait, reason = "the numbers never end")]
+    pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -83,7 +103,7 @@ impl Draw {
         z ^ (z >> 31)
     }
 
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+    pub fn below(&mut self, bound: u64) -> u64 {
         self.next() % bound
     }
 }

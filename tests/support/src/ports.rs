@@ -10,7 +10,7 @@ const COUNT: u32 = 10_000;
 
 /// Free TCP ports on loopback. No other test gets them while this value exists.
 #[derive(Default)]
-pub(crate) struct Ports {
+pub struct Ports {
     /// The UDP ports with the same numbers. They tell the tests of all processes that the TCP ports
     /// are taken, and the kernel releases them when this process ends. `bed/process.py` in
     /// `tests/acceptance` does the same.
@@ -19,12 +19,12 @@ pub(crate) struct Ports {
 
 impl Ports {
     /// Reserves another port. Nobody listens on it yet.
-    pub(crate) fn add(&mut self) -> u16 {
+    pub fn add(&mut self) -> u16 {
         self.add_with(&[])
     }
 
     /// Reserves a port and those at these distances above it. Returns the lowest one.
-    pub(crate) fn add_with(&mut self, distances: &[u16]) -> u16 {
+    pub fn add_with(&mut self, distances: &[u16]) -> u16 {
         // A process takes each port once, so that late clients of a finished test reach nobody.
         static TRIED: AtomicU32 = AtomicU32::new(0);
         let start = std::process::id().wrapping_mul(61);

@@ -1,17 +1,17 @@
 //! A child process whose standard error is read line by line; it ends with its test.
 
+use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::LIMIT;
+use crate::{LIMIT, needs};
 
 /// A running child process; killed when dropped.
-pub(crate) struct Process {
+pub struct Process {
     child: Child,
     log: Arc<Log>,
 }
@@ -29,18 +29,13 @@ struct Lines {
     ended: bool,
 }
 
-/// Path of the `klamm` binary to test.
-pub(crate) fn binary() -> PathBuf {
-    if let Some(binary) = std::env::var_os("KLAMM_BINARY") {
-        return PathBuf::from(binary);
-    }
-    let binary = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/release/klamm");
-    assert!(binary.is_file(), "run `cargo build --release` first");
-    binary
-}
-
 /// Prepares a command that runs under `setpriv`, so that it ends with the thread that started it.
-pub(crate) fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
+/// Skips the test if the program is a name that is not on `PATH`.
+pub fn command(program: impl AsRef<OsStr>) -> Command {
+    needs::program("setpriv");
+    if let Some(name) = program.as_ref().to_str().filter(|name| !name.contains('/')) {
+        needs::program(name);
+    }
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]).arg(program);
     for (name, _) in std::env::vars_os() {
@@ -52,7 +47,7 @@ pub(crate) fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
 }
 
 impl Process {
-    pub(crate) fn start(mut command: Command) -> Self {
+    pub fn start(mut command: Command) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::null());
         command.stderr(Stdio::piped());
         let mut child = command.spawn().expect("the program can be started");
@@ -69,13 +64,13 @@ impl Process {
     }
 
     /// All lines that the process has written so far.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
         self.log.lock().lines.clone()
     }
 
     /// Waits for the first line that contains `text`. If there is none in time, or the process has
     /// ended, the error contains all its lines.
-    pub(crate) fn line_with(&self, text: &str) -> Result<String, String> {
+    pub fn line_with(&self, text: &str) -> Result<String, String> {
         let deadline = Instant::now() + LIMIT;
         let mut state = self.log.lock();
         loop {
@@ -95,24 +90,24 @@ impl Process {
     }
 
     /// Like [`Process::line_with`], but panics if there is no such line.
-    pub(crate) fn says(&self, text: &str) -> String {
+    pub fn says(&self, text: &str) -> String {
         self.line_with(text).unwrap_or_else(|all| panic!("{all}"))
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("the process exists");
     }
 
-    pub(crate) fn is_running(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         self.child.try_wait().expect("it is our child").is_none()
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.child.id()
     }
 
     /// Waits until the process has ended by itself.
-    pub(crate) fn wait(&mut self, limit: Duration) -> ExitStatus {
+    pub fn wait(&mut self, limit: Duration) -> ExitStatus {
         let deadline = Instant::now() + limit;
         let mut state = self.log.lock();
         while !state.ended {
@@ -130,7 +125,7 @@ impl Process {
     }
 
     /// Sends SIGKILL and waits for the end of the process.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.child.kill().expect("it is our child");
         self.child.wait().expect("it is our child");
     }
@@ -138,7 +133,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if std::thread::panicking() {
+        if needs::is_failing() {
             eprintln!("---- the process said\n{}", self.lines().join("\n"));
         }
         // The process may have ended already.

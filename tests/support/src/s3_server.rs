@@ -3,14 +3,17 @@
 use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::process::command;
+use crate::{needs, root};
+
 /// The server's bucket.
-pub(crate) const BUCKET: &str = "logs";
+pub const BUCKET: &str = "logs";
 /// Credentials with full access.
-pub(crate) const ACCESS_KEY: &str = "someone";
-pub(crate) const SECRET_KEY: &str = "a-secret";
+pub const ACCESS_KEY: &str = "someone";
+pub const SECRET_KEY: &str = "a-secret";
 
 /// Number of attempts to find a free port, because another process may take it first.
 const PORTS_MAX: usize = 10;
@@ -18,16 +21,16 @@ const PORTS_MAX: usize = 10;
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// A running server. It ends when dropped; its data stays in the directory.
-pub(crate) struct S3Server {
+pub struct S3Server {
     child: Child,
-    pub(crate) address: SocketAddr,
+    pub address: SocketAddr,
     directory: PathBuf,
     arguments: Vec<String>,
 }
 
 impl S3Server {
     /// Starts a server on a free port, with an empty bucket in the directory.
-    pub(crate) fn start(directory: &Path, arguments: &[&str]) -> Self {
+    pub fn start(directory: &Path, arguments: &[&str]) -> Self {
         std::fs::create_dir(directory.join(BUCKET)).expect("a new directory");
         let arguments: Vec<_> = arguments.iter().map(|text| (*text).to_owned()).collect();
         (0..PORTS_MAX)
@@ -36,25 +39,22 @@ impl S3Server {
     }
 
     /// Broker settings to archive into this server.
-    #[allow(dead_code, reason = "not every test needs it")]
-    pub(crate) fn settings(&self) -> [(&'static str, String); 4] {
+    pub fn settings(&self) -> [(&'static str, String); 4] {
         settings_at(self.address)
     }
 
-    #[allow(dead_code, reason = "not every test needs it")]
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.child.id()
     }
 
     /// Kills the server: nothing listens on its port any more.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.child.kill().expect("it is a child of ours");
         self.child.wait().expect("it is a child of ours");
     }
 
     /// Starts the server again with the same port and data.
-    #[allow(dead_code, reason = "not every test needs it")]
-    pub(crate) fn restart(&mut self) {
+    pub fn restart(&mut self) {
         self.kill();
         let again = Self::try_start(self.address, &self.directory, &self.arguments);
         *self = again.expect("its port is still free");
@@ -63,8 +63,7 @@ impl S3Server {
     /// Starts the server. Returns `None` if it ended, as it does when its port is taken.
     fn try_start(address: SocketAddr, directory: &Path, arguments: &[String]) -> Option<Self> {
         // The server ends with the thread that started it, even if the test crashes.
-        let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "--"]).arg(program());
+        let mut command = command(program());
         command.args(["--access", ACCESS_KEY, "--secret", SECRET_KEY]);
         command.arg("--port").arg(address.to_string());
         command.args(arguments).arg("posix").arg(directory);
@@ -111,8 +110,7 @@ impl Drop for S3Server {
 }
 
 /// Like [`S3Server::settings`], for a broker that reaches the server at another address.
-#[allow(dead_code, reason = "not every test needs it")]
-pub(crate) fn settings_at(address: SocketAddr) -> [(&'static str, String); 4] {
+pub fn settings_at(address: SocketAddr) -> [(&'static str, String); 4] {
     [
         ("klamm.archive.url", format!("s3://{BUCKET}/klamm")),
         ("klamm.archive.s3.endpoint", format!("http://{address}")),
@@ -126,13 +124,9 @@ fn free_address() -> SocketAddr {
     listener.local_addr().expect("it is bound")
 }
 
-/// Path of versitygw: where `cargo ci prerequisites` installs it, or from `PATH`.
+/// Path of versitygw: where `cargo ci` installs it, or from `PATH`. Skips the test without it.
 fn program() -> PathBuf {
-    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let ours = above.map(|folder| folder.join("target/ci/go/bin/versitygw"));
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let elsewhere = std::env::split_paths(&path).map(|folder| folder.join("versitygw"));
-    let mut places = ours.chain(elsewhere);
-    let found = places.find(|file| file.is_file());
-    found.expect("versitygw is not installed: run `cargo ci prerequisites` first")
+    let ours = Some(root().join("target/ci/go/bin/versitygw")).filter(|file| file.is_file());
+    ours.or_else(|| needs::find("versitygw"))
+        .unwrap_or_else(|| needs::skip("needs an S3 server, which `cargo ci versitygw` installs"))
 }

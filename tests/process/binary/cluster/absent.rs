@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
 use rustix::process::Signal;
 
 use super::{Cluster, metadata};
-use crate::compaction::{commit, committed};
+use crate::binary::compaction::{commit, committed};
 use crate::requests::{batch, text};
 use crate::support::{LIMIT, eventually};
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use rustix::process::Signal;
 
 use super::{Cluster, Follower, leader_as_told, numbers};
-use crate::archive::{EARLIEST_LOCAL, LATEST_ARCHIVED, offset_of};
+use crate::binary::archive::{EARLIEST_LOCAL, LATEST_ARCHIVED, offset_of};
 use crate::process::{binary, command};
 use crate::requests::batch;
 use crate::support::{TempDir, eventually};

@@ -5,7 +5,7 @@
 //! development build. A change that exceeds a limit is either a regression, or has a good reason
 //! and raises the limit.
 //!
-//! `cargo test --workspace --test binary costs -- --nocapture` prints the counts.
+//! `cargo ci costs` runs these tests on the release build, and prints the counts.
 
 use std::fmt;
 use std::process::{Child, Command};
@@ -15,10 +15,11 @@ use kafka_protocol::messages::{FetchRequest, TopicName};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::Cluster;
+use crate::binary::strace;
 use crate::broker::Broker;
 use crate::client::Client;
+use crate::needs;
 use crate::requests::{batch, text};
-use crate::strace;
 
 /// Number of records in a measurement. The same number is sent before it, so that all buffers have
 /// grown.
@@ -64,6 +65,7 @@ fn the_cost_of_a_message_with_three_brokers_has_not_grown() {
 }
 
 fn check(brokers: usize, most: Cost) {
+    needs::program("valgrind");
     for _ in 0..MEASUREMENTS_MAX {
         let cost = Cost {
             instructions: instructions(brokers),

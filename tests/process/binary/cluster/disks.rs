@@ -10,9 +10,9 @@ use rustix::process::Signal;
 
 use super::metrics::of_one;
 use super::{Cluster, Follower, metadata, numbers};
+use crate::binary::small_disk::SmallDisk;
 use crate::http::ask;
 use crate::requests::{KAFKA_STORAGE_ERROR, batch, produce_request};
-use crate::small_disk::SmallDisk;
 use crate::support::eventually;
 
 const PARTITIONS: Range<i32> = 0..6;

@@ -209,7 +209,7 @@ fn impossible_commands_are_rejected_with_the_reason_and_change_nothing() {
     cluster.kill(1);
     cluster.kill(2);
     eventually("the command fails for lack of a controller", || {
-        let did = crate::commands::did(&mut cluster.klamm(0, "cluster drain 3 --new"));
+        let did = crate::binary::commands::did(&mut cluster.klamm(0, "cluster drain 3 --new"));
         assert_eq!(did.code, 3, "{}", did.err);
         did.err.contains("there is no controller").then_some(())
     });

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Cluster;
 use super::encryption::SECRET;
-use crate::http_api::{Api, CONSOLE};
+use crate::binary::http_api::{Api, CONSOLE};
 use crate::support::eventually;
 
 fn numbers(list: &Value, field: &str) -> Vec<i64> {

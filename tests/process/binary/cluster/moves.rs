@@ -17,8 +17,8 @@ use kafka_protocol::messages::{
 
 use super::in_sync::agree;
 use super::{Cluster, Follower, metadata, numbers};
+use crate::binary::moves::{alter, arrives};
 use crate::client::Client;
-use crate::moves::{alter, arrives};
 use crate::requests::{batch, text};
 use crate::support::{LIMIT, eventually};
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::Cluster;
-use crate::commands::{Did, did, limited};
+use crate::binary::commands::{Did, did, limited};
 use crate::requests::batch;
 use crate::support::eventually;
 

@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, TcpStream};
 use rustix::process::Signal;
 
 use super::{Cluster, numbers};
+use crate::binary::directories::copy_all;
 use crate::broker::{Broker, is_rejected, refusal};
-use crate::directories::copy_all;
 use crate::requests::batch;
 use crate::support::{LIMIT, TempDir};
 

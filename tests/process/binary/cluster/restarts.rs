@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::{Cluster, Follower, metadata, numbers};
+use crate::binary::strace;
 use crate::http::ask;
-use crate::strace;
 use crate::support::{LIMIT, eventually};
 
 #[test]

@@ -4,8 +4,8 @@ use rustix::process::Signal;
 
 use super::Cluster;
 use super::metrics::{becomes, of_one};
-use crate::admin_port::scrape;
-use crate::commands::did;
+use crate::binary::admin_port::scrape;
+use crate::binary::commands::did;
 use crate::support::eventually;
 
 const SOON: (&str, &str) = ("klamm.leader.restore.delay.ms", "0");

@@ -12,12 +12,12 @@ use klamm_model::record_batch::BatchBuilder;
 
 use super::moves::{commit, coordinator};
 use super::{Cluster, leader_as_told, metadata};
-use crate::archive::offset_of;
+use crate::binary::archive::offset_of;
+use crate::binary::small_disk::SmallDisk;
 use crate::client::Client;
 use crate::requests::{
     ALL, NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, batch, produce_request, text,
 };
-use crate::small_disk::SmallDisk;
 use crate::support::{LIMIT, eventually};
 
 const NOT_COORDINATOR: i16 = 16;

@@ -5,7 +5,7 @@ use p12_keystore::{
 };
 
 use super::{Did, World};
-use crate::security::tls::{Authority, Identity};
+use crate::binary::security::tls::{Authority, Identity};
 use crate::support::TempDir;
 
 /// Runs a command with properties in addition to those that all clients of [`start`] need.

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use rustix::process::Signal;
 
 use super::{World, did, limited};
-use crate::admin_port::port_of;
+use crate::binary::admin_port::port_of;
 use crate::ports::Ports;
 use crate::process::{Process, binary, command};
 

@@ -5,7 +5,7 @@ use std::process::Child;
 use serde_json::{Value, json};
 
 use super::World;
-use crate::admin_port::port_of;
+use crate::binary::admin_port::port_of;
 use crate::broker::Broker;
 use crate::http::ask;
 use crate::process::{binary, command};

@@ -11,8 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::{Did, World, did, ended, limited};
-use crate::admin_port::port_of;
-use crate::http_api::Api;
+use crate::binary::admin_port::port_of;
+use crate::binary::http_api::Api;
 use crate::ports::Ports;
 use crate::process::{binary, command};
 use crate::support::{LIMIT, eventually};

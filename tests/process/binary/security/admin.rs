@@ -14,10 +14,11 @@ use klamm_metadata::acl::{Operation, PatternType, Permission, ResourceType};
 use serde_json::{Value, json};
 
 use super::tls::Authority;
-use crate::admin_port::{SOMEWHERE, port_of};
+use crate::binary::admin_port::{SOMEWHERE, port_of};
 use crate::broker::{Broker, serve};
 use crate::client::Client;
 use crate::http::{Answer, ask, ask_over, connect};
+use crate::needs;
 use crate::process::{Process, binary, command};
 use crate::requests::text;
 use crate::support::{TempDir, eventually};
@@ -442,6 +443,8 @@ pub(super) struct Network(Process);
 
 impl Network {
     pub(super) fn new() -> Self {
+        needs::user_namespaces();
+        needs::program("ip");
         let mut unshare = command("unshare");
         unshare.args(["--net", "--map-root-user", "sh", "-c"]);
         unshare.arg(

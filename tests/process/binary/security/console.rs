@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::admin::{AUDIT_LOG, AUTHORIZER, Network};
 use super::tls::Authority;
+use crate::binary::commands::{did, limited};
+use crate::binary::http_api::{Api, CONSOLE};
 use crate::broker::{Broker, serve};
-use crate::commands::{did, limited};
-use crate::http_api::{Api, CONSOLE};
 use crate::process::{Process, command};
 use crate::support::{TempDir, eventually};
 

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{
     ApiKey, ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 
-use crate::admin_port::port_of;
+use crate::binary::admin_port::port_of;
 use crate::broker::Broker;
 use crate::client::Client;
 use crate::http::ask;

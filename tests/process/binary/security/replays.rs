@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::logins::{log_in, start};
-use crate::admin_port::{SOMEWHERE, port_of};
+use crate::binary::admin_port::{SOMEWHERE, port_of};
 use crate::http::ask;
 use crate::requests::batch;
 use crate::support::{TempDir, eventually};

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 };
 
 use super::logins::log_in;
-use crate::admin_port::port_of;
+use crate::binary::admin_port::port_of;
 use crate::broker::{Broker, read};
 use crate::http::{ask_over, connect};
 use crate::process::{binary, command};
@@ -45,8 +45,7 @@ const HTTP_LOGINS: [(&str, u16); 2] = [
 const BROKER: i8 = 4;
 
 fn start(dir: &TempDir) -> Broker {
-    let keystore =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../broker/identity/testdata/stores/java17.p12");
+    let keystore = crate::support::root().join("broker/identity/testdata/stores/java17.p12");
     let settings = SETTINGS.replace("KEYSTORE", keystore.to_str().expect("the path is text"));
     let data = dir.data();
     let settings = format!("{settings}\nlog.dirs={}\n", data.display());

@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use klamm_settings::{BrokerConfig, Sources};
 
 use super::logins;
+use crate::binary::commands::{Did, did, limited};
 use crate::broker::Broker;
-use crate::commands::{Did, did, limited};
 use crate::ports::Ports;
 use crate::process::{Process, binary, command};
 use crate::support::{LIMIT, TempDir, eventually};
@@ -215,7 +215,10 @@ fn containers_use_the_listeners_and_directories_of_their_files() {
 
 /// The metadata log of Apache Kafka 4.4, in which `kafka-configs.sh` has created three users and
 /// deleted one of them.
-const KAFKA_METADATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/binary/kafka-metadata");
+const KAFKA_METADATA: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../tests/process/binary/kafka-metadata"
+);
 
 fn users_of_kafka(dir: &TempDir, metadata: &str) -> Did {
     run(dir, &["secure", "users", "--kafka-metadata", metadata])

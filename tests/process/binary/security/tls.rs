@@ -10,7 +10,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::admin_port::{SOMEWHERE, port_of, scrape};
+use crate::binary::admin_port::{SOMEWHERE, port_of, scrape};
 use crate::broker::{Broker, refusal, serve};
 use crate::client::{Client, Stream, socket_to};
 use crate::support::{LIMIT, TempDir, eventually};

@@ -17,8 +17,8 @@ pub(crate) use consumer::fetch;
 pub(crate) use drain::drain;
 pub(crate) use producer::{send_bytes, send_one};
 
-use crate::bed::Bed;
-use crate::history::event::{Entry, Event, Partition};
+use crate::cluster::bed::Bed;
+use crate::cluster::history::event::{Entry, Event, Partition};
 
 /// How long a client waits for a response before it looks for another broker. Only this timeout
 /// detects a host that has vanished.

@@ -2,17 +2,19 @@
 //! tests. Each program runs a producer and two members of a group, and writes an operation log.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-use crate::bed::Bed;
-use crate::history::event::Entry;
-use crate::history::lines;
+use crate::cluster::bed::Bed;
+use crate::cluster::history::event::Entry;
+use crate::cluster::history::lines;
+use crate::cluster::network;
+use crate::cluster::run::{PARTITIONS, TOPIC};
+use crate::needs;
 use crate::process::{Process, command};
-use crate::run::{PARTITIONS, TOPIC};
-use crate::support::TempDir;
+use crate::support::{TempDir, root};
 
 /// Records per second and producer.
 const RATE: u32 = 150;
@@ -33,6 +35,11 @@ impl Programs {
     pub(crate) fn install() -> Self {
         /// Tests call this at the same time, and must not replace programs that another one runs.
         static BUILT: Once = Once::new();
+        // Nothing is installed for a test that will be skipped.
+        network::require();
+        ["go", "javac", "mvn", "python3"]
+            .into_iter()
+            .for_each(needs::program);
         let programs = Self {
             cache: cache_home().join("klamm-tests"),
         };
@@ -156,7 +163,7 @@ fn stop_path(dir: &TempDir) -> PathBuf {
 }
 
 fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/clients")
+    root().join("tests/process/cluster/clients")
 }
 
 /// The cache directory, in which the conformance tests install programs.
@@ -171,14 +178,7 @@ fn cache_home() -> PathBuf {
 
 fn install_with_conformance() {
     let mut install = Command::new(env!("CARGO"));
-    install.args([
-        "test",
-        "--package",
-        "klamm-tests",
-        "--test",
-        "conformance",
-        "--",
-    ]);
+    install.args(["test", "--workspace", "--test", "conformance", "--"]);
     run(install.arg("install").args(GROUPS));
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use klamm_s3::{S3Keys, S3Settings};
 use tempfile::TempDir;
 
-use crate::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
+use klamm_test_support::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
 
 /// A running server with one empty bucket. Dropping it removes all its objects.
 pub(crate) struct Gateway {

@@ -9,8 +9,6 @@
     reason = "a test from outside: it starts processes, opens sockets and files, and may panic"
 )]
 
-#[path = "../../../../tests/support/s3_server.rs"]
-mod s3_server;
 #[path = "../../../tests/suite/suite.rs"]
 mod suite;
 

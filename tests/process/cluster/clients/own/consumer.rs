@@ -8,10 +8,10 @@ use kafka_protocol::messages::{FetchRequest, TopicName};
 use klamm_model::RecordBatch;
 
 use crate::client::Client;
-use crate::clients::own::route::Route;
-use crate::clients::own::{Log, Task};
-use crate::history::event::{Entry, Event, Partition};
-use crate::history::payload;
+use crate::cluster::clients::own::route::Route;
+use crate::cluster::clients::own::{Log, Task};
+use crate::cluster::history::event::{Entry, Event, Partition};
+use crate::cluster::history::payload;
 use crate::requests::text;
 
 const FETCH_VERSION: i16 = 11;

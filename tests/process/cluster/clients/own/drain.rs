@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use crate::clients::own::consumer::Reader;
-use crate::clients::own::{PATIENCE, Task};
-use crate::history::event::{Entry, Event};
+use crate::cluster::clients::own::consumer::Reader;
+use crate::cluster::clients::own::{PATIENCE, Task};
+use crate::cluster::history::event::{Entry, Event};
 
 /// Reads up to and including `last`, the offset of a record that was acknowledged after all other
 /// clients had ended.

@@ -7,10 +7,10 @@ use kafka_protocol::messages::InitProducerIdRequest;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId, RecordBatch};
 
-use crate::clients::own::route::Route;
-use crate::clients::own::{Log, PATIENCE, Task};
-use crate::history::event::{Entry, Event, Partition, Value};
-use crate::history::payload::payload;
+use crate::cluster::clients::own::route::Route;
+use crate::cluster::clients::own::{Log, PATIENCE, Task};
+use crate::cluster::history::event::{Entry, Event, Partition, Value};
+use crate::cluster::history::payload::payload;
 use crate::requests::now;
 
 /// The pause between two batches.

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::bed::{leader, metadata};
 use crate::client::Client;
-use crate::clients::own::{ANSWER_LIMIT, Task};
+use crate::cluster::bed::{leader, metadata};
+use crate::cluster::clients::own::{ANSWER_LIMIT, Task};
 
 /// The pause after an attempt that failed immediately.
 const PAUSE: Duration = Duration::from_millis(5);

@@ -8,6 +8,7 @@ runs its own systemd. That needs root. The first run builds nfpm, which takes ab
 """
 
 import argparse
+import collections
 import importlib
 import signal
 import sys
@@ -42,22 +43,26 @@ def main() -> None:
         return
     # Cleans up as after Ctrl-C.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    passed = sum(passes(name, tests[name]) for name in wanted)
+    verdicts = collections.Counter(verdict(name, tests[name]) for name in wanted)
     # The summary line of test runners, for programs that count tests.
-    print(f"{passed} passed, {len(wanted) - passed} failed")
-    sys.exit(0 if passed == len(wanted) else 1)
+    skipped = f", {verdicts['SKIP']} skipped" if verdicts["SKIP"] else ""
+    print(f"{verdicts['PASS']} passed, {verdicts['FAIL']} failed{skipped}")
+    sys.exit(1 if verdicts["FAIL"] else 0)
 
 
-def passes(name: str, test: Callable[[], None]) -> bool:
-    """Runs one test and prints its result."""
+def verdict(name: str, test: Callable[[], None]) -> str:
+    """Runs one test and prints its result. Returns PASS, FAIL or SKIP."""
     started = time.monotonic()
     try:
         test()
-        problem = ""
+        result, problem = "PASS", ""
+    except tools.Skipped as reason:
+        print(f"{name} ... skipped ({reason})", flush=True)
+        return "SKIP"
     except Exception as error:
-        problem = f"{error!r}\n{traceback.format_exc()}"
-    print(f"{'FAIL' if problem else 'PASS'} {name} ({time.monotonic() - started:.0f} s)\n{problem}", end="", flush=True)
-    return not problem
+        result, problem = "FAIL", f"{error!r}\n{traceback.format_exc()}"
+    print(f"{result} {name} ({time.monotonic() - started:.0f} s)\n{problem}", end="", flush=True)
+    return result
 
 
 if __name__ == "__main__":

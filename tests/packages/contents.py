@@ -44,7 +44,7 @@ def test_the_deb_has_its_version_and_the_binary_of_the_tarball():
 
 
 def test_the_rpm_has_its_version_and_the_binary_of_the_tarball():
-    need("rpm", "rpm")
+    need("rpm")
     rpm = ["rpm", "--dbpath", scratch()]
     assert "digests OK" in run(*rpm, "--checksig", current().rpm)
 

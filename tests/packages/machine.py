@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from tools import LIMIT_SECONDS, attempt, need, run, scratch, wait_until
+from tools import LIMIT_SECONDS, Skipped, attempt, need, run, scratch, wait_until
 
 NAMESPACES = ["--mount", "--pid", "--net", "--ipc", "--uts", "--cgroup"]
 
@@ -43,10 +43,9 @@ class Machine:
 def booted() -> Iterator[Machine]:
     """Starts a machine. An exception in the block gets the end of the machine's journal."""
     if os.geteuid() != 0:
-        raise PermissionError("installing packages needs root")
-    # Before the overlay exists, because its lower layer must not change.
-    for program, package in [("systemd-analyze", "systemd"), ("curl", "curl"), ("rpm", "rpm")]:
-        need(program, package)
+        raise Skipped("needs root: run the same command as root")
+    for program in ["systemd-analyze", "curl", "rpm"]:
+        need(program)
     folder = scratch()
     (folder / "layers").mkdir()
     console = folder / "console"

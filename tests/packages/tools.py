@@ -1,8 +1,7 @@
-"""Runs programs, and installs those that the tests need: into `target/packages-tests` if possible."""
+"""Runs programs, finds those that the tests need, and installs Python packages into `target/packages-tests`."""
 
 import atexit
 import fcntl
-import functools
 import hashlib
 import os
 import shutil
@@ -75,35 +74,21 @@ def python_packages() -> None:
     os.execv(python, [str(python), *sys.argv])
 
 
-@functools.cache
+class Skipped(Exception):
+    """The machine lacks something that the test needs. The message says how to get it."""
+
+
 def promtool() -> Path:
-    """Returns the path of Debian's promtool. Its package is only unpacked: installing it would start Prometheus."""
-    program = HOME / "promtool"
-    with lock("promtool"):
-        if not program.exists():
-            folder = scratch()
-            update_package_lists()
-            # Debian 13 moved it to a package of its own.
-            package = "promtool" if attempt("apt-cache", "show", "promtool").stdout else "prometheus"
-            run("apt-get", "download", package, cwd=folder, limit=INSTALL_LIMIT_SECONDS)
-            run("dpkg-deb", "--extract", *folder.glob("*.deb"), folder)
-            shutil.move(folder / "usr/bin/promtool", HOME / "promtool.new").rename(program)
-    return program
+    """Returns the path of promtool: where `cargo ci --install` unpacks it, or from PATH."""
+    unpacked = ROOT / "target/ci/promtool"
+    return unpacked if unpacked.exists() else need("promtool")
 
 
-def need(program: str, package: str) -> None:
-    """Installs a Debian package, unless its program exists."""
-    with lock("apt"):
-        if not shutil.which(program):
-            update_package_lists()
-            install = ["apt-get", "install", "--yes", "--no-install-recommends", "-o", "DPkg::Lock::Timeout=300"]
-            run(*install, package, limit=INSTALL_LIMIT_SECONDS, DEBIAN_FRONTEND="noninteractive")
-
-
-@functools.cache
-def update_package_lists() -> None:
-    # Even after a failed update, the lists are sometimes usable.
-    attempt("apt-get", "update", limit=INSTALL_LIMIT_SECONDS)
+def need(program: str) -> Path:
+    """Returns the path of a program. Skips the test without it."""
+    if not (found := shutil.which(program)):
+        raise Skipped(f"needs `{program}`: install it, or run `cargo ci --install packages` as root")
+    return Path(found)
 
 
 def lock(name: str) -> IO[str]:

@@ -34,14 +34,8 @@ pub(crate) fn install(places: &Places, parts: &[Part]) -> Result<(), String> {
     let mut parts = parts.to_vec();
     parts.sort();
     parts.dedup();
-    let are_packages = |part: &Part| matches!(part, Part::Kcat | Part::Openssl);
-    let (packages, parts): (Vec<_>, Vec<_>) = parts.into_iter().partition(are_packages);
     let need_jars = |part: &Part| matches!(part, Part::Java(..) | Part::Schemas);
     let (java, parts): (Vec<_>, Vec<_>) = parts.into_iter().partition(need_jars);
-    // The system's package manager runs only once at a time.
-    for package in packages {
-        install_one(places, package)?;
-    }
     install_together(places, &parts)?;
     // Java programs are compiled against the jars from Maven, and the schemas are in one of them.
     install_together(places, &java)
@@ -194,19 +188,13 @@ fn go(places: &Places) -> Result<bool, String> {
     })
 }
 
-/// Installs a program with the system's package manager, if it is not there in any version.
+/// Checks that the system has a program, in any version.
 fn package(places: &Places, name: &str, version: &str) -> Result<bool, String> {
     let log = places.cache.join(format!("{name}.log"));
-    if Invocation::new(name).arg(version).run(&log, LIMIT).is_ok() {
-        return Ok(false);
-    }
-    Invocation::new("apt-get")
-        .args(["update", "-qq"])
-        .run(&log, LIMIT)?;
-    Invocation::new("apt-get")
-        .args(["install", "-y", "-qq", name])
-        .run(&log, LIMIT)?;
-    Ok(true)
+    let found = Invocation::new(name).arg(version).run(&log, LIMIT);
+    found.map(|()| false).map_err(|_| {
+        format!("{name} is missing: install it, or run `cargo ci --install all-clients` as root")
+    })
 }
 
 /// Runs `make`, unless the stamp shows that the sources have not changed.

@@ -26,7 +26,8 @@ def python_packages():
         if not (folder / "done").exists():
             subprocess.run(["python3", "-m", "venv", "--clear", folder], check=True)
             pip = [python, "-m", "pip", "--disable-pip-version-check", "install", "--quiet", "--only-binary", ":all:"]
-            subprocess.run([*pip, "-r", requirements], check=True)
+            # Compiling all modules takes longer than installing them, and few are used.
+            subprocess.run([*pip, "--no-compile", "-r", requirements], check=True)
             (folder / "done").touch()
     os.execv(python, [str(python), *sys.argv])
 

@@ -30,7 +30,8 @@ def python_packages():
     with lock("python"):
         if not (folder / "done").exists():
             run("python3", "-m", "venv", "--clear", folder)
-            run(python, "-m", "pip", "install", "--quiet", "--only-binary", ":all:", "-r", requirements)
+            # Compiling all modules takes longer than installing them, and few are used.
+            run(python, "-m", "pip", "install", "--quiet", "--no-compile", "--only-binary", ":all:", "-r", requirements)
             (folder / "done").touch()
     os.execv(python, [str(python), *sys.argv])
 

@@ -83,5 +83,5 @@ fn python() -> Result<String, String> {
         "*duckdb*/bin/python",
     ]))?;
     let first = found.lines().next().map(str::to_owned);
-    first.ok_or_else(|| "no DuckDB: run `cargo ci release tables` first".to_owned())
+    first.ok_or_else(|| "no DuckDB: run `cargo ci tables-short` first".to_owned())
 }

@@ -9,7 +9,7 @@
 //! Only ratios are meaningful, because all processes share the cores. The S3 server runs with low
 //! priority, since it would normally run elsewhere.
 //!
-//! Needs `target/release/klamm` and `cargo ci prerequisites`. `freshness` also needs a Python with
+//! Needs `target/release/klamm` and `cargo ci versitygw`. `freshness` also needs a Python with
 //! DuckDB, which the tests in `tests/process/tables` install.
 #![forbid(unsafe_code)]
 #![expect(

@@ -16,6 +16,8 @@ use crate::tally::Tally;
 
 /// While a command prints nothing, its name is printed at this interval.
 const HEARTBEAT: Duration = Duration::from_secs(60);
+/// How often to check whether a silent command has ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long to wait for output of processes that a finished command has left behind.
 const DRAIN: Duration = Duration::from_secs(2);
 /// Number of unprinted lines to keep in case the command fails.
@@ -26,16 +28,22 @@ const REASON_CHARS_MAX: usize = 300;
 const QUEUED_LINES_MAX: usize = 1024;
 
 /// The result of a command.
+#[derive(Default)]
 pub(crate) struct Finished {
     /// Whether the command exited with 0 within its time limit.
     pub(crate) success: bool,
-    /// Number of tests that passed and failed.
     pub(crate) tally: Tally,
-    /// Names of the failed tests, each with the first line of its reason. CI services shorten long
-    /// output, and keep its end.
-    pub(crate) failures: Vec<String>,
+    /// The failed tests, each with the first line of its reason, and the reasons for skipped ones.
+    /// CI services shorten long output, and keep its end.
+    pub(crate) notes: Vec<String>,
     /// The last lines of its output.
     pub(crate) tail: VecDeque<String>,
+    /// Cargo's messages in JSON.
+    pub(crate) messages: Vec<String>,
+    /// The time until cargo had compiled everything.
+    pub(crate) compile_time: Duration,
+    /// The processor time of the command and of the processes that it has waited for.
+    pub(crate) cpu_time: Duration,
 }
 
 /// The root of the workspace.
@@ -55,9 +63,10 @@ pub(crate) fn words(line: &str) -> Command {
     command
 }
 
-/// Prints and runs a command, for at most `limit`.
-pub(crate) fn run(mut command: Command, limit: Duration) -> Finished {
-    println!("  $ {}", typed(&command));
+/// Prints and runs a command, for at most `limit`. Steps run side by side, so each line begins with
+/// the name of its step.
+pub(crate) fn run(step: &'static str, mut command: Command, limit: Duration) -> Finished {
+    println!("{step} $ {}", typed(&command));
     let (output, writer) = std::io::pipe().expect("creating a pipe does not fail");
     let stdout = writer
         .try_clone()
@@ -81,16 +90,11 @@ pub(crate) fn run(mut command: Command, limit: Duration) -> Finished {
         Ok(child) => {
             let (sender, lines) = sync_channel(QUEUED_LINES_MAX);
             std::thread::spawn(move || send_lines(output, &sender));
-            follow(child, &lines, limit)
+            follow(step, child, &lines, limit)
         }
         Err(error) => {
-            println!("  | cannot be started: {error}");
-            Finished {
-                success: false,
-                tally: Tally::default(),
-                failures: Vec::new(),
-                tail: VecDeque::new(),
-            }
+            println!("{step} | cannot be started: {error}");
+            Finished::default()
         }
     }
 }
@@ -106,99 +110,134 @@ fn send_lines(output: PipeReader, lines: &SyncSender<String>) {
 }
 
 /// Prints and counts lines until the child has ended or the time limit is reached.
-fn follow(mut child: Child, lines: &Receiver<String>, limit: Duration) -> Finished {
+fn follow(
+    step: &'static str,
+    mut child: Child,
+    lines: &Receiver<String>,
+    limit: Duration,
+) -> Finished {
     let started = Instant::now();
     let mut last_sign = started;
-    let mut exited: Option<(bool, Instant)> = None;
-    let mut report = Report::default();
+    let mut exited: Option<Instant> = None;
+    let mut report = Report {
+        step,
+        ..Report::default()
+    };
     loop {
-        match lines.recv_timeout(Duration::from_millis(200)) {
+        match lines.recv_timeout(POLL_INTERVAL) {
             Ok(line) => {
+                if line.trim_start().starts_with("Finished `") {
+                    report.finished.compile_time = started.elapsed();
+                }
                 if report.take(line) {
                     last_sign = Instant::now();
                 }
             }
-            Err(RecvTimeoutError::Disconnected) => break,
+            Err(RecvTimeoutError::Disconnected) if exited.is_some() => break,
+            // The child closes its output just before it ends.
+            Err(RecvTimeoutError::Disconnected) => std::thread::sleep(POLL_INTERVAL / 10),
             Err(RecvTimeoutError::Timeout) => {}
         }
-        if exited.is_none() {
-            let status = child.try_wait().expect("our own child can be waited for");
-            exited = status.map(|status| (status.success(), Instant::now()));
+        if exited.is_none()
+            && let Some(cpu_time) = cpu_time_if_ended(&child)
+        {
+            report.finished.cpu_time = cpu_time;
+            exited = Some(Instant::now());
         }
-        if exited.is_some_and(|(_, since)| since.elapsed() > DRAIN) {
+        if exited.is_some_and(|since| since.elapsed() > DRAIN) {
             break;
         }
         if exited.is_none() && started.elapsed() > limit {
-            println!("  | ended after its limit of {} s", limit.as_secs());
+            println!("{step} | ended after its limit of {} s", limit.as_secs());
             end_group(&child);
         }
         if last_sign.elapsed() > HEARTBEAT {
             last_sign = Instant::now();
             let last = report.held_back.back().map_or("", String::as_str);
-            println!("  | … {} s: {last}", started.elapsed().as_secs());
+            println!("{step} | … {} s: {last}", started.elapsed().as_secs());
         }
     }
-    let success = match exited {
-        Some((success, _)) => success,
-        None => child
-            .wait()
-            .expect("our own child can be waited for")
-            .success(),
-    };
-    report.finish(success)
+    let status = child.wait().expect("our own child can be waited for");
+    report.finish(status.success())
+}
+
+/// The child's processor time, which the kernel keeps from its end until we wait for it.
+fn cpu_time_if_ended(child: &Child) -> Option<Duration> {
+    const TICK: Duration = Duration::from_millis(10);
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).ok()?;
+    // Fields 14 to 17 follow the state, which is field 3: user and system time, then the children's.
+    let fields = stat.rsplit_once(") ")?.1.strip_prefix("Z ")?.split(' ');
+    let ticks = fields.skip(10).take(4).flat_map(str::parse::<u32>);
+    Some(TICK * ticks.sum())
 }
 
 /// Results found in the output so far.
 #[derive(Default)]
 struct Report {
-    tally: Tally,
+    step: &'static str,
+    finished: Finished,
     failures: Vec<String>,
+    /// Number of skipped tests, by their reason.
+    skips: BTreeMap<String, usize>,
     /// The first line that tells why a test failed, by its name.
     reasons: BTreeMap<String, String>,
-    tail: VecDeque<String>,
     held_back: VecDeque<String>,
 }
 
 impl Report {
     /// Counts a line, and prints it unless it only reports success. Returns whether it was printed.
     fn take(&mut self, line: String) -> bool {
+        if line.starts_with("{\"reason\":") {
+            self.finished.messages.push(line);
+            return false;
+        }
+        if let Some((_, reason)) = line.split_once(" ... skipped (") {
+            let reason = reason.strip_suffix(')').unwrap_or(reason);
+            *self.skips.entry(reason.to_owned()).or_default() += 1;
+        }
         if let Some(tally) = Tally::from_line(&line) {
-            self.tally += tally;
+            self.finished.tally += tally;
         }
         if let Some((name, _)) = line.split_once(" ... FAILED") {
             self.failures
                 .push(name.trim_start_matches("test ").to_owned());
         }
         self.failures.extend(failed_check(&line).map(str::to_owned));
-        if let Some(name) = self.tail.back().and_then(|last| announces_reason(last)) {
+        if let Some(name) = self
+            .finished
+            .tail
+            .back()
+            .and_then(|last| announces_reason(last))
+        {
             let reason = self.reasons.entry(name.to_owned());
             reason.or_insert_with(|| line.trim().chars().take(REASON_CHARS_MAX).collect());
         }
-        remember(&mut self.tail, line.clone());
+        remember(&mut self.finished.tail, line.clone());
         if is_good_news(&line) {
             remember(&mut self.held_back, line);
             return false;
         }
-        println!("  | {line}");
+        println!("{} | {line}", self.step);
         true
     }
 
     fn finish(self, success: bool) -> Finished {
-        if !success && self.tally.is_empty() {
+        if !success && self.finished.tally.is_empty() {
             // The command failed before any test ran. The unprinted lines may tell why.
             for line in self.held_back.iter().rev().take(5).rev() {
-                println!("  | {line}");
+                println!("{} | {line}", self.step);
             }
         }
         let with_reason = |name: &String| match self.reasons.get(name) {
             Some(reason) => format!("{name}: {reason}"),
             None => name.clone(),
         };
+        let skips = self.skips.iter();
+        let skips = skips.map(|(reason, count)| format!("{count} skipped: {reason}"));
         Finished {
             success,
-            tally: self.tally,
-            failures: self.failures.iter().map(with_reason).collect(),
-            tail: self.tail,
+            notes: self.failures.iter().map(with_reason).chain(skips).collect(),
+            ..self.finished
         }
     }
 }
@@ -247,7 +286,6 @@ fn is_good_news(line: &str) -> bool {
         || (line.starts_with("test ") && line.ends_with("ok"))
         || line.contains(" ... ok (")
         || (line.starts_with("running ") && line.contains(" test"))
-        || (line.starts_with("test result: ok.") && line.contains(" 0 failed"))
         || VERBS.iter().any(|verb| line.starts_with(verb))
 }
 
@@ -261,6 +299,21 @@ fn end_group(child: &Child) {
         .status();
 }
 
+/// The same command with the lowest priority.
+pub(crate) fn nice(command: &Command) -> Command {
+    let mut nice = words("nice -n 19");
+    nice.arg(command.get_program()).args(command.get_args());
+    nice.envs(
+        command
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    if let Some(folder) = command.get_current_dir() {
+        nice.current_dir(folder);
+    }
+    nice
+}
+
 /// The command as text for the terminal.
 fn typed(command: &Command) -> String {
     let variables = command
@@ -270,16 +323,18 @@ fn typed(command: &Command) -> String {
         .get_args()
         .map(|argument| format!(" {}", argument.to_string_lossy()));
     let program = command.get_program().to_string_lossy();
-    format!(
+    let line = format!(
         "{}{program}{}",
         variables.collect::<String>(),
         arguments.collect::<String>()
-    )
+    );
+    line.replace(&format!("{}/", root().display()), "")
 }
 
 #[test]
-fn failed_tests_are_listed_with_their_reasons() {
+fn failed_and_skipped_tests_are_listed_with_their_reasons() {
     let output = "test a::b ... FAILED\ntest c ... FAILED\ntest d ... ok\n\
+        test e ... skipped (needs root)\nf ... skipped (needs root)\n\
         thread 'a::b' (17) panicked at a.rs:1:2:\nno leader\nstack backtrace:\n\
         java/stop ... FAILED (1.5 s)\n    exit status: 1\n    more\n\
         PASS T1: It works.\n    all\nFAIL T2: It lasts.\n    not within 60 s";
@@ -292,6 +347,7 @@ fn failed_tests_are_listed_with_their_reasons() {
         "c",
         "java/stop: exit status: 1",
         "T2: not within 60 s",
+        "2 skipped: needs root",
     ];
-    assert_eq!(report.finish(false).failures, expected);
+    assert_eq!(report.finish(false).notes, expected);
 }

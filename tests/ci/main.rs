@@ -1,13 +1,13 @@
-//! `cargo ci`: runs all checks of the project with one command, also on a new machine.
+//! `cargo ci`: runs the checks of the project with one command, also on a new machine.
 //!
-//! It installs what the tests need, and runs all steps of [`steps::STEPS`] in order. Later steps
-//! run even if one fails. The last line is `N passed, N failed`. A check such as rustfmt counts as
-//! one, a test runner as many as it ran.
+//! Later steps run even if one fails. The last line is `N passed, N failed`, followed by
+//! `, N skipped` if the machine lacks something. A check such as rustfmt counts as one, a test runner
+//! as many as it ran.
 //!
 //! This is not a build system: each step is an ordinary command, and is printed.
 //!
-//! Start with [`steps`], the table. [`command`] runs a child process, and [`tally`] reads the
-//! results of test runners.
+//! Start with [`steps`], the table. [`schedule`] decides when a step runs, [`job`] runs it, and
+//! [`command`] follows a child process.
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,
@@ -16,31 +16,38 @@
 )]
 
 mod arguments;
+
 mod command;
+mod executables;
+mod job;
 mod licences;
+mod outcome;
+mod packages;
 mod prerequisites;
 mod pypi;
 mod python;
+mod schedule;
 mod sizes;
+mod step;
 mod steps;
 mod tally;
 
 use std::process::ExitCode;
 use std::time::Instant;
 
-use arguments::Wanted;
-use steps::{Outcome, STEPS, Step};
+use arguments::{Plan, Wanted};
+use steps::STEPS;
 use tally::Tally;
 
 fn main() -> ExitCode {
     match arguments::parse(std::env::args().skip(1)) {
         Ok(Wanted::List) => {
             for step in STEPS {
-                println!("{:<14} {}", step.name, step.what);
+                println!("{:<19} {:<8} {}", step.name, step.scope.label(), step.what);
             }
             ExitCode::SUCCESS
         }
-        Ok(Wanted::Steps(chosen)) => run(&chosen),
+        Ok(Wanted::Run(plan)) => run(&plan),
         Err(problem) => {
             println!("{problem}");
             ExitCode::from(2)
@@ -48,70 +55,31 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the chosen steps, prints their results, and ends with the totals.
-fn run(chosen: &[&'static Step]) -> ExitCode {
+/// Runs the steps, prints their results, and ends with the totals.
+fn run(plan: &Plan) -> ExitCode {
     let started = Instant::now();
+    let outcomes = schedule::run(plan);
+    println!(
+        "\nsummary, {} s in all; steps overlap:",
+        started.elapsed().as_secs()
+    );
+    println!("{:28} {:>9} {:>7} {:>7}", "", "compile", "run", "CPU");
     let mut total = Tally::default();
-    let mut finished: Vec<(&Step, Outcome, u64)> = Vec::new();
-
-    for (position, step) in chosen.iter().enumerate() {
+    for (step, outcome) in plan.steps.iter().zip(&outcomes) {
         println!(
-            "\n[{}/{}] {}: {}",
-            position + 1,
-            chosen.len(),
+            "  {:<7} {:<19}{:>7} s {:>5} s {:>5} s  {}",
+            outcome.verdict(),
             step.name,
-            step.what
+            outcome.compile_time.as_secs(),
+            outcome.run_time.as_secs(),
+            outcome.cpu_time.as_secs(),
+            outcome.tally
         );
-        let step_started = Instant::now();
-        let outcome = match missing_requirement(step, &finished) {
-            Some(required) => Outcome::failed(format!("not run, because {required} failed")),
-            None => (step.run)(),
-        };
-        let seconds = step_started.elapsed().as_secs();
-        println!("  {} in {seconds} s", outcome.tally);
-        if let Some(note) = &outcome.note {
-            println!("  {note}");
+        for note in &outcome.notes {
+            println!("          {note}");
         }
         total += outcome.tally;
-        finished.push((step, outcome, seconds));
     }
-
-    print_summary(&finished, started.elapsed().as_secs());
-    println!("{total}");
-    if total.failed == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
-}
-
-/// The step that `step` requires, if it has failed.
-fn missing_requirement(step: &Step, finished: &[(&Step, Outcome, u64)]) -> Option<&'static str> {
-    let required = step.requires?;
-    finished
-        .iter()
-        .any(|(done, outcome, _)| done.name == required && outcome.tally.failed > 0)
-        .then_some(required)
-}
-
-fn print_summary(finished: &[(&Step, Outcome, u64)], seconds: u64) {
-    println!("\nsummary, {seconds} s in all:");
-    for (step, outcome, step_seconds) in finished {
-        let verdict = if outcome.tally.failed == 0 {
-            "ok    "
-        } else {
-            "FAILED"
-        };
-        println!(
-            "  {verdict} {:<14} {} ({step_seconds} s)",
-            step.name, outcome.tally
-        );
-        if let Some(note) = &outcome.note {
-            println!("         {note}");
-        }
-        for line in &outcome.failures {
-            println!("         {line}");
-        }
-    }
-    println!();
+    println!("\n{total}");
+    ExitCode::from(u8::from(total.failed > 0))
 }

@@ -1,19 +1,18 @@
 //! Checks the format of the tests' Python and lints it with `ruff`; `ruff.toml` contains the rules.
 
 use std::process::Command;
-use std::time::Duration;
 
-use crate::command::{root, run};
+use crate::command::root;
+use crate::job::Job;
+use crate::outcome::Outcome;
 use crate::pypi;
-use crate::steps::Outcome;
 
 const RUFF: (&str, &str, &str) = ("ruff", "ruff", "0.17.8");
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Only reports problems; `ruff format` and `ruff check --fix` correct them.
-pub(crate) fn check() -> Outcome {
+pub(crate) fn check(job: &Job) -> Outcome {
     let (name, package, version) = RUFF;
-    let ruff = match pypi::program(name, package, version) {
+    let ruff = match pypi::program(job, name, package, version) {
         Ok(program) => program,
         Err(problem) => return Outcome::failed(problem),
     };
@@ -27,7 +26,7 @@ pub(crate) fn check() -> Outcome {
             .current_dir(root())
             .args(arguments)
             .arg("--no-cache");
-        let finished = run(command, LIMIT);
+        let finished = job.run(command);
         if !finished.success {
             return Outcome::of_check(finished);
         }

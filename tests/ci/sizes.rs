@@ -4,7 +4,8 @@
 use std::fs;
 
 use crate::command::root;
-use crate::steps::Outcome;
+use crate::job::Job;
+use crate::outcome::Outcome;
 
 /// Longer files are listed.
 const LINES_NOTED: usize = 600;
@@ -12,7 +13,7 @@ const LINES_NOTED: usize = 600;
 const FUNCTION_LINES_NOTED: usize = 70;
 
 /// Prints the longest files and functions.
-pub(crate) fn report() -> Outcome {
+pub(crate) fn report(_: &Job) -> Outcome {
     let output = std::process::Command::new("git")
         .args(["ls-files", "*.rs"])
         .current_dir(root())

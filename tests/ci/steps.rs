@@ -1,344 +1,261 @@
-//! The table of steps, in the order in which they run: cheap ones first.
+//! The table of steps. Each lane runs its steps in this order.
 
-use std::time::Duration;
+use crate::command::words;
+use crate::job::Job;
+use crate::outcome::Outcome;
+use crate::packages::{
+    CHROMIUM, CURL, EXT4, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT, MAVEN, NFT, NODE, OPENSSL,
+    PIP, PROMTOOL, PYTHON, Package, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
+};
+use crate::step::Lane::{Alone, Background, Main, Side};
+use crate::step::Scope::{Always, Full, Named, Short};
+use crate::step::Work::{Check, Function, Target, Tests};
+use crate::step::{Step, step};
+use crate::{executables, licences, prerequisites, python, sizes};
 
-use crate::command::{Finished, run, words};
-use crate::tally::Tally;
-use crate::{licences, prerequisites, python, sizes};
+/// The step for which all steps with packages wait.
+pub(crate) const PREREQUISITES: &str = "prerequisites";
 
-/// A step of `cargo ci`.
-pub(crate) struct Step {
-    /// The step's name on the command line.
-    pub(crate) name: &'static str,
-    /// A one-line description for the log.
-    pub(crate) what: &'static str,
-    /// The step that this one depends on.
-    pub(crate) requires: Option<&'static str>,
-    /// Whether the step runs by default.
-    pub(crate) by_default: bool,
-    /// Runs the step.
-    pub(crate) run: fn() -> Outcome,
-}
+const BUILD: &[&str] = &["build"];
+const BUILD_AND_S3: &[&str] = &["build", "versitygw"];
 
-/// The result of a step.
-pub(crate) struct Outcome {
-    pub(crate) tally: Tally,
-    /// A message to show even if the step has passed.
-    pub(crate) note: Option<String>,
-    /// Names of failed tests.
-    pub(crate) failures: Vec<String>,
-}
+const JAVA_AND_PYTHON: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL];
+const ALL_CLIENTS: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, NODE, KCAT];
+const BROWSER: &[Package] = &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX];
 
-impl Outcome {
-    /// A single check that passed.
-    pub(crate) fn passed() -> Self {
-        Self {
-            tally: Tally::ONE_PASSED,
-            note: None,
-            failures: Vec::new(),
-        }
-    }
+/// All steps. A step depends only on earlier ones.
+#[rustfmt::skip]
+pub(crate) const STEPS: &[Step] = &[
+    step(PREREQUISITES, Always, Side, Function(prerequisites::install))
+        .what("downloads the tools of the other steps; with --install, also system packages"),
+    step("build", Always, Main, Function(executables::compile))
+        .what("compiles the binary, with its assertions, and all tests"),
+    // Checks of the sources.
+    step("fmt", Always, Side, Function(format))
+        .what("rustfmt has nothing to change"),
+    step("python", Always, Side, Function(python::check))
+        .what("ruff finds nothing in the Python of the tests")
+        .needs(&[PIP]),
+    step("licences", Always, Side, Function(licences::check))
+        .what("licences, bans, sources and advisories of all dependencies (cargo deny)")
+        .needs(&[PIP]),
+    step("versitygw", Full, Side, Function(prerequisites::versitygw))
+        .what("builds an S3 server")
+        .needs(&[GO]),
+    step("tidy", Always, Side, Target("tidy", ""))
+        .what("dependency directions, vocabulary, links, crate headers")
+        .after(BUILD)
+        .needs(&[GIT]),
+    // First in its lane, so that clippy does not take the target directory from `build`.
+    step("simulation", Always, Background, Target("simulation", ""))
+        .what("brokers and clusters in virtual time, with faults")
+        .after(BUILD),
+    step("doctests", Always, Background, Tests("cargo test --doc"))
+        .what("the examples in the documentation")
+        .after(BUILD),
+    step("clippy", Always, Background, Check(CLIPPY))
+        .what("no warning, and no banned method outside the edge files"),
+    step("clippy-openssl", Full, Background, Check(CLIPPY_OF_OPENSSL))
+        .what("no warning in the replacement of openssl-sys, which is outside the workspace"),
+    step("docs", Full, Background, Function(documentation))
+        .what("the documentation builds without a warning"),
+    step("release", Full, Background, Check("cargo build --release --bin klamm"))
+        .what("compiles the release binary"),
+    step("unit", Always, Main, Function(unit_tests))
+        .what("unit, property and fuzz tests, and simulations of one crate")
+        .after(BUILD),
+    // Real clients.
+    step("clients", Always, Side, Target("conformance", "install comparison java-new confluent-kafka"))
+        .what("installs Apache Kafka, its Java client and librdkafka")
+        .after(BUILD)
+        .needs(JAVA_AND_PYTHON)
+        .download(DOWNLOAD_KAFKA),
+    step("all-clients", Full, Side, Target("conformance", "install"))
+        .what("installs all other clients")
+        .after(&["clients"])
+        .needs(ALL_CLIENTS),
+    step("cluster-short", Short, Main, Target("process", STORM))
+        .what("three brokers in network namespaces lose nothing in a storm of faults")
+        .after(BUILD)
+        .uses(&[UTIL_LINUX, IP, NFT]),
+    step("conformance-sasl", Always, Main, Target("conformance", THREE_WITH_LOGINS))
+        .what("Java's client and librdkafka against three brokers, with SASL_SSL")
+        .after(&["clients"]),
+    step("comparison-short", Short, Main, Target("conformance", "comparison"))
+        .what("Klamm and Apache Kafka respond alike to seeded sequences of requests")
+        .after(&["clients"]),
+    step("comparison", Full, Main, Function(long_comparison))
+        .what("the comparison with Apache Kafka, with more seeds")
+        .after(&["clients"]),
+    // Late, because its tests are the most sensitive to the load of the side lane.
+    step("process", Always, Main, Target("process", "--skip s3_bucket"))
+        .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")
+        .after(BUILD)
+        .uses(&[UTIL_LINUX, IP, STRACE, CURL]),
+    // Short cases of the suites below.
+    step("acceptance-short", Short, Side, Tests("python3 tests/acceptance T2 T22 T24 T25"))
+        .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX])
+        .download("python3 tests/acceptance --list"),
+    step("tables-short", Short, Side, Target("process", ONE_TABLE))
+        .what("DuckDB reads the table of a broker that is killed")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX]),
+    step("console-short", Short, Side, Tests("node tests/console/run.js enlarged types:"))
+        .what("the web console manages a topic in Chromium; its types")
+        .after(BUILD)
+        .needs(BROWSER)
+        .download("node tests/console/run.js --list"),
+    step("packages-short", Short, Side, Tests(PACKAGES_WITHOUT_TOOLS))
+        .what("the script for packages checks its arguments; alerts and their documents agree")
+        .after(BUILD)
+        .needs(&[PYTHON])
+        .download("python3 tests/packages --list"),
+    step("deploy-short", Short, Side, Tests("python3 tests/deploy shellcheck form_one_cluster"))
+        .what("the scripts for AWS form a cluster with a fake of its services")
+        .after(BUILD)
+        .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
+        .download("python3 tests/deploy --list"),
+    // Whole suites.
+    step("bucket", Full, Main, Target("bucket", ""))
+        .what("an S3 bucket fulfils the contract of an object store")
+        .after(BUILD_AND_S3)
+        .needs(&[OPENSSL, UTIL_LINUX]),
+    step("process-s3", Full, Main, Target("process", "s3_bucket"))
+        .what("the binary with an S3 server that fails")
+        .after(BUILD_AND_S3),
+    step("engines", Full, Main, Target("engines", "--test-threads 4"))
+        .what("query engines read tables as the crate writes them")
+        .after(BUILD)
+        .needs(&[PYTHON, JAVA, MAVEN]),
+    step("tables", Full, Main, Target("process", "tables --test-threads 4"))
+        .what("DuckDB reads tables as the binary writes them")
+        .after(BUILD_AND_S3)
+        .needs(&[PYTHON]),
+    step("acceptance", Full, Main, Tests(ACCEPTANCE))
+        .what("the promises of an archive, checked with programs of others")
+        .after(BUILD_AND_S3)
+        .needs(JAVA_AND_PYTHON)
+        .download("python3 tests/acceptance --list"),
+    step("console", Full, Main, Tests("node tests/console/run.js"))
+        .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
+        .after(BUILD_AND_S3)
+        .needs(BROWSER)
+        .download("node tests/console/run.js --list"),
+    conformance("conformance", ONE_BROKER).what("real clients and Kafka's tools against one broker"),
+    conformance("conformance-3", THREE_BROKERS).what("real clients against three brokers"),
+    conformance("conformance-tls", OVER_TLS).what("real clients with certificates, over TLS"),
+    conformance("conformance-logins", WITH_LOGINS)
+        .what("real clients that log in over TLS, and their permissions"),
+    conformance("conformance-plain", WITHOUT_TLS).what("real clients that log in without TLS"),
+    step("packages", Full, Main, Tests("python3 tests/packages"))
+        .what("the packages install and run; the alerts fire when they should")
+        .after(BUILD)
+        .needs(&[PYTHON, GO, GIT])
+        .uses(&[SYSTEMD, CURL, RPM, PROMTOOL])
+        .download("python3 tests/packages --list"),
+    step("deploy", Full, Main, Tests("python3 tests/deploy"))
+        .what("the templates for AWS pass their linters; the scripts work with a fake of its services")
+        .after(BUILD)
+        .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
+        .download("python3 tests/deploy --list"),
+    step("cluster", Full, Alone, Target("process", "cluster --test-threads 1"))
+        .what("faults and operations in network namespaces, while real clients run")
+        .after(&["clients"])
+        .uses(&[IP, NFT, GO, EXT4, STRACE]),
+    step("upgrade", Full, Alone, Target("process", "cluster::upgrade"))
+        .what("a cluster of the first release is upgraded and downgraded under load")
+        .after(&["clients"])
+        .needs(&[GIT])
+        .uses(&[IP, NFT, GO]),
+    step("costs", Full, Alone, Function(costs))
+        .what("a message does not cost the release build more than before")
+        .after(&["build", "release"])
+        .uses(&[UTIL_LINUX, VALGRIND, STRACE]),
+    step("sizes", Named, Side, Function(sizes::report))
+        .what("the longest files and functions: a report, not a check"),
+];
 
-    /// A single check that failed, with the reason.
-    pub(crate) fn failed(note: String) -> Self {
-        Self {
-            tally: Tally::ONE_FAILED,
-            note: Some(note),
-            failures: Vec::new(),
-        }
-    }
+/// `--all-targets` would leave out the targets with `test = false`. `--benches` includes the unit
+/// tests of libraries and binaries.
+const CLIPPY: &str = "cargo clippy --lib --bins --examples --benches --test * -- -D warnings";
+const CLIPPY_OF_OPENSSL: &str = "cargo clippy --manifest-path broker/cli/openssl/Cargo.toml \
+    --target-dir target/ci/openssl -- -D warnings";
 
-    /// The result of a command that counts as one check.
-    pub(crate) fn of_check(finished: Finished) -> Self {
-        if finished.success {
-            return Self::passed();
-        }
-        Self {
-            tally: Tally::ONE_FAILED,
-            note: None,
-            failures: Vec::new(),
-        }
-    }
+/// Fills Maven's cache, from which the conformance tests copy.
+const DOWNLOAD_KAFKA: &str = "mvn -q -B -f tests/conformance/clients/maven/pom.xml \
+    --projects kafka,java-new dependency:resolve";
 
-    /// The result of a command that runs tests. It fails if it ran none.
-    fn of_tests(finished: Finished) -> Self {
-        let Finished {
-            success,
-            mut tally,
-            failures,
-            ..
-        } = finished;
-        let mut note = None;
-        if !success && tally.failed == 0 {
-            tally.failed += 1;
-            note = Some("failed, although no test did".to_owned());
-        } else if tally.is_empty() {
-            tally.failed += 1;
-            note = Some("ran no test".to_owned());
-        }
-        Self {
-            tally,
-            note,
-            failures,
-        }
-    }
-}
+const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
+const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
 
-/// Time limit of a step that compiles, on a machine where nothing is compiled yet.
-const BUILD_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// Time limit of a step that only reads files.
-const CHECK_LIMIT: Duration = Duration::from_secs(5 * 60);
-
-/// Clients with different implementations of finding brokers and leaders: Java's, librdkafka, and
-/// those in Go and JavaScript.
-const CONFORMANCE_OF_THREE: &str = "cargo test --workspace --test conformance -- --brokers 3 \
-    java-new kafka-tools confluent-kafka kafkajs franz-go sarama kafka-go";
-
-/// All other clients, so that each runs once. Without names, the command runs all clients against
-/// one broker.
-const CONFORMANCE_OF_ONE: &str = "cargo test --workspace --test conformance -- \
-    java-old connect streams kafka-python aiokafka kcat command-line";
-
-/// Every client library with a certificate of its own.
-const CONFORMANCE_OVER_TLS: &str = "cargo test --workspace --test conformance -- --security ssl java-new/codec java-old/codec \
-    confluent-kafka/codec kafka-python/codec aiokafka/codec kafkajs/codec franz-go/codec \
-    sarama/codec kafka-go/codec kcat/codec";
-
-/// Every client library with a login, and Kafka's tools for users and permissions.
-const CONFORMANCE_WITH_LOGINS: &str = "cargo test --workspace --test conformance -- --security sasl_ssl permissions acl-tools java-new/group \
-    java-old/group confluent-kafka/group kafka-python/group aiokafka/group kafkajs/group \
-    franz-go/group sarama/group kafka-go/group kcat/group";
-
-/// Every client library with a login in plain text, and the other mechanism of SCRAM.
-const CONFORMANCE_WITHOUT_TLS: &str = "cargo test --workspace --test conformance -- --security sasl_plaintext \
-    --mechanism scram-sha-256 java-new/codec java-old/codec confluent-kafka/codec kafka-python/codec \
-    aiokafka/codec kafkajs/codec franz-go/codec sarama/codec kafka-go/codec kcat/codec";
+/// Building packages needs nfpm, which takes two minutes to compile.
+const PACKAGES_WITHOUT_TOOLS: &str =
+    "python3 tests/packages wrong_arguments documented cloudwatch_has";
 
 /// The guarantees of the archive, in short versions that take seconds. The simulations run with the
 /// other tests.
 const ACCEPTANCE: &str = "python3 tests/acceptance --jobs 4 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25";
 
-/// These tests mostly wait for brokers, so more of them run at a time than there are cores. Those
-/// that measure the costs of a message have their own step, because others would disturb them.
-const BINARY_TESTS: &str =
-    "cargo test --workspace --test binary -- --test-threads 6 --skip cluster::costs";
+const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
+
+/// Clients with different implementations of finding brokers and leaders: Java's, librdkafka, and
+/// those in Go and JavaScript.
+const THREE_BROKERS: &str =
+    "--brokers 3 java-new kafka-tools confluent-kafka kafkajs franz-go sarama kafka-go";
+
+/// All other clients, so that each runs once.
+const ONE_BROKER: &str = "java-old connect streams kafka-python aiokafka kcat command-line";
+
+/// Every client library with a certificate of its own.
+const OVER_TLS: &str = "--security ssl java-new/codec java-old/codec confluent-kafka/codec \
+    kafka-python/codec aiokafka/codec kafkajs/codec franz-go/codec sarama/codec kafka-go/codec \
+    kcat/codec";
+
+/// Every client library with a login, and Kafka's tools for users and permissions.
+const WITH_LOGINS: &str = "--security sasl_ssl permissions acl-tools java-new/group java-old/group \
+    confluent-kafka/group kafka-python/group aiokafka/group kafkajs/group franz-go/group \
+    sarama/group kafka-go/group kcat/group";
+
+/// Every client library with a login in plain text, and the other mechanism of SCRAM.
+const WITHOUT_TLS: &str = "--security sasl_plaintext --mechanism scram-sha-256 java-new/codec \
+    java-old/codec confluent-kafka/codec kafka-python/codec aiokafka/codec kafkajs/codec \
+    franz-go/codec sarama/codec kafka-go/codec kcat/codec";
+
+const fn conformance(name: &'static str, arguments: &'static str) -> Step {
+    step(name, Full, Main, Target("conformance", arguments)).after(&["all-clients"])
+}
+
+fn format(job: &Job) -> Outcome {
+    let mut outcome = Outcome::default();
+    for packages in ["--all", "--manifest-path broker/cli/openssl/Cargo.toml"] {
+        let line = format!("cargo fmt {packages} -- --check --color never");
+        outcome += Outcome::of_check(job.run(words(&line)));
+    }
+    outcome
+}
+
+/// Runs the test programs that have no step of their own.
+fn unit_tests(job: &Job) -> Outcome {
+    let targets = STEPS.iter().filter_map(|step| match step.work {
+        Target(name, _) => Some(name),
+        _ => None,
+    });
+    executables::run_all_except(job, &targets.collect::<Vec<_>>())
+}
+
+fn long_comparison(job: &Job) -> Outcome {
+    let mut command = executables::target("conformance", "comparison");
+    command.env("COMPARISON_SEEDS", "40");
+    job.tests(command, "debug")
+}
 
 /// One at a time: the brokers' timers also run during a measurement, so a message costs more if it
 /// takes longer.
-const COSTS: &str = "cargo test --workspace --test binary cluster::costs -- --test-threads 1";
-
-const TABLES: &str = "cargo test --workspace --test engines --test tables -- --test-threads 4";
-
-/// All steps. Tests that run the binary come after the step that builds it.
-pub(crate) const STEPS: &[Step] = &[
-    Step {
-        name: "prerequisites",
-        what: "installs missing programs that the tests need",
-        requires: None,
-        by_default: true,
-        run: prerequisites::install,
-    },
-    Step {
-        name: "fmt",
-        what: "rustfmt has nothing to change",
-        requires: None,
-        by_default: true,
-        run: || {
-            Outcome::of_check(run(
-                words("cargo fmt --all -- --check --color never"),
-                CHECK_LIMIT,
-            ))
-        },
-    },
-    Step {
-        name: "python",
-        what: "ruff finds nothing in the Python of the tests",
-        requires: None,
-        by_default: true,
-        run: python::check,
-    },
-    Step {
-        name: "clippy",
-        what: "no warning, and no banned method outside the edge files",
-        requires: None,
-        by_default: true,
-        run: clippy,
-    },
-    Step {
-        name: "docs",
-        what: "the documentation builds without a warning",
-        requires: None,
-        by_default: true,
-        run: documentation,
-    },
-    Step {
-        name: "licences",
-        what: "licences, bans, sources and advisories of all dependencies (cargo deny)",
-        requires: None,
-        by_default: true,
-        run: licences::check,
-    },
-    Step {
-        name: "tidy",
-        what: "dependency directions, vocabulary, links, crate headers",
-        requires: None,
-        by_default: true,
-        run: || tests("cargo test --workspace --test tidy"),
-    },
-    Step {
-        name: "tests",
-        what: "unit, property, simulation and fuzz tests",
-        requires: None,
-        by_default: true,
-        run: || tests("cargo test --workspace --no-fail-fast"),
-    },
-    // With `--tests`, everything except the binary is already compiled.
-    Step {
-        name: "build",
-        what: "the binary for the next steps, with its assertions",
-        requires: None,
-        by_default: true,
-        run: || check("cargo build --workspace --tests --bin klamm"),
-    },
-    Step {
-        name: "binary",
-        what: "the binary from outside: settings, signals, kills, full disks, bad input",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(BINARY_TESTS),
-    },
-    Step {
-        name: "costs",
-        what: "a message does not cost the brokers more than before",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(COSTS),
-    },
-    Step {
-        name: "tables",
-        what: "a real query engine reads topics as tables, as the crate and as the binary write them",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(TABLES),
-    },
-    Step {
-        name: "acceptance",
-        what: "what an archive promises, checked with programs of others",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(ACCEPTANCE),
-    },
-    Step {
-        name: "wire",
-        what: "Kafka's quirks, one test each, over a socket against the binary",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary("cargo test --workspace --test wire"),
-    },
-    Step {
-        name: "console",
-        what: "the web console in Chromium: tasks, bad input, accessibility, screenshots; its types",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary("node tests/console/run.js"),
-    },
-    Step {
-        name: "conformance",
-        what: "real Kafka clients and Kafka's own tools against the binary",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(CONFORMANCE_OF_ONE),
-    },
-    Step {
-        name: "conformance-tls",
-        what: "real clients with certificates, over TLS",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(CONFORMANCE_OVER_TLS),
-    },
-    Step {
-        name: "conformance-logins",
-        what: "real clients that log in over TLS, and their permissions",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(CONFORMANCE_WITH_LOGINS),
-    },
-    Step {
-        name: "conformance-plain",
-        what: "real clients that log in without TLS",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(CONFORMANCE_WITHOUT_TLS),
-    },
-    // After the conformance tests, because it uses their clients.
-    Step {
-        name: "cluster",
-        what: "three brokers in network namespaces, with faults while real clients run; checks what these clients saw",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary("cargo test --workspace --test cluster -- --nocapture"),
-    },
-    Step {
-        name: "conformance-3",
-        what: "real clients against three brokers, each with a replica of everything",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary(CONFORMANCE_OF_THREE),
-    },
-    Step {
-        name: "packages",
-        what: "the packages install and run; the alerts fire when they should",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary("python3 tests/packages"),
-    },
-    Step {
-        name: "deploy",
-        what: "the templates for AWS pass their linters; the scripts work with a fake of its services",
-        requires: Some("build"),
-        by_default: true,
-        run: || tests_of_binary("python3 tests/deploy"),
-    },
-    Step {
-        name: "sizes",
-        what: "the longest files and functions: a report, not a check",
-        requires: None,
-        by_default: false,
-        run: sizes::report,
-    },
-];
-
-/// `--all-targets` does not include the tests that have their own step.
-fn clippy() -> Outcome {
-    let outcome = check("cargo clippy --workspace --all-targets -- -D warnings");
-    match outcome.tally.failed {
-        0 => check("cargo clippy --workspace --test * -- -D warnings"),
-        _ => outcome,
-    }
-}
-
-fn check(line: &str) -> Outcome {
-    Outcome::of_check(run(words(line), BUILD_LIMIT))
-}
-
-fn tests(line: &str) -> Outcome {
-    Outcome::of_tests(run(words(line), BUILD_LIMIT))
-}
-
-/// Runs tests that start `klamm`: the binary beside this program, unless `KLAMM_BINARY` names
-/// another one, such as a release build.
-fn tests_of_binary(line: &str) -> Outcome {
-    const BINARY: &str = "KLAMM_BINARY";
-    let mut command = words(line);
-    if std::env::var_os(BINARY).is_none() {
-        let this = std::env::current_exe().expect("the path of a running program is known");
-        let binary = this.with_file_name("klamm");
-        if !binary.is_file() {
-            return Outcome::failed("there is no binary yet: run `cargo ci build`".to_owned());
-        }
-        command.env(BINARY, binary);
-    }
-    Outcome::of_tests(run(command, BUILD_LIMIT))
+fn costs(job: &Job) -> Outcome {
+    let arguments = "binary::cluster::costs --test-threads 1";
+    job.tests(executables::target("process", arguments), "release")
 }
 
 /// Includes private items, because the readers of this documentation work on the code. Links to
@@ -346,12 +263,24 @@ fn tests_of_binary(line: &str) -> Outcome {
 ///
 /// Examples are included because cargo then chooses the same features of dependencies as for
 /// clippy, and does not check the dependencies again.
-fn documentation() -> Outcome {
-    let mut command =
-        words("cargo doc --workspace --no-deps --document-private-items --lib --bins --examples");
+fn documentation(job: &Job) -> Outcome {
+    let mut command = words("cargo doc --no-deps --document-private-items --lib --bins --examples");
     command.env(
         "RUSTDOCFLAGS",
         "-D warnings -A rustdoc::private_intra_doc_links",
     );
-    Outcome::of_check(run(command, BUILD_LIMIT))
+    Outcome::of_check(job.run(command))
+}
+
+#[test]
+fn steps_wait_only_for_earlier_steps_that_do_not_run_alone() {
+    for (at, step) in STEPS.iter().enumerate() {
+        for name in step.after {
+            let earlier = STEPS[..at].iter().find(|earlier| earlier.name == *name);
+            assert!(
+                earlier.is_some_and(|earlier| earlier.lane != Alone),
+                "{name}"
+            );
+        }
+    }
 }

@@ -42,7 +42,7 @@ const DISABLED_FEATURES = [
 export function launchBrowser() {
   const folders = (process.env.PATH ?? "").split(path.delimiter);
   const executablePath = folders.map((folder) => path.join(folder, "chromium")).find((file) => fs.existsSync(file));
-  assert(executablePath, "there is no `chromium` on PATH: run `cargo ci prerequisites`");
+  assert(executablePath, "there is no `chromium` on PATH: install it, or run `cargo ci --install console` as root");
   const env = { ...process.env, FONTCONFIG_FILE: writeFontConfig(), LANG: "C.UTF-8", LANGUAGE: "en_US" };
   const args = [...FLAGS, `--disable-features=${DISABLED_FEATURES.join(",")}`];
   return playwright.chromium.launch({ executablePath, args, env });
@@ -51,7 +51,7 @@ export function launchBrowser() {
 function writeFontConfig() {
   const folder = scratch("fonts");
   for (const font of FONTS) {
-    assert(fs.existsSync(font), `${font} is missing: run \`cargo ci prerequisites\``);
+    assert(fs.existsSync(font), `${font} is missing: run \`cargo ci --install console\` as root`);
     fs.copyFileSync(font, path.join(folder, path.basename(font)));
   }
   const alias = (name, font) => `<alias><family>${name}</family><prefer><family>${font}</family></prefer></alias>`;

@@ -1,0 +1,107 @@
+//! Compiles all tests with one command, and finds their executables.
+//!
+//! Steps start the executables directly. `cargo test` would wait for the lock of the target
+//! directory, which clippy holds for minutes.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use crate::command::words;
+use crate::job::Job;
+use crate::outcome::Outcome;
+
+/// The build of `cargo test`, and the targets with `test = false`.
+const BUILD: &str =
+    "cargo test --no-run --lib --bins --test * --message-format json-render-diagnostics";
+
+static EXECUTABLES: OnceLock<Vec<Executable>> = OnceLock::new();
+
+/// A compiled test program.
+#[derive(Debug, PartialEq, Eq)]
+struct Executable {
+    name: String,
+    path: PathBuf,
+    /// The folder of its package, in which cargo would run it.
+    folder: PathBuf,
+    /// Whether plain `cargo test` runs it.
+    is_default: bool,
+}
+
+impl Executable {
+    /// Parses a message of cargo; `None` unless it announces a test program.
+    fn from_message(message: &str) -> Option<Self> {
+        let after = |key: &str| Some(message.split_once(&format!("\"{key}\":"))?.1);
+        let text = |key: &str| after(key)?.strip_prefix('"')?.split('"').next();
+        let is_test = |key: &str| Some(after(key)?.split('}').next()?.contains("\"test\":true"));
+        is_test("profile")?.then_some(Self {
+            name: text("name")?.to_owned(),
+            path: text("executable")?.into(),
+            folder: Path::new(text("manifest_path")?).parent()?.to_owned(),
+            is_default: is_test("target")?,
+        })
+    }
+
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.path);
+        command.current_dir(&self.folder);
+        command
+    }
+}
+
+/// Compiles the binary and all tests.
+pub(crate) fn compile(job: &Job) -> Outcome {
+    let finished = job.run(words(BUILD));
+    let messages = finished.messages.iter();
+    EXECUTABLES.get_or_init(|| {
+        messages
+            .filter_map(|line| Executable::from_message(line))
+            .collect()
+    });
+    Outcome::of_check(finished)
+}
+
+/// The command that runs a test target with these arguments.
+pub(crate) fn target(name: &str, arguments: &str) -> Command {
+    let found = executables().find(|executable| executable.name == name);
+    let mut command = found.expect("the table names existing targets").command();
+    command.args(arguments.split_whitespace());
+    command
+}
+
+/// Runs the test programs of plain `cargo test`, except these.
+pub(crate) fn run_all_except(job: &Job, names: &[&str]) -> Outcome {
+    let mut outcome = Outcome::default();
+    for executable in
+        executables().filter(|one| one.is_default && !names.contains(&one.name.as_str()))
+    {
+        outcome += Outcome::of(job.run(executable.command()));
+    }
+    if outcome.tally.is_empty() {
+        return Outcome::failed("ran no test".to_owned());
+    }
+    outcome
+}
+
+fn executables() -> impl Iterator<Item = &'static Executable> {
+    EXECUTABLES
+        .get()
+        .expect("the step depends on `build`")
+        .iter()
+}
+
+#[test]
+fn only_test_programs_are_taken_from_the_messages_of_cargo() {
+    let message = r#"{"reason":"compiler-artifact","manifest_path":"/k/broker/Cargo.toml",
+        "target":{"kind":["bin"],"name":"klamm","test":true},"profile":{"opt_level":"0","test":true},
+        "executable":"/k/target/debug/deps/klamm-1","fresh":true}"#;
+    let expected = Executable {
+        name: "klamm".to_owned(),
+        path: "/k/target/debug/deps/klamm-1".into(),
+        folder: "/k/broker".into(),
+        is_default: true,
+    };
+    assert_eq!(Executable::from_message(message), Some(expected));
+    let binary = message.replace(r#""0","test":true"#, r#""0","test":false"#);
+    assert_eq!(Executable::from_message(&binary), None);
+}

@@ -1,0 +1,60 @@
+//! Performs the work of a step.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use crate::arguments::Plan;
+use crate::command::{self, Finished, words};
+use crate::executables;
+use crate::outcome::Outcome;
+use crate::step::{Lane, Step, Work};
+
+/// The variable with the path of the binary to test.
+const BINARY: &str = "KLAMM_BINARY";
+
+/// A step that is running.
+pub(crate) struct Job<'a> {
+    pub(crate) step: &'static Step,
+    pub(crate) plan: &'a Plan,
+}
+
+impl Job<'_> {
+    pub(crate) fn perform(&self) -> Outcome {
+        match self.step.work {
+            Work::Check(line) => Outcome::of_check(self.run(words(line))),
+            Work::Tests(line) => self.tests(words(line), "debug"),
+            Work::Target(name, arguments) => {
+                self.tests(executables::target(name, arguments), "debug")
+            }
+            Work::Function(function) => function(self),
+        }
+    }
+
+    /// Runs tests against the `klamm` in this folder of the target directory, unless `KLAMM_BINARY`
+    /// names another binary.
+    pub(crate) fn tests(&self, mut command: Command, profile: &str) -> Outcome {
+        let binary = match std::env::var_os(BINARY) {
+            Some(path) => std::path::absolute(&path).unwrap_or_else(|_| path.into()),
+            None => target_directory().join(profile).join("klamm"),
+        };
+        command.env(BINARY, binary);
+        Outcome::of_tests(self.run(command))
+    }
+
+    /// Runs a command with the priority and the time limit of the step's lane.
+    pub(crate) fn run(&self, command: Command) -> Finished {
+        let (command, minutes) = match self.step.lane {
+            Lane::Main | Lane::Side => (command, 30),
+            Lane::Background => (command::nice(&command), 180),
+            Lane::Alone => (command, 60),
+        };
+        command::run(self.step.name, command, Duration::from_secs(minutes * 60))
+    }
+}
+
+fn target_directory() -> PathBuf {
+    let this = std::env::current_exe().expect("the path of a running program is known");
+    let directory = this.ancestors().nth(2);
+    directory.expect("cargo has built this program").to_owned()
+}

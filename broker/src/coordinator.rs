@@ -7,6 +7,7 @@
 mod groups;
 mod load;
 mod machine;
+mod notices;
 mod served_log;
 mod served_topic;
 pub(crate) mod transactions;

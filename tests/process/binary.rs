@@ -24,6 +24,7 @@ mod limits;
 mod log_dirs;
 mod lost_cluster;
 mod moves;
+mod notices;
 mod retention;
 mod salvaged;
 mod security;

@@ -21,6 +21,7 @@ use crate::append::Appends;
 use crate::deadlines::{Deadlines, Timer, TimerKind};
 use crate::group::ClassicGroup;
 use crate::member_id::MemberIds;
+use crate::notice::NoticeLimit;
 use crate::offsets::Offsets;
 use crate::record::STRING_LENGTH_MAX;
 use crate::request::TxnOffsetCommit;
@@ -44,6 +45,8 @@ struct Shared {
     member_ids: MemberIds,
     deadlines: Deadlines,
     appends: Appends,
+    /// Limits the notices about groups that are too large.
+    refusals: NoticeLimit,
 }
 
 impl Shared {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use klamm_model::{Instant, Offset, ProducerId, Timestamp, TopicPartition};
 
 use crate::transactions::Producer;
-use crate::{AppendError, Reply, Request};
+use crate::{AppendError, Notice, Reply, Request};
 
 /// Identifies a request that waits for its reply. Chosen by the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -89,4 +89,6 @@ pub enum Effect {
         /// The records; at least one.
         records: Vec<LogRecord>,
     },
+    /// Tell the operator.
+    Notice(Notice),
 }

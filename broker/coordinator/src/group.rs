@@ -42,6 +42,7 @@ pub(crate) use join::StaticTakeover;
 pub(crate) use persist::restore;
 
 use crate::deadlines::TimerKind;
+use crate::notice::NoticeLimit;
 use crate::reply::{DescribedGroup, DescribedMember, JoinRefused, Joined, JoinedMember};
 use crate::turn::Turn;
 use crate::{AppendId, GroupError, GroupId, MemberId, Reply};
@@ -113,6 +114,8 @@ pub(crate) struct ClassicGroup {
     static_members: BTreeMap<String, MemberId>,
     /// Member ids that were assigned but not used yet (KIP-394). Each has a session deadline.
     pending_members: BTreeSet<MemberId>,
+    /// Limits the notices about too many pending member ids.
+    refusals: NoticeLimit,
     /// Members of the current generation that have not requested their assignment yet.
     pending_sync: BTreeSet<MemberId>,
     /// Number of members that support each protocol.
@@ -151,6 +154,7 @@ impl ClassicGroup {
             members: BTreeMap::new(),
             static_members: BTreeMap::new(),
             pending_members: BTreeSet::new(),
+            refusals: NoticeLimit::default(),
             pending_sync: BTreeSet::new(),
             supported: BTreeMap::new(),
             subscribed_topics: None,

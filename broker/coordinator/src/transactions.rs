@@ -61,7 +61,8 @@ pub use load::Loader;
 pub use reply::{Description, Listing, Reply};
 pub use request::{End, Enlist, Init, Producer, Request, Settle, TransactionResult};
 
-use crate::{AppendId, Now, Token, TransactionalId};
+use crate::notice::NoticeLimit;
+use crate::{AppendId, Notice, Now, Token, TransactionalId};
 use held::{HeldRequest, HeldRequests, WaitsFor};
 use ids::Ids;
 use producer_ids::ProducerIds;
@@ -85,6 +86,13 @@ pub struct TransactionCoordinator {
     promises: Promises,
     held: HeldRequests,
     producer_ids: ProducerIds,
+    /// The notices about aborts, until their records are synced. An abort that cannot be recorded
+    /// is decided again, and must not be reported twice.
+    aborts: BTreeMap<AppendId, Notice>,
+    /// Limits the notices that the ids are close to their limit.
+    warnings: NoticeLimit,
+    /// Limits the notices about refused requests.
+    refusals: NoticeLimit,
 }
 
 /// The context for processing one event.
@@ -96,6 +104,13 @@ struct Turn<'a> {
 impl Turn<'_> {
     fn reply(&mut self, token: Token, reply: Reply) {
         self.effects.push(Effect::Reply { token, reply });
+    }
+
+    /// Tells the operator, if `limit` allows it.
+    fn notice(&mut self, limit: &mut NoticeLimit, notice: Notice) {
+        if limit.allows(self.now.instant) {
+            self.effects.push(Effect::Notice(notice));
+        }
     }
 }
 
@@ -220,6 +235,7 @@ impl TransactionCoordinator {
         self.is_active = false;
         self.ids = Ids::default();
         self.marking.clear();
+        self.aborts.clear();
         self.producer_ids = ProducerIds::default();
     }
 }

@@ -6,7 +6,7 @@ use crate::append::{Appends, Purpose};
 use crate::deadlines::{Deadlines, Timer, TimerKind};
 use crate::member_id::MemberIds;
 use crate::transactions::Producer;
-use crate::{AppendId, Config, Effect, GroupId, LogRecord, MemberId, Now, Reply, Token};
+use crate::{AppendId, Config, Effect, GroupId, LogRecord, MemberId, Notice, Now, Reply, Token};
 
 /// The current time, the settings, the shared state, and the list of effects.
 #[derive(Debug)]
@@ -23,6 +23,11 @@ impl Turn<'_> {
     /// Sends a reply.
     pub(crate) fn reply(&mut self, token: Token, reply: Reply) {
         self.effects.push(Effect::Reply { token, reply });
+    }
+
+    /// Tells the operator.
+    pub(crate) fn notice(&mut self, notice: Notice) {
+        self.effects.push(Effect::Notice(notice));
     }
 
     /// Requests an append.

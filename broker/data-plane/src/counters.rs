@@ -93,6 +93,12 @@ pub struct Counters {
     pub marking_times: Histogram,
     /// Transactions aborted because no coordinator knew them.
     pub unowned_transactions: Count,
+    /// Transactions aborted because they were open for too long.
+    pub timed_out_transactions: Count,
+    /// Members removed from their groups because they missed a deadline.
+    pub timed_out_members: Count,
+    /// Committed offsets deleted because their retention was over.
+    pub expired_offsets: Count,
     /// Elections won by replicas on this broker.
     pub elections: Count,
     /// Unclean elections that this broker ordered as the controller.
@@ -295,6 +301,9 @@ impl Default for Counters {
             archive_dropped_records: Count::default(),
             marking_times: Histogram::of_times(),
             unowned_transactions: Count::default(),
+            timed_out_transactions: Count::default(),
+            timed_out_members: Count::default(),
+            expired_offsets: Count::default(),
             elections: Count::default(),
             in_sync_left: Count::default(),
             in_sync_came: Count::default(),

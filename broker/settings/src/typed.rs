@@ -478,6 +478,8 @@ pub struct TransactionsConfig {
     pub max_timeout: Duration,
     /// `transactional.id.expiration.ms`.
     pub id_expiration: Duration,
+    /// `klamm.transactional.ids.max`.
+    pub ids_max: usize,
     /// `transaction.partition.verification.enable`.
     pub verifies_partitions: bool,
     /// `add.partitions.to.txn.retry.backoff.max.ms`.

@@ -50,6 +50,7 @@ impl Machine for GroupCoordinator {
     fn output(effect: Effect) -> Output<Reply, Infallible> {
         match effect {
             Effect::Reply { token, reply } => Output::Reply { token, reply },
+            Effect::Notice(notice) => Output::Notice(notice),
             Effect::Append {
                 append_id,
                 records,

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
-use klamm_coordinator::{AppendError, AppendId, LogRecord, Now, Token};
+use klamm_coordinator::{AppendError, AppendId, LogRecord, Notice, Now, Token};
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::shard::Shard;
 use klamm_model::{Instant, LeaderEpoch, Offset};
@@ -82,6 +82,7 @@ pub(super) enum Output<R, S> {
         /// When to report success.
         when: AckWhen,
     },
+    Notice(Notice),
     Special(S),
 }
 

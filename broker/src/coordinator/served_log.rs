@@ -29,6 +29,7 @@ use klamm_protocol::ErrorCode;
 use self::loading::More;
 use super::load::Progress;
 use super::machine::{Input, Machine, Output, Unavailable};
+use super::notices;
 
 /// Receives the reply to a request.
 pub(super) type Respond<R> = Box<dyn FnOnce(R)>;
@@ -291,6 +292,9 @@ impl<M: Machine> ServedLog<M> {
                             .for_each(|ticket| shard.purgatory.remove(ticket));
                         respond(reply);
                     }
+                }
+                Output::Notice(notice) => {
+                    notices::report(shard.counters(), self.partition.id(), notice);
                 }
                 Output::Special(effect) => {
                     if let Some(life) = self.life() {

@@ -247,6 +247,7 @@ impl Machine for TransactionCoordinator {
     fn output(effect: Effect) -> Output<Reply, Special> {
         match effect {
             Effect::Reply { token, reply } => Output::Reply { token, reply },
+            Effect::Notice(notice) => Output::Notice(notice),
             Effect::Append {
                 append_id,
                 records,
@@ -291,6 +292,7 @@ fn config_of(config: &TransactionsConfig) -> Config {
         transaction_max_timeout_ms: i32::try_from(config.max_timeout.as_millis())
             .unwrap_or(i32::MAX),
         id_expiration: config.id_expiration,
+        ids_max: config.ids_max,
         enlist_wait: config.enlist_wait,
         ..Config::default()
     }

@@ -177,7 +177,10 @@ impl Coordinator {
             return Vec::new();
         };
         let epoch = *epoch;
-        let outputs = outputs.into_iter().map(|output| match output {
+        let outputs = outputs.into_iter();
+        let outputs = outputs.filter(|output| !matches!(output, Output::Notice));
+        let outputs = outputs.map(|output| match output {
+            Output::Notice => unreachable!("nobody reads notices here"),
             Output::Reply { token, reply } => {
                 let asker = self.askers.remove(&token).expect("answered once");
                 CoordinatorEffect::Reply(asker, reply)

@@ -68,6 +68,7 @@ pub(super) enum Output {
         count: usize,
     },
     Mark(Markers),
+    Notice,
 }
 
 impl Machine {
@@ -156,6 +157,7 @@ impl From<klamm_coordinator::Effect> for Output {
                 token,
                 reply: Reply::Group(reply),
             },
+            Effect::Notice(_) => Self::Notice,
             Effect::Append {
                 append_id,
                 records,
@@ -190,6 +192,7 @@ impl From<transactions::Effect> for Output {
             },
             Effect::WantProducerIds { count } => Self::WantProducerIds { count },
             Effect::Mark(markers) => Self::Mark(markers),
+            Effect::Notice(_) => Self::Notice,
         }
     }
 }

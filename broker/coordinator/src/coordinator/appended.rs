@@ -7,7 +7,7 @@ use klamm_model::Offset;
 use super::GroupCoordinator;
 use crate::append::{Pending, Purpose};
 use crate::group::ClassicGroup;
-use crate::{AppendError, AppendId, Effect, GroupId, Now};
+use crate::{AppendError, AppendId, Effect, GroupId, Notice, Now};
 
 impl GroupCoordinator {
     pub(super) fn appended(
@@ -20,6 +20,14 @@ impl GroupCoordinator {
         let Some(Pending { purpose, held }) = self.shared.appends.end(append_id) else {
             return;
         };
+        if result == Err(AppendError::TooLarge)
+            && let Purpose::Assigned { group_id, .. }
+            | Purpose::StaticMemberReplaced { group_id, .. }
+            | Purpose::Offsets { group_id, .. } = &purpose
+            && self.shared.refusals.allows(now.instant)
+        {
+            effects.push(Effect::Notice(Notice::GroupTooLarge(group_id.clone())));
+        }
         self.apply_outcome(now, append_id, purpose, result, effects);
         if let Some((token, reply)) = held {
             let reply = match result {

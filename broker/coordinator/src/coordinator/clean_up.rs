@@ -4,12 +4,15 @@ use super::GroupCoordinator;
 use super::offset_requests::PartitionChange;
 use crate::group::ClassicGroup;
 use crate::offsets::Change;
-use crate::{Effect, GroupId, Now};
+use crate::{Effect, GroupId, Notice, Now};
 
 /// The expired part of a group.
 enum Expired {
     Offsets(Vec<PartitionChange>),
-    Group,
+    /// The whole group, with this number of offsets.
+    Group {
+        offsets: usize,
+    },
 }
 
 impl GroupCoordinator {
@@ -20,11 +23,19 @@ impl GroupCoordinator {
             .filter_map(|group| Some((group.id().clone(), self.expired(now, group)?)))
             .collect();
         for (group_id, expired) in expired {
+            let count = match &expired {
+                Expired::Offsets(offsets) => offsets.len(),
+                Expired::Group { offsets } => *offsets,
+            };
+            if count > 0 {
+                let group = group_id.clone();
+                effects.push(Effect::Notice(Notice::OffsetsExpired { group, count }));
+            }
             match expired {
                 Expired::Offsets(offsets) => {
                     self.append_deletions(now, &group_id, offsets, effects);
                 }
-                Expired::Group => {
+                Expired::Group { .. } => {
                     self.append_group_deletion(now, &group_id, effects);
                 }
             }
@@ -55,7 +66,8 @@ impl GroupCoordinator {
             }
         }
         if all_expired && group.is_unused() {
-            Some(Expired::Group)
+            let offsets = expired.len();
+            Some(Expired::Group { offsets })
         } else {
             (!expired.is_empty()).then_some(Expired::Offsets(expired))
         }

@@ -9,6 +9,7 @@ use crate::append::Appends;
 use crate::deadlines::Deadlines;
 use crate::group::{ClassicGroup, restore};
 use crate::member_id::MemberIds;
+use crate::notice::NoticeLimit;
 use crate::offsets::{Change, Offsets};
 use crate::record::{Record, RecordError};
 use crate::transactions::Producer;
@@ -95,6 +96,7 @@ impl Loader {
                 member_ids: MemberIds::new(seed),
                 deadlines: Deadlines::default(),
                 appends: Appends::default(),
+                refusals: NoticeLimit::default(),
             },
             next_clean_up: None,
         };

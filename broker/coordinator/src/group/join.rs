@@ -7,6 +7,7 @@ use super::member::Member;
 use super::{ClassicGroup, GroupState};
 use crate::append::Purpose;
 use crate::deadlines::TimerKind;
+use crate::notice::Notice;
 use crate::record::detached;
 use crate::reply::{JoinRefused, Joined};
 use crate::request::{Join, Protocol};
@@ -69,6 +70,9 @@ impl ClassicGroup {
             return self.add(turn, token, join, member_id);
         }
         if self.pending_members.len() >= PENDING_MEMBERS_MAX {
+            if self.refusals.allows(turn.now.instant) {
+                turn.notice(Notice::TooManyPendingMembers(self.id.clone()));
+            }
             return Some(Err(JoinRefused::new(GroupError::GroupMaxSizeReached, "")));
         }
         let timer = TimerKind::Session(member_id.clone());

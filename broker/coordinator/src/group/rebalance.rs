@@ -7,7 +7,7 @@ use super::{ClassicGroup, GroupState, InitialDelay};
 use crate::append::Purpose;
 use crate::deadlines::TimerKind;
 use crate::turn::{Turn, millis};
-use crate::{AppendId, GroupError, MemberId};
+use crate::{AppendId, GroupError, MemberId, MissingRequest, Notice};
 
 /// The append that records the group as empty, if the rebalance ended that way.
 type Emptied = Option<AppendId>;
@@ -103,7 +103,7 @@ impl ClassicGroup {
             return;
         }
         for member_id in std::mem::take(&mut self.pending_sync) {
-            self.remove(turn, &member_id);
+            self.expel(turn, &member_id, MissingRequest::SyncGroup);
         }
         self.prepare_rebalance(turn);
     }
@@ -118,13 +118,23 @@ impl ClassicGroup {
             .get(member_id)
             .is_some_and(|member| !member.may_be_silent())
         {
-            self.remove(turn, member_id);
+            self.expel(turn, member_id, MissingRequest::Heartbeat);
             if self.state == GroupState::PreparingRebalance {
                 self.complete_after_removal(turn);
             } else {
                 self.prepare_rebalance(turn);
             }
         }
+    }
+
+    /// Removes a member that has missed a deadline.
+    fn expel(&mut self, turn: &mut Turn<'_>, member_id: &MemberId, missing: MissingRequest) {
+        self.remove(turn, member_id);
+        turn.notice(Notice::MemberTimedOut {
+            group: self.id.clone(),
+            member: member_id.clone(),
+            missing,
+        });
     }
 
     /// Starts the next generation with the members that joined. Absent static members are kept, and
@@ -145,7 +155,7 @@ impl ClassicGroup {
             .cloned()
             .collect();
         for member_id in late {
-            self.remove(turn, &member_id);
+            self.expel(turn, &member_id, MissingRequest::JoinGroup);
         }
 
         if !self.members.is_empty() && !self.elect_leader() {

@@ -16,7 +16,8 @@ pub struct Config {
     /// How long an [`Init`](super::Init) request waits for the end of the previous transaction, and
     /// any request for a new producer id.
     pub init_wait: Duration,
-    /// The maximum number of transactional ids. New ones are refused until others expire.
+    /// `klamm.transactional.ids.max`: the maximum number of transactional ids. New ones are refused
+    /// until others expire. There is a warning from four fifths on.
     pub ids_max: usize,
 }
 
@@ -27,7 +28,7 @@ impl Default for Config {
             id_expiration: Duration::from_secs(7 * 24 * 60 * 60),
             enlist_wait: Duration::from_millis(100),
             init_wait: Duration::from_secs(1),
-            ids_max: 100_000,
+            ids_max: 10_000_000,
         }
     }
 }

@@ -69,6 +69,8 @@ impl TransactionCoordinator {
         let Some((id, replies)) = self.promises.end(append_id) else {
             return;
         };
+        let abort = self.aborts.remove(&append_id).filter(|_| result.is_ok());
+        turn.effects.extend(abort.map(Effect::Notice));
         for (token, reply) in replies {
             let reply = match result {
                 Ok(()) => reply,

@@ -4,7 +4,7 @@ use super::{
     Answer, Durability, End, Reply, Transaction, TransactionCoordinator, TransactionError,
     TransactionResult, TransactionState, TransactionVersion, Turn, WaitsFor,
 };
-use crate::{AppendId, TransactionalId};
+use crate::{AppendId, Notice, TransactionalId};
 
 /// What an EndTxn request means, depending on the state of the transaction.
 enum Meaning {
@@ -52,9 +52,13 @@ impl TransactionCoordinator {
     /// this requires a producer id and there is none yet.
     ///
     /// The client's own version does not matter: the new epoch fences its late requests.
-    pub(super) fn fence(&mut self, turn: &mut Turn<'_>, id: &TransactionalId) -> bool {
+    pub(super) fn fence(&mut self, turn: &mut Turn<'_>, id: &TransactionalId, why: Notice) -> bool {
         let (result, version) = (TransactionResult::Abort, TransactionVersion::V2);
-        self.end_transaction(turn, id, result, version).is_some()
+        let Some((append_id, _)) = self.end_transaction(turn, id, result, version) else {
+            return false;
+        };
+        self.aborts.insert(append_id, why);
+        true
     }
 
     /// Decides the result of a transaction. Returns the append, and the reply that waits for it;

@@ -9,8 +9,8 @@ use super::{
     Answer, Durability, Enlist, Reply, TransactionCoordinator, TransactionError,
     TransactionVersion, Turn, WaitsFor,
 };
-use crate::TransactionalId;
 use crate::record::transaction::transaction_record;
+use crate::{Notice, TransactionalId};
 
 /// The size up to which a record may grow by adding partitions. Much less than a batch can hold,
 /// because the records that end the transaction are a little longer and always have to fit.
@@ -51,6 +51,7 @@ impl TransactionCoordinator {
         let record = transaction_record(id.as_str(), Some(&next));
         let size = record.value.as_ref().map_or(0, Bytes::len);
         if size > RECORD_BYTES_MAX {
+            turn.notice(&mut self.refusals, Notice::TransactionTooLarge(id));
             return Err(TransactionError::UnknownServerError);
         }
         let durability = match enlist.version {

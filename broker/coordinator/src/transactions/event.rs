@@ -3,7 +3,7 @@
 use klamm_model::{ProducerId, TopicPartition};
 
 use super::{Producer, Reply, Request, TransactionResult, TransactionVersion};
-use crate::{AppendError, AppendId, LogRecord, Token};
+use crate::{AppendError, AppendId, LogRecord, Notice, Token};
 
 /// Identifies the markers of one transaction. Chosen by the coordinator, which never reuses it. A
 /// coordinator that is loaded later may use it again.
@@ -70,6 +70,8 @@ pub enum Effect {
     },
     /// Write markers that end a transaction in its partitions, and repeat this until it succeeds.
     Mark(Markers),
+    /// Tell the operator.
+    Notice(Notice),
 }
 
 /// How safe records have to be before their append is reported.

@@ -7,7 +7,7 @@ use klamm_model::{Instant, Timestamp};
 
 use super::ids::Entry;
 use super::{Config, Durability, TransactionCoordinator, TransactionState, Turn};
-use crate::{Now, TransactionalId};
+use crate::{Notice, Now, TransactionalId};
 
 /// How long to wait after a record could not be appended.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
@@ -51,7 +51,11 @@ impl TransactionCoordinator {
         };
         match transaction.state {
             TransactionState::Ongoing => {
-                if !self.fence(turn, id) {
+                let why = Notice::TransactionTimedOut {
+                    id: id.clone(),
+                    timeout_ms: transaction.timeout_ms,
+                };
+                if !self.fence(turn, id, why) {
                     // The next epoch requires a producer id, which has been ordered.
                     self.schedule(turn.now, id, turn.now.instant + RETRY);
                 }

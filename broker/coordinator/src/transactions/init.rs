@@ -4,8 +4,8 @@ use super::{
     Answer, Config, Durability, Init, Producer, Reply, Transaction, TransactionCoordinator,
     TransactionError, TransactionState, Turn, WaitsFor,
 };
-use crate::TransactionalId;
 use crate::record::STRING_LENGTH_MAX;
+use crate::{Notice, TransactionalId};
 
 impl TransactionCoordinator {
     /// Gives a transactional id to a producer. An unfinished transaction of the previous producer
@@ -28,7 +28,7 @@ impl TransactionCoordinator {
         }
         match transaction.state {
             TransactionState::Ongoing => {
-                if !self.fence(turn, &id) {
+                if !self.fence(turn, &id, Notice::TransactionAbandoned(id.clone())) {
                     return Ok(Answer::Wait(WaitsFor::ProducerId));
                 }
                 Ok(Answer::Wait(WaitsFor::Markers(id)))
@@ -64,12 +64,18 @@ impl TransactionCoordinator {
         id: &TransactionalId,
         timeout_ms: i32,
     ) -> Result<Answer, TransactionError> {
-        if self.ids.len() >= self.config.ids_max {
+        let (count, max) = (self.ids.len() + 1, self.config.ids_max);
+        if count > max {
+            let id = id.clone();
+            turn.notice(&mut self.refusals, Notice::IdRefused { id, max });
             return Err(TransactionError::CoordinatorNotAvailable);
         }
         let Some(producer_id) = self.producer_ids.take() else {
             return Ok(Answer::Wait(WaitsFor::ProducerId));
         };
+        if count >= max - max / 5 {
+            turn.notice(&mut self.warnings, Notice::ManyIds { count, max });
+        }
         let created = Transaction::new(producer_id, timeout_ms, turn.now.wall);
         Ok(self.hand_out(turn, id, created))
     }

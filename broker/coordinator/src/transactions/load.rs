@@ -7,6 +7,7 @@ use super::ids::Ids;
 use super::producer_ids::ProducerIds;
 use super::promises::Promises;
 use super::{Config, Effect, TransactionCoordinator, Turn};
+use crate::notice::NoticeLimit;
 use crate::record::RecordError;
 use crate::record::transaction::TransactionRecord;
 use crate::{Now, TransactionalId};
@@ -56,6 +57,9 @@ impl Loader {
             promises: Promises::default(),
             held: HeldRequests::default(),
             producer_ids: ProducerIds::default(),
+            aborts: BTreeMap::new(),
+            warnings: NoticeLimit::default(),
+            refusals: NoticeLimit::default(),
         };
         let turn = &mut Turn { now, effects };
         coordinator.schedule_all(now);

@@ -22,6 +22,21 @@ fn scripts_produce_their_recorded_output() {
     check_scripts("testdata", Session::new, Session::run);
 }
 
+#[test]
+fn refusals_for_too_many_unused_member_ids_are_reported_once() {
+    let mut session = Session::new();
+    for _ in 0..10_000 {
+        let join = session.request(&Command::parse("join g=g"));
+        session.world.request(join);
+    }
+    session.world.replies.clear();
+    let refusal = "join: GroupMaxSizeReached member=\"\"";
+    let notice = "notice: TooManyPendingMembers(\"g\")";
+    let output = session.run("join g=g");
+    assert_eq!([&output[0], output.last().unwrap()], [refusal, notice]);
+    assert_eq!(session.run("join g=g"), [refusal]);
+}
+
 struct Session {
     world: World,
     log_shown: usize,
@@ -100,6 +115,8 @@ impl Session {
             output.push(show::entry(entry));
         }
         self.log_shown = self.world.log.len();
+        let notices = self.world.notices.drain(..);
+        output.extend(notices.map(|notice| format!("notice: {notice:?}")));
         // An empty line would end the block.
         let lines = output
             .iter()

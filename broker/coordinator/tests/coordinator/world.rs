@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{
-    AppendError, AppendId, Config, Effect, Event, GroupCoordinator, Loader, LogRecord, Now,
+    AppendError, AppendId, Config, Effect, Event, GroupCoordinator, Loader, LogRecord, Notice, Now,
     RecordOrigin, Reply, Request, Token,
 };
 use klamm_model::{Instant, Offset, ProducerId, Timestamp, TopicPartition};
@@ -42,6 +42,8 @@ pub(crate) struct World {
     pub(crate) log: Vec<Entry>,
     /// The replies since they were last read.
     pub(crate) replies: Vec<(Token, Reply)>,
+    /// The notices since they were last read.
+    pub(crate) notices: Vec<Notice>,
     /// Whether appends wait for a command instead of succeeding immediately.
     pub(crate) holding: bool,
     under_way: VecDeque<Staged>,
@@ -63,6 +65,7 @@ impl World {
             config,
             log: Vec::new(),
             replies: Vec::new(),
+            notices: Vec::new(),
             holding: false,
             under_way: VecDeque::new(),
             outstanding: BTreeSet::new(),
@@ -260,6 +263,7 @@ impl World {
                     );
                     self.replies.push((token, reply));
                 }
+                Effect::Notice(notice) => self.notices.push(notice),
                 Effect::Append {
                     append_id,
                     producer,

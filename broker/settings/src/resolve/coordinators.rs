@@ -40,6 +40,7 @@ impl Resolver<'_> {
         TransactionsConfig {
             max_timeout: self.millis("transaction.max.timeout.ms"),
             id_expiration: self.millis("transactional.id.expiration.ms"),
+            ids_max: self.size("klamm.transactional.ids.max"),
             verifies_partitions: self.flag("transaction.partition.verification.enable"),
             enlist_wait: self.millis("add.partitions.to.txn.retry.backoff.max.ms"),
             topic_num_partitions: self.int("transaction.state.log.num.partitions"),

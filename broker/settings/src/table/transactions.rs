@@ -15,6 +15,9 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(Valid::AtLeast(1))
         .says("How long a transactional id is kept after its last transaction."),
+    int("klamm.transactional.ids.max", "10000000")
+        .valid(Valid::AtLeast(1))
+        .says("The most transactional ids in one partition of `__transaction_state`. The log warns from 80 % on. At the limit, new ids get `COORDINATOR_NOT_AVAILABLE` until others expire. Kafka has no limit."),
     boolean("transaction.partition.verification.enable", "true")
         .at_once()
         .says("Whether the first batch of a transaction is refused if its producer has not added the partition. Applies to clients before Kafka 4.0: for later ones, the broker adds it."),

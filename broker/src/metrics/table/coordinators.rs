@@ -20,6 +20,14 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .labels(&["group", "topic"])
     .says("Records after the committed offsets of a group that this broker coordinates, at most 5 s old. Absent while one of the partitions has no leader. All but the 500 largest share the labels `(others)`."),
+    counter("klamm_timed_out_members_total", |from, to| {
+        to.add(&[], from.counters.timed_out_members.get());
+    })
+    .says("Members that were removed from groups coordinated here, because they sent no heartbeat or missed a rebalance. The log names them."),
+    counter("klamm_expired_offsets_total", |from, to| {
+        to.add(&[], from.counters.expired_offsets.get());
+    })
+    .says("Committed offsets of groups coordinated here that were deleted after `offsets.retention.minutes`. The log names the groups."),
     gauge("klamm_transactions", |from, to| {
         let survey = &from.survey.transactions;
         for (state, count) in TransactionState::ALL.iter().zip(survey.by_state) {
@@ -42,6 +50,10 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .says("Time from the result of a transaction until readers see it in all partitions."),
+    counter("klamm_timed_out_transactions_total", |from, to| {
+        to.add(&[], from.counters.timed_out_transactions.get());
+    })
+    .says("Transactions coordinated here that were aborted after their producer's `transaction.timeout.ms`. The log names their transactional ids."),
     counter("klamm_unowned_transactions_total", |from, to| {
         to.add(&[], from.counters.unowned_transactions.get());
     })

@@ -5,6 +5,7 @@ use std::time::Duration;
 use klamm_coordinator::transactions::{
     Config, Enlist, Init, Producer, Reply, Request, TransactionError, TransactionVersion,
 };
+use klamm_coordinator::{Notice, TransactionalId};
 use klamm_model::{PartitionIndex, TopicName, TopicPartition};
 
 use super::world::{News, World};
@@ -39,6 +40,38 @@ fn a_transaction_has_only_as_many_partitions_as_its_records_can_hold() {
     }
     let description = world.coordinator.describe("t").unwrap();
     assert_eq!(description.partitions.len(), 100_000);
+    let notice = Notice::TransactionTooLarge(TransactionalId::new("t"));
+    assert_eq!(world.notices, [notice]);
+}
+
+/// Flink uses a new id for each checkpoint of each task.
+#[test]
+fn a_hundred_thousand_ids_are_far_from_the_limit() {
+    let mut world = World::new(Config::default());
+    for index in 0..=100_000 {
+        assert!(init(&mut world, &index.to_string()).is_ok(), "{index}");
+    }
+    assert_eq!(world.notices, []);
+}
+
+#[test]
+fn the_limit_of_ids_is_announced_and_refusals_are_reported_once_a_minute() {
+    let max = 10;
+    let mut world = World::new(Config {
+        ids_max: max,
+        ..Config::default()
+    });
+    for index in 0..20 {
+        assert_eq!(init(&mut world, &index.to_string()).is_ok(), index < max);
+    }
+    world.advance(Duration::from_secs(60));
+    assert!(init(&mut world, "later").is_err());
+    let refused = |id| Notice::IdRefused {
+        id: TransactionalId::new(id),
+        max,
+    };
+    let warning = Notice::ManyIds { count: 8, max };
+    assert_eq!(world.notices, [warning, refused("10"), refused("later")]);
 }
 
 #[test]

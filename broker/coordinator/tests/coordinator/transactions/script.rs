@@ -89,6 +89,8 @@ impl Session {
         }
         output.extend(self.world.log[self.log_shown..].iter().map(show::record));
         self.log_shown = self.world.log.len();
+        let notices = self.world.notices.drain(..);
+        output.extend(notices.map(|notice| format!("notice: {notice:?}")));
         output
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use klamm_coordinator::transactions::{
     Config, Durability, Effect, Event, Loader, Markers, Reply, Request, TransactionCoordinator,
 };
-use klamm_coordinator::{AppendError, AppendId, LogRecord, Now, Token};
+use klamm_coordinator::{AppendError, AppendId, LogRecord, Notice, Now, Token};
 use klamm_model::{Instant, ProducerId, Timestamp, TopicPartition};
 
 /// Wall-clock time at the start, in ms.
@@ -27,6 +27,8 @@ pub(crate) struct World {
     pub(crate) synced: usize,
     /// The replies and markers since they were last read.
     pub(crate) seen: Vec<Seen>,
+    /// The notices since they were last read.
+    pub(crate) notices: Vec<Notice>,
     /// Whether appends, markers and producer ids wait for a command.
     pub(crate) holds_appends: bool,
     pub(crate) holds_markers: bool,
@@ -79,6 +81,7 @@ impl World {
             visible: 0,
             synced: 0,
             seen: Vec::new(),
+            notices: Vec::new(),
             holds_appends: false,
             holds_markers: false,
             holds_producer_ids: false,
@@ -324,6 +327,7 @@ impl World {
                     assert!(was_outstanding, "{token:?} is answered once");
                     self.see(News::Reply(token, reply));
                 }
+                Effect::Notice(notice) => self.notices.push(notice),
                 Effect::Append {
                     append_id,
                     records,

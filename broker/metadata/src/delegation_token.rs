@@ -28,7 +28,14 @@ impl DelegationToken {
         self.expires.min(self.expires_max) < now
     }
 
-    /// Whether a principal may renew the token, and let it expire.
+    /// Whether a principal may list the token without an ACL, and selects it as a filter
+    /// (`TokenInformation.ownerOrRenewer`).
+    pub fn concerns(&self, principal: &Principal) -> bool {
+        self.requester == *principal || self.may_be_renewed_by(principal)
+    }
+
+    /// Whether a principal may renew the token, and let it expire. As in Kafka, having requested the
+    /// token is not enough.
     pub(crate) fn may_be_renewed_by(&self, principal: &Principal) -> bool {
         self.owner == *principal || self.renewers.contains(principal)
     }

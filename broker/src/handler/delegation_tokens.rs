@@ -192,12 +192,9 @@ fn described(
         let owners = owners.map(|one| principal(&one.principal_type, &one.principal_name));
         owners.collect::<Vec<_>>()
     });
-    let concerns = |token: &DelegationToken, principal: &Principal| {
-        token.owner == *principal || token.renewers.contains(principal)
-    };
     let is_wanted = |token: &DelegationToken| {
         let owners = owners.as_ref();
-        owners.is_none_or(|owners| owners.iter().any(|owner| concerns(token, owner)))
+        owners.is_none_or(|owners| owners.iter().any(|owner| token.concerns(owner)))
     };
     let may_see = |id: &str, token: &DelegationToken| {
         let owner = token.owner.to_string();
@@ -209,7 +206,7 @@ fn described(
             resource_type,
             name,
         });
-        concerns(token, &client.rights.client.session.principal)
+        token.concerns(&client.rights.client.session.principal)
             || client.rights.shows(Operation::Describe, token_itself)
             || client.rights.shows(Operation::DescribeTokens, of_owner)
     };

@@ -2,6 +2,7 @@
 
 mod admin;
 mod console;
+mod delegation;
 mod logins;
 mod replays;
 mod scram;

@@ -17,6 +17,7 @@ mod producer_ids;
 pub(crate) mod removal;
 pub(crate) mod requests;
 pub(crate) mod unclean;
+mod warnings;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -64,6 +65,7 @@ pub(crate) struct Controller {
     news: Rc<News>,
     /// Limits log lines about topics that were not created on first use.
     not_created: LogLimit,
+    pub(crate) warnings: warnings::Warnings,
 }
 
 /// Wakes the task that applies changes.
@@ -98,6 +100,7 @@ impl Controller {
             advanced: Notify::new(),
             news,
             not_created: LogLimit::default(),
+            warnings: warnings::Warnings::default(),
         }
     }
 

@@ -10,11 +10,13 @@ use klamm_model::record_batch::{Compression, TimestampType};
 use crate::layers::BrokerLayers;
 use crate::setting::{ConfigError, Value};
 
+mod obsolete;
 mod remote;
 mod table;
 mod tables;
 mod throttled;
 
+pub use obsolete::{OBSOLETE_SETTINGS, obsolete};
 pub use remote::{RemoteConfig, RemoteRefusal};
 pub use table::TOPIC_SETTINGS;
 pub use tables::TableSettings;

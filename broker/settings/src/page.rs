@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use klamm_metadata::setting::{Effect, Setting, Standing, Table, Unit};
+use klamm_metadata::topic_config::OBSOLETE_SETTINGS;
 use klamm_metadata::{CLIENT_METRICS_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS};
 
 use super::table::PARTS;
@@ -41,6 +42,14 @@ change at once.
 `___`.
 ";
 
+const OBSOLETE: &str = "\
+Unlike Kafka 4, Klamm accepts these settings, so that MirrorMaker can create the topics of Kafka 3
+and Confluent. They are not stored, and the controller logs a warning.
+
+| Name | Why it has no effect |
+|---|---|
+";
+
 /// The whole page.
 pub fn settings_page() -> String {
     let mut page = HEAD.to_owned();
@@ -59,7 +68,16 @@ pub fn settings_page() -> String {
         heading(&mut page, title);
         resource(&mut page, table_of);
     }
+    obsolete(&mut page);
     page
+}
+
+fn obsolete(page: &mut String) {
+    heading(page, "Obsolete settings of a topic");
+    page.push_str(OBSOLETE);
+    for (name, reason) in OBSOLETE_SETTINGS {
+        let _ = writeln!(page, "| `{name}` | {reason} |");
+    }
 }
 
 fn heading(page: &mut String, title: &str) {

@@ -67,6 +67,15 @@ fn every_setting_of_kafka_4_4_is_known() {
 }
 
 #[test]
+fn settings_of_kafka_3_that_kafka_4_has_removed_do_not_prevent_the_start() {
+    let names = include_str!("tests/kafka-3-removed-settings.txt");
+    assert!(names.lines().count() > 40);
+    for name in names.lines() {
+        assert_eq!(load(&[(name, "1")]).err(), None, "{name}");
+    }
+}
+
+#[test]
 fn without_settings_the_broker_only_serves_this_machine() {
     let config = BrokerConfig::of_defaults();
     assert_eq!(

@@ -37,12 +37,7 @@ pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {
         });
         let results = refusal::of_alterations(decided.await, &resources);
         if !request.validate_only {
-            refusal::warn_without_effect(
-                &controller.shard.config(),
-                &results,
-                &resources,
-                |(key, _)| Some(key),
-            );
+            refusal::warn_without_effect(&controller, &results, &resources, |(key, _)| Some(key));
             permissions::report_alterations(&rights, &resources, &results, |(key, _)| key);
         }
         let responses = results

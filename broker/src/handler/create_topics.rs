@@ -2,7 +2,7 @@
 
 use klamm_data_plane::shard::lost_cluster;
 use klamm_metadata::acl::{Operation, Resource};
-use klamm_metadata::controller::{CreatedTopic, METADATA_TOPIC};
+use klamm_metadata::controller::{CreateReply, CreatedTopic, METADATA_TOPIC};
 use klamm_metadata::{ConfigEntry, NewTopic, Refusal};
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
@@ -14,8 +14,8 @@ use klamm_protocol::messages::{TopicName, text_of, uuid_of};
 
 use super::{permissions, refusal};
 use crate::access::Rights;
-use crate::controller::change_topics;
 use crate::controller::requests::{await_founders, await_leaders};
+use crate::controller::{Controller, change_topics};
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
@@ -34,6 +34,7 @@ pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
         let mut results: Vec<_> = match decided.await {
             Ok(outcomes) => {
                 if !request.validate_only {
+                    warn(&controller, &topics, &outcomes);
                     let created = outcomes.iter().filter(|(_, outcome)| outcome.is_ok());
                     let created: Vec<_> = created.map(|(name, _)| name.clone()).collect();
                     await_leaders(&controller, &created).await;
@@ -63,6 +64,16 @@ pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
         }));
         CreateTopicsResponse::default().with_topics(results)
     });
+}
+
+fn warn(controller: &Controller, topics: &[NewTopic], outcomes: &CreateReply) {
+    let (warnings, now) = (&controller.warnings, controller.shard.clock.now());
+    warnings.of_refusals(outcomes, now);
+    for topic in topics {
+        for (setting, _) in &topic.configs {
+            warnings.of_setting(&topic.name, setting, now);
+        }
+    }
 }
 
 /// Checks whether the client may create a topic. Nobody may use the name of the metadata log, so the

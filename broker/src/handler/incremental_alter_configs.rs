@@ -43,7 +43,7 @@ pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {
         });
         let results = refusal::of_alterations(decided.await, &resources);
         if !request.validate_only {
-            refusal::warn_without_effect(&broker.shard.config(), &results, &resources, |change| {
+            refusal::warn_without_effect(&broker.controller, &results, &resources, |change| {
                 change.value.is_some().then_some(&change.key)
             });
             permissions::report_alterations(&rights, &resources, &results, |change| &change.key);

@@ -4,8 +4,8 @@ use klamm_metadata::controller::{AlterReply, AlterResource};
 use klamm_metadata::{Refusal, ResourceKind};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
-use klamm_settings::BrokerConfig;
 
+use crate::controller::Controller;
 use crate::controller::requests::NO_CONTROLLER;
 
 /// The error code of a refusal, and the text that tools show.
@@ -77,18 +77,24 @@ pub(crate) fn done<'a, C>(
     })
 }
 
-/// Warns of broker settings that were accepted but have no effect, as at startup. `set_by` returns
+/// Warns of settings of brokers and topics that were accepted but have no effect. `set_by` returns
 /// the setting to which a change gives a value, if it does.
 pub(crate) fn warn_without_effect<C>(
-    config: &BrokerConfig,
+    controller: &Controller,
     altered: &[Altered],
     resources: &[AlterResource<C>],
     set_by: impl Fn(&C) -> Option<&str>,
 ) {
-    let done = done(resources, altered);
-    let brokers = done.filter(|resource| resource.kind == ResourceKind::Broker as i8);
-    let set = brokers.flat_map(|resource| resource.changes.iter().filter_map(&set_by));
-    for warning in set.filter_map(|name| config.why_without_effect(name)) {
-        tracing::warn!("{warning}");
+    let (config, now) = (controller.shard.config(), controller.shard.clock.now());
+    for resource in done(resources, altered) {
+        for name in resource.changes.iter().filter_map(&set_by) {
+            if resource.kind == ResourceKind::Topic as i8 {
+                controller.warnings.of_setting(&resource.name, name, now);
+            } else if resource.kind == ResourceKind::Broker as i8
+                && let Some(warning) = config.why_without_effect(name)
+            {
+                tracing::warn!("{warning}");
+            }
+        }
     }
 }

@@ -245,3 +245,32 @@ fn a_time_setting_can_be_never() {
     broker.assert_no_errors();
     broker.stop();
 }
+
+#[test]
+fn obsolete_settings_of_topics_and_refused_creations_are_logged() {
+    const TOPIC: i8 = 2;
+    const INVALID_CONFIG: i16 = 40;
+    let dir = TempDir::new();
+    let broker = Broker::start(&dir, &[]);
+    let mut client = broker.client();
+    client.create_topic("mirrored", &[("message.format.version", "2.8")]);
+    let line = broker.says("a setting of a topic has no effect");
+    assert!(
+        line.contains("mirrored") && line.contains("message.format.version"),
+        "{line}"
+    );
+    let setting = "message.downconversion.enable";
+    assert_eq!(client.alter(TOPIC, "mirrored", setting, Some("false")), 0);
+    broker.says(setting);
+
+    // Many programs create their topics at each start, which is not worth a line.
+    assert_ne!(client.try_create_topic("mirrored", 1, &[]).0, 0);
+    let (code, _) = client.try_create_topic("misspelt", 1, &[("retension.ms", "1")]);
+    assert_eq!(code, INVALID_CONFIG);
+    let line = broker.says("the creation of a topic is refused");
+    assert!(
+        line.contains("misspelt") && line.contains("retension.ms"),
+        "{line}"
+    );
+    broker.stop();
+}

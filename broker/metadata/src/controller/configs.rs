@@ -12,7 +12,7 @@ use crate::layers::BrokerLayers;
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::setting::{CONNECTION_LIMITS, ConfigError, Kind, Problem, Setting, Value};
-use crate::topic_config::{Configs, TOPIC_SETTINGS};
+use crate::topic_config::{Configs, TOPIC_SETTINGS, obsolete};
 
 /// The requested changes of one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +98,10 @@ impl Controller<'_> {
                 None => continue,
                 Some(2..) => Err(Refusal::DuplicateResource),
                 Some(_) => self.resource(*kind, name).and_then(|resource| {
-                    let wanted = configs(&resource, changes)?;
+                    let mut wanted = configs(&resource, changes)?;
+                    if resource.kind == ResourceKind::Topic {
+                        wanted.retain(|key, _| obsolete(key).is_none());
+                    }
                     self.check(&resource, &wanted, &records)?;
                     self.check_exists(&resource)?;
                     if resource.kind == ResourceKind::Topic {

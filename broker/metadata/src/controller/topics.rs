@@ -11,7 +11,7 @@ use crate::placement::Placement;
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::setting::ConfigError;
-use crate::topic_config::Configs;
+use crate::topic_config::{Configs, obsolete};
 
 /// The topic whose leaders coordinate transactions.
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
@@ -253,7 +253,8 @@ impl Controller<'_> {
         records: &mut Vec<MetadataRecord>,
     ) -> Result<CreatedTopic, Refusal> {
         let name = self.check_name(&topic.name)?;
-        let configs = non_null(&topic.configs)?;
+        let mut configs = non_null(&topic.configs)?;
+        configs.retain(|key, _| obsolete(key).is_none());
         let config = self.topic_defaults.with(&configs);
         // A topic with an id is being restored, and had these settings before. They may contradict
         // the defaults of this cluster, but without the topic, its archive would be removed.

@@ -102,6 +102,7 @@ pub(super) const ROWS: &[Setting] = &[
     absent("leader.imbalance.check.interval.seconds", LEADERS),
     absent("leader.imbalance.per.broker.percentage", LEADERS),
     absent("unclean.leader.election.interval.ms", LEADERS),
+    absent("eligible.leader.replicas.enable", LEADERS),
     absent("controlled.shutdown.*", LEADERS),
     absent("request.timeout.ms", OTHER_BROKERS),
     absent("socket.connection.setup.timeout.ms", OTHER_BROKERS),

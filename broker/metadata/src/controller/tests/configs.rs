@@ -1,7 +1,7 @@
 //! Tests AlterConfigs, IncrementalAlterConfigs and DescribeConfigs.
 
 use super::super::*;
-use super::{World, told};
+use super::{World, configs, told};
 use crate::image::{ConfigResource, ResourceKind};
 
 const TOPIC: i8 = 2;
@@ -35,6 +35,43 @@ fn with_topic() -> World {
     let mut world = World::new();
     assert!(world.create(NewTopic::with_defaults("t1")).is_ok());
     world
+}
+
+#[test]
+fn obsolete_topic_settings_are_accepted_and_not_stored() {
+    let pair = |key: &str, value: &str| (key.to_owned(), Some(value.to_owned()));
+    for (key, value) in [
+        ("message.format.version", "2.8-IV1"),
+        ("message.downconversion.enable", "false"),
+        ("message.timestamp.difference.max.ms", "1000"),
+        ("confluent.tier.enable", "false"),
+    ] {
+        let mut world = World::new();
+        let check = |world: &World, policy| {
+            let stored = world.image.configs(ResourceKind::Topic, "t");
+            assert_eq!(*stored, configs(&[("cleanup.policy", policy)]), "{key}");
+        };
+        let created = world.create(NewTopic {
+            configs: vec![pair(key, value), pair("cleanup.policy", "compact")],
+            ..NewTopic::with_defaults("t")
+        });
+        assert_eq!(told(created).0, 0, "{key}");
+        check(&world, "compact");
+
+        let policy = change("cleanup.policy", SET, Some("delete"));
+        let changes = [change(key, SET, Some(value)), policy];
+        assert_eq!(alter(&mut world, TOPIC, "t", &changes).0, 0, "{key}");
+        check(&world, "delete");
+
+        let resource = AlterResource {
+            kind: TOPIC,
+            name: "t".to_owned(),
+            changes: vec![pair(key, value), pair("cleanup.policy", "compact")],
+        };
+        let mut reply = world.with(|c| c.alter_configs(&[resource], false));
+        assert_eq!(told(reply.remove(0).2).0, 0, "{key}");
+        check(&world, "compact");
+    }
 }
 
 #[test]

@@ -1,0 +1,58 @@
+//! Warnings about requests for topics. Tools often hide what the controller answers, and repeat
+//! their requests for ever.
+
+use std::time::Duration;
+
+use klamm_data_plane::log_limit::LogLimits;
+use klamm_metadata::Refusal;
+use klamm_metadata::controller::CreateReply;
+use klamm_metadata::topic_config::obsolete;
+use klamm_model::Instant;
+
+/// See the [module](self).
+pub(crate) struct Warnings {
+    /// By topic.
+    refusals: LogLimits,
+    /// By setting.
+    settings: LogLimits,
+}
+
+impl Default for Warnings {
+    fn default() -> Self {
+        let limits = || LogLimits::once_per(Duration::from_secs(60));
+        Self {
+            refusals: limits(),
+            settings: limits(),
+        }
+    }
+}
+
+impl Warnings {
+    /// Warns of topics that CreateTopics has refused. A producer may create them with the defaults
+    /// instead.
+    pub(crate) fn of_refusals(&self, outcomes: &CreateReply, now: Instant) {
+        for (topic, outcome) in outcomes {
+            if let Err(refusal) = outcome
+                && !matches!(refusal, Refusal::TopicExists(_))
+                && let Some(times) = self.refusals.count(topic, now)
+            {
+                let refusal = refusal.to_string();
+                tracing::warn!(topic, times, refusal, "the creation of a topic is refused");
+            }
+        }
+    }
+
+    /// Warns if a setting that a topic was given is obsolete.
+    pub(crate) fn of_setting(&self, topic: &str, setting: &str, now: Instant) {
+        if let Some((pattern, reason)) = obsolete(setting)
+            && let Some(times) = self.settings.count(pattern, now)
+        {
+            tracing::warn!(
+                topic,
+                setting,
+                times,
+                "a setting of a topic has no effect: {reason}"
+            );
+        }
+    }
+}

@@ -305,6 +305,8 @@ impl Peers {
         // The broker sends its list of unfit replicas again, unless its version does not know that
         // message.
         self.fitness.replace(broker, UnfitReplicas::new());
+        // It also sends the partitions that it leads. After a restart, the earlier ones are missing.
+        self.leaders.borrow_mut().note_resigned_all(broker);
         if self.is_alive(broker) {
             self.lost.borrow_mut().remove(&broker);
         }
@@ -360,6 +362,11 @@ impl Peers {
     /// The leader of a partition, as far as this broker knows.
     pub fn leader(&self, group: Group) -> Option<Leader> {
         self.leaders.borrow().of(group)
+    }
+
+    /// Whether the [last known leader](Self::leader) of a partition no longer leads it.
+    pub fn has_resigned(&self, group: Group) -> bool {
+        self.leaders.borrow().has_resigned(group)
     }
 
     /// The broker that leads the metadata, as far as this broker knows.

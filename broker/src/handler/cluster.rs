@@ -99,7 +99,7 @@ fn listener_of<'a>(broker: &'a BrokerImage, used: &ListenerAddress) -> Option<(&
     Some((&address.host, address.port))
 }
 
-/// The leader of a partition, if that broker is reached.
+/// The leader of a partition, if that broker is reached and has not resigned.
 pub(crate) fn leader_of(
     shard: &Shard,
     topic_id: TopicId,
@@ -111,7 +111,7 @@ pub(crate) fn leader_of(
     };
     let leader = shard.peers.leader(group)?;
     let is_serving = shard.peers.is_serving(leader.broker, group);
-    is_serving.then_some(leader)
+    (is_serving && !shard.peers.has_resigned(group)).then_some(leader)
 }
 
 /// The leader to name to a client that this broker has refused. Never this broker itself, unless it

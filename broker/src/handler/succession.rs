@@ -54,7 +54,7 @@ fn lacks_leader(shard: &Shard, topic: &TopicImage, index: PartitionIndex) -> boo
         |broker: &_| peers.is_reached_both_ways(*broker) && peers.is_serving(*broker, group);
     let is_led = match peers.leader(group) {
         Some(leader) if leader.broker == shard.node_id => cluster::leads(shard, group),
-        Some(leader) => is_there(&leader.broker),
+        Some(leader) => is_there(&leader.broker) && !peers.has_resigned(group),
         None => false,
     };
     !is_led && partition.broker_ids().filter(is_there).count() > partition.replicas.len() / 2

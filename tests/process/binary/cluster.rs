@@ -20,6 +20,7 @@ mod metrics;
 mod moves;
 mod nearby;
 mod operating;
+mod pairs;
 mod refusals;
 mod removal;
 mod replays;

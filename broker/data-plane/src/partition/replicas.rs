@@ -15,8 +15,20 @@ use super::in_sync::{Change, Follower, View};
 pub struct Led {
     pub(crate) group: GroupId,
     pub(crate) epoch: LeaderEpoch,
-    /// Brokers whose replicas are in sync, including the leader's.
+    /// Brokers whose replicas are in sync, including the leader's. Empty if it has resigned.
     pub(crate) in_sync: Vec<BrokerId>,
+}
+
+impl Led {
+    /// The announcement that the leader of `epoch` no longer leads.
+    pub(crate) fn resigned(group: GroupId, epoch: LeaderEpoch) -> Self {
+        let in_sync = Vec::new();
+        Self {
+            group,
+            epoch,
+            in_sync,
+        }
+    }
 }
 
 impl Partition {

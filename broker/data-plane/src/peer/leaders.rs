@@ -2,6 +2,9 @@
 //!
 //! Replicas elect their leaders themselves. The winner tells all brokers, which accept the highest
 //! epoch. Only the leader knows which replicas are in sync, and reports every change.
+//!
+//! A leader that has stepped down without a successor reports that no replica is in sync, not even
+//! its own. Its epoch and its last in-sync replicas stay known: they have the acknowledged records.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,11 +32,13 @@ pub(super) struct Leaders {
 struct Known {
     leader: Leader,
     in_sync: Rc<[BrokerId]>,
+    /// Whether the broker no longer leads, and no successor is known.
+    has_resigned: bool,
 }
 
 impl Leaders {
-    /// Saves a broker's report that it leads a partition. Returns `false` if that was known, or is
-    /// outdated.
+    /// Saves a broker's report that it leads a partition, or has resigned. Returns `false` if that
+    /// was known, or is outdated.
     pub(super) fn note_leader(&mut self, broker: BrokerId, led: &Led) -> bool {
         let Led {
             group,
@@ -41,16 +46,42 @@ impl Leaders {
             ref in_sync,
         } = *led;
         let leader = Leader { broker, epoch };
-        if let Some(known) = self.known.get(&group) {
+        let has_resigned = in_sync.is_empty();
+        let mut is_news = false;
+        if let Some(known) = self.known.get_mut(&group) {
+            // The epoch does not matter here: a broker that has lost its log starts with lower ones.
+            if known.leader.broker == broker {
+                is_news = std::mem::replace(&mut known.has_resigned, has_resigned) != has_resigned;
+            }
             let is_same = known.leader == leader;
             let is_older = known.leader.epoch >= epoch && !is_same;
             if is_older || is_same && *known.in_sync == **in_sync {
-                return false;
+                return is_news;
             }
         }
-        let in_sync = in_sync.as_slice().into();
-        self.known.insert(group, Known { leader, in_sync });
+        if has_resigned {
+            return is_news;
+        }
+        let known = Known {
+            leader,
+            in_sync: in_sync.as_slice().into(),
+            has_resigned,
+        };
+        self.known.insert(group, known);
         true
+    }
+
+    /// Assumes that a broker leads nothing, until it reports otherwise.
+    pub(super) fn note_resigned_all(&mut self, broker: BrokerId) {
+        let led = self.known.values_mut();
+        let led = led.filter(|known| known.leader.broker == broker);
+        led.for_each(|known| known.has_resigned = true);
+    }
+
+    pub(super) fn has_resigned(&self, group: Group) -> bool {
+        self.known
+            .get(&group)
+            .is_some_and(|known| known.has_resigned)
     }
 
     pub(super) fn of(&self, group: Group) -> Option<Leader> {
@@ -67,14 +98,20 @@ impl Leaders {
         self.known.retain(|group, _| group.topic_id != topic_id);
     }
 
-    /// The partitions that a broker leads.
+    /// The reports that tell another broker which partitions this one leads, or has led last.
     pub(super) fn led_by(&self, broker: BrokerId) -> Vec<Led> {
         let led = self.known.iter();
         let led = led.filter(|(_, known)| known.leader.broker == broker);
-        let led = led.map(|(group, known)| Led {
-            group: *group,
-            epoch: known.leader.epoch,
-            in_sync: known.in_sync.to_vec(),
+        let led = led.flat_map(|(group, known)| {
+            let (group, epoch) = (*group, known.leader.epoch);
+            let in_sync = known.in_sync.to_vec();
+            let resignation = known.has_resigned.then(|| Led::resigned(group, epoch));
+            std::iter::once(Led {
+                group,
+                epoch,
+                in_sync,
+            })
+            .chain(resignation)
         });
         led.collect()
     }
@@ -114,6 +151,34 @@ mod tests {
         assert_eq!(leaders.led_by(BrokerId(2)), [led(5, &[2])]);
         leaders.forget_topic(GROUP.topic_id);
         assert_eq!(leaders.of(GROUP), None);
+    }
+
+    #[test]
+    fn a_resignation_lasts_until_the_next_leader_and_keeps_the_in_sync_set() {
+        let mut leaders = Leaders::default();
+        leaders.note_leader(BrokerId(1), &led(4, &[1, 2]));
+        assert!(!leaders.note_leader(BrokerId(2), &led(3, &[])), "too late");
+        assert!(!leaders.has_resigned(GROUP));
+        assert!(leaders.note_leader(BrokerId(1), &led(4, &[])));
+        assert!(!leaders.note_leader(BrokerId(1), &led(4, &[])));
+        assert!(leaders.has_resigned(GROUP));
+        assert_eq!(leaders.led_by(BrokerId(1)), [led(4, &[1, 2]), led(4, &[])]);
+        assert!(leaders.note_leader(BrokerId(2), &led(5, &[2])));
+        assert!(!leaders.has_resigned(GROUP));
+    }
+
+    #[test]
+    fn a_broker_that_connects_again_leads_only_what_it_reports_again() {
+        for epoch in [1, 4, 5] {
+            let mut leaders = Leaders::default();
+            leaders.note_leader(BrokerId(1), &led(4, &[1]));
+            leaders.note_resigned_all(BrokerId(2));
+            assert!(!leaders.has_resigned(GROUP));
+            leaders.note_resigned_all(BrokerId(1));
+            assert!(leaders.has_resigned(GROUP));
+            assert!(leaders.note_leader(BrokerId(1), &led(epoch, &[1])));
+            assert!(!leaders.has_resigned(GROUP));
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@
 //!            1 B (1: only one of the two brokers encrypts)
 //! message    1 B (1), topic id 16 B, partition 4 B, envelope as in `klamm_replication::frame`
 //! leaders    1 B (2), count 4 B, each: topic id 16 B, partition 4 B, leader epoch 4 B,
-//!            count of in-sync brokers 4 B, each: broker 4 B;
+//!            count of in-sync brokers 4 B (0: the leader has resigned), each: broker 4 B;
 //!            an empty list is a keepalive
 //! request    1 B (3), number 8 B, a request as in `request`
 //! reply      1 B (4), number 8 B, an answer as in `request`

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::health::{Health, Phase};
 use crate::partition::Partition;
+use crate::partition::replicas::Led;
 use crate::peer::{Leader, Unfit};
 use crate::shard::{Shard, hosting};
 
@@ -19,6 +20,8 @@ pub fn review(shard: &Rc<Shard>) {
     let (now, alive) = (shard.clock.now(), shard.peers.alive());
     let mut changed = Vec::new();
     let (mut left, mut came) = (0, 0);
+    // After a handover or a short election, clients should hear of the successor, not of a gap.
+    let are_successors_late = !shard.peers.expects_leaders(now);
     for partition in shard.partitions() {
         let group = partition.group();
         let review =
@@ -31,6 +34,8 @@ pub fn review(shard: &Rc<Shard>) {
             left += change.left;
             came += change.came;
             changed.push(led);
+        } else if are_successors_late {
+            changed.extend(resignation(shard, &partition));
         }
     }
     if changed.is_empty() {
@@ -46,6 +51,16 @@ pub fn review(shard: &Rc<Shard>) {
     shard.counters().in_sync_came.add(came as u64);
     shard.peers.lead(changed);
     shard.peers.flush();
+}
+
+/// The announcement for a partition that this broker no longer leads, while the others think so.
+fn resignation(shard: &Shard, partition: &Partition) -> Option<Led> {
+    let group = partition.group();
+    let Leader { broker, epoch } = shard.peers.leader(group)?;
+    let is_due = broker == shard.node_id
+        && !partition.driver().is_leader()
+        && !shard.peers.has_resigned(group);
+    is_due.then(|| Led::resigned(group, epoch))
 }
 
 /// How often to check whether all replicas have caught up, at first and later. A replica that cannot

@@ -118,7 +118,9 @@ impl PartitionState {
             true => shard
                 .hosted(group)
                 .is_some_and(|partition| partition.driver().is_leader()),
-            false => shard.peers.is_serving(leader.broker, group),
+            false => {
+                shard.peers.is_serving(leader.broker, group) && !shard.peers.has_resigned(group)
+            }
         };
         match leads {
             true => Self {

@@ -17,7 +17,7 @@ mod producer_ids;
 pub(crate) mod removal;
 pub(crate) mod requests;
 pub(crate) mod unclean;
-mod warnings;
+pub(crate) mod warnings;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,9 +1,9 @@
-//! `klamm reassign`: moves a topic to other brokers, or changes its replication factor.
+//! `klamm reassign`: moves a topic to other brokers, or changes replication factors.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
 use ureq::http::Method;
 
@@ -16,7 +16,7 @@ use crate::output::{Column, Printer};
 
 /// `klamm reassign`.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, group(ArgGroup::new("chosen").args(["topic", "from_factor"])))]
 pub struct Reassign {
     /// The topic to move. One that is called `list` or `cancel` goes last, after `--`
     topic: Option<String>,
@@ -29,10 +29,13 @@ pub struct Reassign {
     )]
     to: Vec<u32>,
     /// Give each partition this many replicas
-    #[arg(long, value_name = "N", requires = "topic", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", requires = "chosen", value_parser = clap::value_parser!(u16).range(1..))]
     factor: Option<u16>,
+    /// Instead of one topic, change all partitions that have this many replicas
+    #[arg(long, value_name = "N", requires = "factor", conflicts_with = "to", value_parser = clap::value_parser!(u16).range(1..))]
+    from_factor: Option<u16>,
     /// A file in the JSON format of kafka-reassign-partitions.sh, or - for standard input
-    #[arg(long, value_name = "FILE", conflicts_with = "topic")]
+    #[arg(long, value_name = "FILE", conflicts_with = "chosen")]
     file: Option<PathBuf>,
     #[command(flatten)]
     wait: Wait,
@@ -44,6 +47,7 @@ pub struct Reassign {
 
 const EXAMPLES: &str = "Examples:\n  \
     klamm reassign orders --factor 3\n  \
+    klamm reassign --from-factor 2 --factor 3\n  \
     klamm reassign orders --to 4,5,6\n  \
     klamm reassign --file plan.json --no-wait\n  \
     klamm reassign list\n  \
@@ -86,6 +90,9 @@ impl Reassign {
         let (admin, printer) = (&self.admin, &mut Printer::new(self.admin.options.output));
         let usage = |text: &str| Err(CliError::Usage(text.to_owned()));
         match (&self.action, &self.topic, &self.file) {
+            (Some(_), ..) if self.from_factor.is_some() => {
+                usage("`list` and `cancel` take no --from-factor")
+            }
             (Some(Action::List), None, None) => list(printer, &admin.query(PATH)?),
             (Some(Action::Cancel { topic }), None, None) => {
                 let query = topic.as_ref().map(|name| format!("?topic={name}"));
@@ -107,7 +114,13 @@ impl Reassign {
                 })?;
                 self.start(printer, &plan)
             }
-            (None, None, None) => usage("name a topic, a --file, `list` or `cancel`"),
+            (None, None, None) if self.from_factor.is_some() => {
+                let request = json!({"from_factor": self.from_factor, "factor": self.factor});
+                self.start(printer, &request)
+            }
+            (None, None, None) => {
+                usage("name a topic, --from-factor, a --file, `list` or `cancel`")
+            }
         }
     }
 
@@ -122,7 +135,7 @@ impl Reassign {
         request
     }
 
-    /// Starts a reassignment, and waits for the partitions of the topics that it names.
+    /// Starts a reassignment, and waits for the partitions that it concerns.
     fn start(&self, printer: &mut Printer, request: &Value) -> Result<(), CliError> {
         let state = self
             .admin
@@ -130,7 +143,10 @@ impl Reassign {
         let named = items(&request["partitions"]).iter().chain([request]);
         let topics: BTreeSet<_> = named.filter_map(|one| one["topic"].as_str()).collect();
         let judge = |state: &Value| {
-            let is_ours = |one: &&Value| one["topic"].as_str().is_some_and(|t| topics.contains(t));
+            let is_ours = |one: &&Value| match self.from_factor {
+                Some(factor) => items(&one["from"]).len() == usize::from(factor),
+                None => one["topic"].as_str().is_some_and(|t| topics.contains(t)),
+            };
             let ours: Vec<_> = items(&state["reassignments"])
                 .iter()
                 .filter(is_ours)

@@ -227,6 +227,11 @@ impl Create {
             settings: &settings,
         });
         let answers = topics::create(cluster, &new.collect::<Vec<_>>())?;
+        if self.replication == Some(2) && answers.iter().any(Result::is_ok) {
+            note(
+                "in Klamm, a partition with two replicas stops while either broker is down: use 3",
+            );
+        }
         let forgive = self
             .if_not_exists
             .then_some((RDKafkaErrorCode::TopicAlreadyExists, "existed already"));

@@ -56,6 +56,13 @@ pub enum Command {
         /// The number of replicas; `None` keeps it.
         factor: Option<usize>,
     },
+    /// Changes the replication factor of all partitions that have a certain one.
+    Resize {
+        /// Their number of replicas.
+        from: usize,
+        /// The new number.
+        to: usize,
+    },
     /// Gives partitions exactly these replicas.
     Assign(Vec<Reassignment>),
     /// Cancels the reassignments of a topic, or of all topics.
@@ -119,6 +126,7 @@ impl Command {
                 brokers,
                 factor,
             } => reassigning::place(cluster, topic, brokers.as_deref(), *factor),
+            Self::Resize { from, to } => reassigning::resize(cluster, *from, *to),
             Self::Assign(requests) => reassigning::assign(cluster, requests),
             Self::Cancel(topic) => reassigning::cancel(cluster, topic.as_deref()),
         }
@@ -130,7 +138,9 @@ impl Command {
             Self::SetDuty { broker, .. } | Self::Remove { broker, .. } => Query::Broker(*broker),
             Self::Balance(_) => Query::Balance,
             Self::Finalize => Query::Version,
-            Self::Place { .. } | Self::Assign(_) | Self::Cancel(_) => Query::Reassignments,
+            Self::Place { .. } | Self::Resize { .. } | Self::Assign(_) | Self::Cancel(_) => {
+                Query::Reassignments
+            }
         }
     }
 }

@@ -64,7 +64,29 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
         );
         Reason::new(Code::VoteNeeded, text)
     });
-    outdated.into_iter().chain(pending).chain(votes).collect()
+    let notes = outdated.into_iter().chain(pending).chain(votes);
+    notes.chain(two_replicas(cluster)).collect()
+}
+
+/// A majority of two is both, so these partitions are down twice as often as those with one replica.
+/// In Kafka they survive the loss of a broker, and MirrorMaker creates them by default.
+fn two_replicas(cluster: &Cluster<'_>) -> Option<Reason> {
+    let pairs = cluster.partitions.iter();
+    let pairs = pairs.filter(|partition| partition.image.target().count() == 2);
+    let mut topics: Vec<_> = pairs.map(|partition| &partition.topic.name).collect();
+    topics.dedup();
+    topics.sort_by_key(|name| name.is_internal());
+    let first = match cluster.ids(|broker| !cluster.is_vacated(broker.id)).len() {
+        ..3 => "add a third broker, then ",
+        _ => "",
+    };
+    let text = format!(
+        "{} with two replicas {} while either broker is down ({}): {first}run `klamm reassign --from-factor 2 --factor 3`",
+        count(topics.len(), "topic"),
+        by_number(topics.len(), "stops", "stop"),
+        list(&topics),
+    );
+    (!topics.is_empty()).then(|| Reason::new(Code::TwoReplicas, text))
 }
 
 fn began(cluster: &Cluster<'_>, reason: Reason, ago: Duration) -> Reason {

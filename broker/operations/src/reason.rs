@@ -75,6 +75,8 @@ codes! {
     NotFinalized = "not_finalized",
     /// The replicas for a partition are not valid.
     InvalidAssignment = "invalid_assignment",
+    /// Partitions have two replicas, so they stop while either broker is down.
+    TwoReplicas = "two_replicas",
 }
 
 /// One problem, with what to do about it.

@@ -317,7 +317,9 @@ async fn create_on_first_use(
         })
         .collect();
     let decided = change(controller, |decider| decider.create_topics(&topics, false));
-    for (topic, outcome) in decided.await? {
+    let outcomes = decided.await?;
+    super::warnings::of_two_replicas(&outcomes);
+    for (topic, outcome) in outcomes {
         // As with Kafka, clients only learn that the topic does not exist.
         if let Err(refusal) = outcome
             && !matches!(refusal, Refusal::TopicExists(_))

@@ -56,3 +56,18 @@ impl Warnings {
         }
     }
 }
+
+/// Warns of new topics with two replicas, which need both of them.
+pub(crate) fn of_two_replicas(outcomes: &CreateReply) {
+    for (topic, outcome) in outcomes {
+        if outcome
+            .as_ref()
+            .is_ok_and(|created| created.replication_factor == 2)
+        {
+            tracing::warn!(
+                topic,
+                "a new topic has two replicas, so it stops while either broker is down: `klamm reassign --from-factor 2 --factor 3` adds a third"
+            );
+        }
+    }
+}

@@ -15,6 +15,7 @@ use klamm_protocol::messages::{TopicName, text_of, uuid_of};
 use super::{permissions, refusal};
 use crate::access::Rights;
 use crate::controller::requests::{await_founders, await_leaders};
+use crate::controller::warnings::of_two_replicas;
 use crate::controller::{Controller, change_topics};
 use crate::handler::call::Call;
 
@@ -69,6 +70,7 @@ pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
 fn warn(controller: &Controller, topics: &[NewTopic], outcomes: &CreateReply) {
     let (warnings, now) = (&controller.warnings, controller.shard.clock.now());
     warnings.of_refusals(outcomes, now);
+    of_two_replicas(outcomes);
     for topic in topics {
         for (setting, _) in &topic.configs {
             warnings.of_setting(&topic.name, setting, now);

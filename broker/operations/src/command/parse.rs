@@ -75,6 +75,10 @@ fn reassignment(fields: &mut Fields) -> Result<Command, String> {
         fields.optional("version", ("1", |value| (value == 1).then_some(())))?;
         return assignments(partitions).map(Command::Assign);
     }
+    if let Some(from) = fields.optional("from_factor", FACTOR)? {
+        let to = fields.required("factor", FACTOR)?;
+        return Ok(Command::Resize { from, to });
+    }
     let topic = fields.required("topic", TEXT)?;
     let brokers = fields.optional("to", BROKERS)?;
     let factor = fields.optional("factor", FACTOR)?;

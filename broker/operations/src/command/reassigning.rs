@@ -19,16 +19,35 @@ pub(super) fn place(
     factor: Option<usize>,
 ) -> Result<Decided, Rejection> {
     let topic = find_topic(cluster, name)?;
+    place_all(cluster, |one| one.topic.id == topic.id, wanted, factor)
+}
+
+pub(super) fn resize(cluster: &Cluster<'_>, from: usize, to: usize) -> Result<Decided, Rejection> {
+    let is_chosen = |one: &Partition<'_>| one.image.target().count() == from;
+    place_all(cluster, is_chosen, None, Some(to))
+}
+
+fn place_all(
+    cluster: &Cluster<'_>,
+    is_chosen: impl Fn(&Partition<'_>) -> bool,
+    wanted: Option<&[BrokerId]>,
+    factor: Option<usize>,
+) -> Result<Decided, Rejection> {
+    let all = 0..cluster.partitions.len();
+    let chosen: Vec<_> = all
+        .filter(|at| is_chosen(&cluster.partitions[*at]))
+        .collect();
+    if chosen.is_empty() {
+        return Ok(Decided::default());
+    }
     let brokers = match wanted {
         Some(wanted) => check_brokers(cluster, wanted)?,
         None => cluster.ids(|broker| !cluster.is_vacated(broker.id)),
     };
-    let largest = topic
-        .partitions
+    let sizes = chosen
         .iter()
-        .map(|one| one.target().count())
-        .max();
-    let needed = factor.or(largest).unwrap_or(1);
+        .map(|at| cluster.partitions[*at].image.target().count());
+    let needed = factor.or(sizes.max()).unwrap_or(1);
     if needed > brokers.len() {
         let text = format!(
             "{} of each partition cannot be placed on {}: use more brokers, or a lower --factor",
@@ -39,7 +58,7 @@ pub(super) fn place(
     }
     check_reports(cluster)?;
     let wish = Wish {
-        topic: topic.id,
+        partitions: &chosen,
         brokers: &brokers,
         factor,
         spreads: wanted.is_some(),
@@ -52,7 +71,7 @@ pub(super) fn place(
         Rejection::new(Code::NoRoom, text)
     })?;
     let requests = placed.into_iter().map(|(at, replicas)| Reassignment {
-        topic: name.to_owned(),
+        topic: cluster.partitions[at].topic.name.to_string(),
         partition: cluster.partitions[at].index.0,
         replicas: Some(replicas),
     });

@@ -1,41 +1,39 @@
-//! Places one topic on given brokers, or with another replication factor, by copying as little as
-//! possible.
+//! Places a topic, or other partitions that an operator has chosen, on given brokers or with another
+//! replication factor, by copying as little as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_model::{BrokerId, TopicId};
+use klamm_model::BrokerId;
 
 use super::Goal;
 use super::layout::Layout;
 use crate::cluster::Cluster;
 
-/// The new replicas of each partition of a topic, with its position in the cluster's partitions.
+/// The new replicas of each partition, with its position in the cluster's partitions.
 pub(crate) type Placed = Vec<(usize, Vec<BrokerId>)>;
 
-/// What an operator wants for a topic.
+/// What an operator wants for some partitions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wish<'a> {
-    pub(crate) topic: TopicId,
-    /// The brokers that may hold its replicas; at least as many as any partition needs.
+    /// Their positions in the cluster's partitions.
+    pub(crate) partitions: &'a [usize],
+    /// The brokers that may hold their replicas; at least as many as any partition needs.
     pub(crate) brokers: &'a [BrokerId],
     /// The number of replicas; `None` keeps it.
     pub(crate) factor: Option<usize>,
-    /// Whether replicas also move to spread the topic evenly over `brokers`.
+    /// Whether replicas also move to spread the partitions evenly over `brokers`.
     pub(crate) spreads: bool,
 }
 
-/// Places a topic. Fails with the position of a partition that no broker can take.
+/// Places the partitions. Fails with the position of a partition that no broker can take.
 pub(crate) fn place(cluster: &Cluster<'_>, wish: Wish<'_>) -> Result<Placed, usize> {
     let held = BTreeSet::new();
     let mut placing = Placing {
         layout: Layout::of(cluster, &held),
         counts: wish.brokers.iter().map(|id| (*id, 0)).collect(),
     };
-    let all = 0..cluster.partitions.len();
-    let of_topic: Vec<_> = all
-        .filter(|at| cluster.partitions[*at].topic.id == wish.topic)
-        .collect();
-    for at in &of_topic {
+    let chosen = wish.partitions;
+    for at in chosen {
         for broker in &placing.layout.targets[*at] {
             placing
                 .counts
@@ -43,20 +41,20 @@ pub(crate) fn place(cluster: &Cluster<'_>, wish: Wish<'_>) -> Result<Placed, usi
                 .and_modify(|count| *count += 1);
         }
     }
-    for at in of_topic.iter().copied() {
+    for at in chosen.iter().copied() {
         let factor = wish.factor.unwrap_or(placing.layout.targets[at].len());
         placing.resize(at, factor).ok_or(at)?;
     }
     // Each move lowers the sum of the squared counts, so this ends.
-    while wish.spreads && of_topic.iter().filter(|at| placing.spread(**at)).count() > 0 {}
+    while wish.spreads && chosen.iter().filter(|at| placing.spread(**at)).count() > 0 {}
     let targets = &placing.layout.targets;
-    let placed = of_topic.iter().map(|at| (*at, targets[*at].clone()));
+    let placed = chosen.iter().map(|at| (*at, targets[*at].clone()));
     Ok(placed.collect())
 }
 
 struct Placing<'a> {
     layout: Layout<'a>,
-    /// The topic's replicas on each broker that may hold any.
+    /// The replicas of the chosen partitions on each broker that may hold any.
     counts: BTreeMap<BrokerId, usize>,
 }
 
@@ -95,7 +93,7 @@ impl Placing<'_> {
         Some(())
     }
 
-    /// Moves one replica of a partition to a broker with fewer of the topic's, if there is one.
+    /// Moves one replica of a partition to a broker with fewer of the chosen ones, if there is one.
     fn spread(&mut self, at: usize) -> bool {
         let replicas = self.layout.targets[at].iter().copied();
         let pairs = replicas.flat_map(|from| self.candidates(at).map(move |to| (from, to)));

@@ -328,3 +328,33 @@ fn a_decision_expires_when_its_partition_or_a_duty_changes() {
     assert!(!is_valid_after(duty(4, "drains")));
     assert!(!is_valid_after(remove(4, false, false)));
 }
+
+#[test]
+fn one_command_gives_all_partitions_with_two_replicas_a_third() {
+    let raise = || json!({"command": "reassign", "from_factor": 2, "factor": 3});
+    let mut world = World::of("-----");
+    for topic in ["a", "b", "c"] {
+        world.add(topic, &[1, 2], GB);
+    }
+    world.add("c", &[1], GB);
+    world.add("orders", &[1, 2, 3], GB);
+    world.command(raise()).unwrap();
+    assert_eq!(world.targets("a"), [[1, 2, 3]]);
+    assert_eq!(world.targets("b"), [[1, 2, 4]]);
+    assert_eq!(world.targets("c"), [vec![1, 2, 5], vec![1]]);
+    assert_eq!(world.targets("orders"), [[1, 2, 3]]);
+    assert_eq!(world.command(raise()).unwrap().records, []);
+
+    // Each copy would fit by itself.
+    let mut world = World::of("---");
+    world.add("a", &[1, 2], 450 * GB);
+    world.add("b", &[1, 2], 450 * GB);
+    assert_eq!(world.command(raise()).unwrap_err()[0].0, Code::NoRoom);
+
+    let mut world = World::of("--");
+    world.add("a", &[1, 2], GB);
+    assert_eq!(
+        world.command(raise()).unwrap_err()[0].0,
+        Code::TooFewBrokers
+    );
+}

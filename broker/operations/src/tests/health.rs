@@ -243,3 +243,24 @@ fn imbalances_that_no_move_removes_are_explained() {
         "{hints}"
     );
 }
+
+#[test]
+fn topics_with_two_replicas_are_a_note_and_no_problem() {
+    let check = |racks, advice| {
+        let mut world = World::of(racks);
+        world.add("single", &[1], GB);
+        let status = |world: &World| Query::Status.answer(&world.snapshot()).body;
+        assert_eq!(status(&world)["notes"], json!([]));
+        for topic in ["__consumer_offsets", "mirrored", "mirrored"] {
+            world.add(topic, &[1, 2], GB);
+        }
+        let text = format!(
+            "2 topics with two replicas stop while either broker is down (mirrored and __consumer_offsets): {advice} `klamm reassign --from-factor 2 --factor 3`"
+        );
+        let note = json!({"code": "two_replicas", "text": text, "since": null});
+        assert_eq!(status(&world)["notes"], json!([note]));
+        assert_eq!(status(&world)["well"], true);
+    };
+    check("---", "run");
+    check("--", "add a third broker, then run");
+}

@@ -52,3 +52,45 @@ fn no_broker_names_a_leader_that_has_restarted_without_a_majority() {
     cluster.start_one(follower);
     cluster.fill("pair", 1);
 }
+
+#[test]
+fn topics_with_two_replicas_are_named_and_one_command_gives_them_a_third() {
+    let mut cluster = Cluster::start_with(&[("default.replication.factor", "2")]);
+    let created = cluster.run(0, "topic create asked --partitions 3 --replication 2");
+    assert_eq!(created.code, 0, "{}", created.err);
+    assert!(
+        created.err.contains("two replicas stops"),
+        "{}",
+        created.err
+    );
+    eventually("the topic is created on first use", || {
+        let told = cluster.client(0).metadata("used");
+        (told.topics[0].error_code == 0).then_some(())
+    });
+    for topic in ["asked", "used"] {
+        let is_warning =
+            |line: &String| line.contains("a new topic has two replicas") && line.contains(topic);
+        eventually("the controller warns", || {
+            let mut logs = cluster
+                .running()
+                .map(|at| cluster.broker(at).process.lines());
+            logs.any(|log| log.iter().any(is_warning)).then_some(())
+        });
+    }
+    cluster.fill("asked", 1);
+    let status = cluster.run(0, "cluster status").out;
+    assert!(
+        status.contains("note: 2 topics with two replicas"),
+        "{status}"
+    );
+
+    cluster.await_health(0);
+    cluster.out(0, "reassign --from-factor 2 --factor 3");
+    let status = cluster.run(0, "cluster status").out;
+    assert!(!status.contains("two replicas"), "{status}");
+    cluster.await_health(0);
+    cluster.kill(cluster.leader("asked", 0));
+    for topic in ["asked", "used"] {
+        cluster.fill(topic, 1);
+    }
+}

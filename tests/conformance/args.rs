@@ -6,7 +6,7 @@ use crate::security::{Mechanism, Protocol};
 
 pub(crate) const USAGE: &str = "\
 usage: conformance [run|install|list] [options] [FILTER...]
-  FILTER              GROUP or GROUP/PART-OF-A-CHECK; by default, all groups run
+  FILTER              GROUP or GROUP/PART-OF-A-CHECK; by default, all but other projects' suites
   --target TARGET     klamm (default) or kafka; also KLAMM_CONFORMANCE_TARGET
   --security PROTOCOL how clients connect: plaintext (default), ssl, sasl_ssl or sasl_plaintext
   --mechanism NAME    SCRAM-SHA-512 (default), SCRAM-SHA-256 or PLAIN, for sasl_ssl and sasl_plaintext
@@ -54,7 +54,7 @@ pub(crate) enum Command {
 }
 
 /// The options from the command line and the environment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Args {
     pub(crate) command: Command,
     pub(crate) target: Target,

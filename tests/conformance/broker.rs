@@ -34,6 +34,25 @@ pub(crate) const KAFKA_SETTINGS: [(&str, &str); 6] = [
     ("transaction.state.log.min.isr", "1"),
 ];
 
+/// How the brokers of a group differ from the usual ones.
+#[derive(Clone, Copy)]
+pub(crate) struct Setup<'a> {
+    /// Whether they check permissions. Users have them, so this takes a protocol with logins.
+    pub(crate) authorizer: bool,
+    /// Whether the brokers of a cluster advertise the ports of proxies.
+    pub(crate) proxied: bool,
+    /// Further settings, each as `name=value`. `{number}` is the broker's number, counted from 1.
+    pub(crate) settings: &'a [&'a str],
+}
+
+impl Setup<'_> {
+    pub(crate) const PLAIN: Self = Self {
+        authorizer: false,
+        proxied: false,
+        settings: &[],
+    };
+}
+
 /// The broker or cluster under test, with its data. Ports stay the same after a restart.
 pub(crate) struct Broker {
     target: Target,
@@ -51,32 +70,47 @@ struct Node {
 }
 
 impl Broker {
-    /// Starts brokers with an empty data directory in `dir`, and waits until they respond. With an
-    /// authorizer, they check permissions.
+    /// Starts brokers with an empty data directory in `dir`, and waits until they respond.
     pub(crate) fn start(
         args: &Args,
         places: &Places,
         dir: &Path,
-        authorizer: bool,
+        setup: Setup<'_>,
     ) -> Result<Self, String> {
         let data = dir.join("data");
-        let security = Security::prepare(args, dir, authorizer)?;
+        let security = Security::prepare(args, dir, setup.authorizer)?;
         let mut ports = Ports::default();
-        let nodes = match (args.target, args.brokers) {
+        let mut nodes = match (args.target, args.brokers) {
             (Target::Klamm, 1) => {
                 let listeners = Listeners::add(&mut ports, security.protocol);
                 let start = klamm(places, dir, &data, listeners, &security);
                 vec![Node::new(listeners, start, dir.join("broker.log"))]
             }
-            (Target::Klamm, count) => {
-                klamm_cluster(places, dir, &data, count, &security, &mut ports)
-            }
+            (Target::Klamm, count) => klamm_cluster(
+                places,
+                dir,
+                &data,
+                count,
+                &security,
+                setup.proxied,
+                &mut ports,
+            ),
             (Target::Kafka, _) => {
                 let listeners = Listeners::add(&mut ports, security.protocol);
                 let start = kafka(places, dir, &data, listeners, &security, ports.add())?;
                 vec![Node::new(listeners, start, dir.join("broker.log"))]
             }
         };
+        let option = match args.target {
+            Target::Klamm => "--set",
+            Target::Kafka => "--override",
+        };
+        for (node, number) in nodes.iter_mut().zip(1_usize..) {
+            for setting in setup.settings {
+                let setting = setting.replace("{number}", &number.to_string());
+                node.start = node.start.clone().arg(option).arg(setting);
+            }
+        }
         let mut broker = Self {
             target: args.target,
             security,
@@ -113,6 +147,10 @@ impl Broker {
                 self.nodes[0].listeners.plaintext_address(),
             ),
         ];
+        let proxies: Vec<_> = listeners().filter_map(Listeners::proxy_address).collect();
+        if !proxies.is_empty() {
+            variables.push(("KLAMM_PROXIES", proxies.join(",")));
+        }
         variables.extend(self.security.variables());
         variables
     }
@@ -147,8 +185,15 @@ impl Broker {
             .try_for_each(|node| node.stop(expected))
     }
 
-    fn launch(&mut self) -> Result<(), String> {
-        for node in &mut self.nodes {
+    /// Stops the Klamm broker with this number, counted from 1.
+    pub(crate) fn stop_one(&mut self, number: usize) -> Result<(), String> {
+        let node = self.nodes.get_mut(number.wrapping_sub(1));
+        node.ok_or("there is no such broker")?.stop(0)
+    }
+
+    /// Starts the brokers that are stopped.
+    pub(crate) fn launch(&mut self) -> Result<(), String> {
+        for node in self.nodes.iter_mut().filter(|node| node.process.is_none()) {
             let process = Process::start(&mut node.start, &node.log, Output::Log)
                 .map_err(|error| format!("the broker does not start error={error}"))?;
             node.process = Some(process);
@@ -254,6 +299,7 @@ fn klamm_cluster(
     data: &Path,
     count: usize,
     security: &Security,
+    proxied: bool,
     ports: &mut Ports,
 ) -> Vec<Node> {
     let peers: Vec<_> = (0..count).map(|_| ports.add()).collect();
@@ -262,7 +308,10 @@ fn klamm_cluster(
         .map(|port| format!("127.0.0.1:{port}"))
         .collect();
     let nodes = peers.iter().enumerate().map(|(number, peer)| {
-        let listeners = Listeners::add(ports, security.protocol);
+        let mut listeners = Listeners::add(ports, security.protocol);
+        if proxied {
+            listeners = listeners.behind_proxy(ports);
+        }
         let data = data.join(number.to_string());
         let mut start = klamm(places, dir, &data, listeners, security);
         let settings = [

@@ -108,6 +108,11 @@ impl Session<'_> {
                 );
                 self.last = Instant::now();
             }
+            Line::Skipped { name, reason } => {
+                report.skipped(&format!("{}/{name}", self.group), &reason);
+            }
+            Line::Down(number) => self.restarted(|broker| broker.stop_one(number))?,
+            Line::Up => self.restarted(|broker| broker.launch())?,
             Line::Kill => self.restarted(|broker| broker.kill_and_restart())?,
             Line::Stop => self.restarted(|broker| broker.stop_and_restart())?,
             Line::Done => return Ok(true),

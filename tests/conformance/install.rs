@@ -24,6 +24,10 @@ pub(crate) enum Part {
     Python,
     Node,
     Go,
+    /// The tests of franz-go and Sarama, and the program that runs them.
+    GoSuites,
+    /// Flink, and the job for it.
+    Flink,
     Kcat,
     Openssl,
 }
@@ -34,10 +38,11 @@ pub(crate) fn install(places: &Places, parts: &[Part]) -> Result<(), String> {
     let mut parts = parts.to_vec();
     parts.sort();
     parts.dedup();
-    let need_jars = |part: &Part| matches!(part, Part::Java(..) | Part::Schemas);
+    let need_jars = |part: &Part| matches!(part, Part::Java(..) | Part::Schemas | Part::Flink);
     let (java, parts): (Vec<_>, Vec<_>) = parts.into_iter().partition(need_jars);
     install_together(places, &parts)?;
     // Java programs are compiled against the jars from Maven, and the schemas are in one of them.
+    // Flink runs Maven again, whose repository is not safe for two processes.
     install_together(places, &java)
 }
 
@@ -74,6 +79,8 @@ fn step(places: &Places, part: Part) -> Result<bool, String> {
         Part::Python => python(places),
         Part::Node => node(places),
         Part::Go => go(places),
+        Part::GoSuites => go_suites(places),
+        Part::Flink => flink(places),
         Part::Kcat => package(places, "kcat", "-V"),
         Part::Openssl => package(places, "openssl", "version"),
     }
@@ -83,13 +90,18 @@ fn maven(places: &Places) -> Result<bool, String> {
     let source = places.clients.join("maven");
     let output = places.cache.join("maven");
     once(places, "maven", &[&source], |log| {
-        remove(&output)?;
-        Invocation::new("mvn")
-            .args(["-q", "-B", "dependency:copy-dependencies"])
-            .arg(format!("-Dcache={}", output.display()))
-            .dir(&source)
-            .run(log, LIMIT)
+        copy_jars(&source, &output, log)
     })
+}
+
+/// Replaces `output` with a folder of jars for each module of a Maven project.
+fn copy_jars(project: &Path, output: &Path, log: &Path) -> Result<(), String> {
+    remove(output)?;
+    Invocation::new("mvn")
+        .args(["-q", "-B", "dependency:copy-dependencies"])
+        .arg(format!("-Dcache={}", output.display()))
+        .dir(project)
+        .run(log, LIMIT)
 }
 
 fn schemas(places: &Places) -> Result<bool, String> {
@@ -121,16 +133,35 @@ fn java(places: &Places, folder: &str, module: &str) -> Result<bool, String> {
     let shared = places.clients.join("java-report");
     let sources = [source.as_path(), &shared];
     once(places, &format!("classes-{name}"), &sources, |log| {
-        remove(&output)?;
-        let mut compile = Invocation::new("javac")
-            .args(["-nowarn", "-Xlint:none", "-d"])
-            .arg(&output)
-            .args(["-cp", &places.jars(module)]);
-        for file in files(&source)?.iter().chain(&files(&shared)?) {
-            compile = compile.arg(file);
-        }
-        compile.run(log, LIMIT)
+        javac(&sources, &places.jars(module), &output, log)
     })
+}
+
+fn flink(places: &Places) -> Result<bool, String> {
+    let source = places.clients.join("flink");
+    let output = places.cache.join("flink");
+    let shared = places.clients.join("java-report");
+    let sources = [source.as_path(), &shared];
+    once(places, "flink", &sources, |log| {
+        copy_jars(&source, &output, log)?;
+        let jars = format!("{}/flink/*", output.display());
+        javac(&sources, &jars, &output.join("classes"), log)
+    })
+}
+
+fn javac(sources: &[&Path], jars: &str, output: &Path, log: &Path) -> Result<(), String> {
+    remove(output)?;
+    let mut compile = Invocation::new("javac")
+        .args(["-nowarn", "-Xlint:none", "-cp", jars, "-d"])
+        .arg(output);
+    for source in sources {
+        for file in files(source)? {
+            if file.extension().is_some_and(|suffix| suffix == "java") {
+                compile = compile.arg(file);
+            }
+        }
+    }
+    compile.run(log, LIMIT)
 }
 
 fn python(places: &Places) -> Result<bool, String> {
@@ -177,15 +208,31 @@ fn go(places: &Places) -> Result<bool, String> {
     let source = places.clients.join("go");
     let output = places.cache.join("go");
     once(places, "go", &[&source], |log| {
-        remove(&output)?;
-        std::fs::create_dir_all(&output).map_err(|error| error.to_string())?;
-        Invocation::new("go")
-            .args(["build", "-mod=readonly", "-o"])
-            .arg(&output)
-            .args(["./cmd/..."])
+        go_build(&source, "./cmd/...", &output, log)
+    })
+}
+
+fn go_suites(places: &Places) -> Result<bool, String> {
+    let source = places.clients.join("go");
+    let output = places.cache.join("go-suites");
+    once(places, "go-suites", &[&source], |log| {
+        go_build(&source, "./suites", &output, log)?;
+        Invocation::new(output.join("suites").to_string_lossy())
+            .arg("install")
             .dir(&source)
             .run(log, LIMIT)
     })
+}
+
+fn go_build(module: &Path, packages: &str, output: &Path, log: &Path) -> Result<(), String> {
+    remove(output)?;
+    std::fs::create_dir_all(output).map_err(|error| error.to_string())?;
+    Invocation::new("go")
+        .args(["build", "-mod=readonly", "-o"])
+        .arg(output)
+        .arg(packages)
+        .dir(module)
+        .run(log, LIMIT)
 }
 
 /// Checks that the system has a program, in any version.

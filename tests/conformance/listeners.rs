@@ -14,6 +14,8 @@ pub(crate) struct Listeners {
     protocol: Protocol,
     clients: u16,
     plaintext: u16,
+    /// The advertised port, if a proxy of the client program listens there.
+    proxy: Option<u16>,
 }
 
 impl Listeners {
@@ -27,7 +29,18 @@ impl Listeners {
             protocol,
             clients,
             plaintext,
+            proxy: None,
         }
+    }
+
+    /// Advertises another port than the one that the broker listens on. Only for plaintext.
+    pub(crate) fn behind_proxy(self, ports: &mut Ports) -> Self {
+        let proxy = Some(ports.add());
+        Self { proxy, ..self }
+    }
+
+    pub(crate) fn proxy_address(self) -> Option<String> {
+        self.proxy.map(|port| format!("{ADDRESS}:{port}"))
     }
 
     /// The port for client programs.
@@ -59,7 +72,10 @@ impl Listeners {
 
     /// The value of the setting `advertised.listeners`.
     pub(crate) fn advertised(self) -> String {
-        self.endpoints(&self.address())
+        match self.proxy_address() {
+            Some(proxy) => format!("PLAINTEXT://{proxy}"),
+            None => self.endpoints(&self.address()),
+        }
     }
 
     fn endpoints(self, clients: &str) -> String {

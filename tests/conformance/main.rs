@@ -31,6 +31,7 @@ mod report;
 mod secured;
 mod security;
 mod suite;
+mod upstream;
 
 use std::process::ExitCode;
 

@@ -4,8 +4,11 @@
 //! |---|---|
 //! | `{"begin": "codec/lz4"}` | a check starts; its time limit runs from here |
 //! | `{"check": "codec/lz4", "ok": true, "detail": "…"}` | its outcome |
+//! | `{"skipped": "TestShareGroup", "detail": "…"}` | a check does not run, for this reason |
 //! | `{"broker": "kill"}` | kill -9 the broker and restart it; `ready` is sent to standard input |
 //! | `{"broker": "stop"}` | the same with SIGTERM |
+//! | `{"down": 2}` | stop only the second broker, with SIGTERM; `ready` follows |
+//! | `{"broker": "up"}` | start it again; `ready` follows |
 //! | `{"done": true}` | the program has finished all checks |
 //!
 //! All other lines are output of the client library, and are kept in its log.
@@ -20,8 +23,14 @@ pub(crate) enum Line {
         ok: bool,
         detail: String,
     },
+    Skipped {
+        name: String,
+        reason: String,
+    },
     Kill,
     Stop,
+    Down(usize),
+    Up,
     Done,
     Noise,
 }
@@ -46,9 +55,17 @@ impl Line {
                 detail: text_of("detail").unwrap_or_default(),
             };
         }
+        if let Some(name) = text_of("skipped") {
+            let reason = text_of("detail").unwrap_or_default();
+            return Self::Skipped { name, reason };
+        }
+        if let Some(number) = value.get("down").and_then(Value::as_u64) {
+            return Self::Down(usize::try_from(number).unwrap_or_default());
+        }
         match text_of("broker").as_deref() {
             Some("kill") => Self::Kill,
             Some("stop") => Self::Stop,
+            Some("up") => Self::Up,
             _ if value.get("done").is_some() => Self::Done,
             _ => Self::Noise,
         }

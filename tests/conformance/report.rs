@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 pub(crate) struct Report {
     passed: usize,
     failed: Vec<String>,
+    skipped: usize,
     started: Instant,
 }
 
@@ -16,6 +17,7 @@ impl Report {
         Self {
             passed: 0,
             failed: Vec::new(),
+            skipped: 0,
             started: Instant::now(),
         }
     }
@@ -25,6 +27,7 @@ impl Report {
         let started = reports.iter().map(|report| report.started).min();
         Self {
             passed: reports.iter().map(|report| report.passed).sum(),
+            skipped: reports.iter().map(|report| report.skipped).sum(),
             started: started.unwrap_or_else(Instant::now),
             failed: reports
                 .into_iter()
@@ -53,17 +56,30 @@ impl Report {
         let _ = written.and_then(|()| out.flush());
     }
 
+    pub(crate) fn skipped(&mut self, name: &str, reason: &str) {
+        self.skipped += 1;
+        println!("{name} ... skipped ({reason})");
+    }
+
     pub(crate) fn failures(&self) -> usize {
         self.failed.len()
     }
 
-    /// Repeats the names of failed cases. The last line is `N passed, N failed`.
+    /// Repeats the names of failed cases. The last line is `N passed, N failed[, N skipped]`.
     pub(crate) fn finish(self) -> ExitCode {
         println!("\ntook {:.0} s", self.started.elapsed().as_secs_f64());
         for name in &self.failed {
             println!("failed: {name}");
         }
-        println!("{} passed, {} failed", self.passed, self.failed.len());
+        let skipped = match self.skipped {
+            0 => String::new(),
+            count => format!(", {count} skipped"),
+        };
+        println!(
+            "{} passed, {} failed{skipped}",
+            self.passed,
+            self.failed.len()
+        );
         // A run without test cases counts as failed.
         if self.failed.is_empty() && self.passed > 0 {
             ExitCode::SUCCESS

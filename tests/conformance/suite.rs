@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::args::Args;
-use crate::broker::Broker;
+use crate::args::{Args, Target};
+use crate::broker::{Broker, Setup};
 use crate::install::Part;
 use crate::places::Places;
 use crate::process::Invocation;
 use crate::report::Report;
-use crate::{client, dump, permissions, secured};
+use crate::security::Protocol;
+use crate::{client, dump, permissions, secured, upstream};
 
 /// A client program, which gets a new broker.
 pub(crate) struct Group {
@@ -19,8 +20,9 @@ pub(crate) struct Group {
     about: &'static str,
     parts: &'static [Part],
     program: fn(&Places, &str) -> Invocation,
-    /// Whether the broker checks permissions. Users have them, so this takes a protocol with logins.
-    authorizer: bool,
+    setup: Setup<'static>,
+    /// For one of the [`upstream`] groups, the protocol that it uses.
+    upstream: Option<Protocol>,
 }
 
 const NEW: Part = Part::Java("java", "java-new");
@@ -47,7 +49,10 @@ const GROUPS: &[Group] = &[
         java_tools,
     ),
     Group {
-        authorizer: true,
+        setup: Setup {
+            authorizer: true,
+            ..Setup::PLAIN
+        },
         ..group(
             "acl-tools",
             "users and permissions with Kafka's own tools (only with --security sasl_...)",
@@ -80,6 +85,35 @@ const GROUPS: &[Group] = &[
     group("sarama", "sarama", &[Part::Go], go),
     group("kafka-go", "segmentio's kafka-go", &[Part::Go], go),
     group("kcat", "kcat", &[Part::Python, Part::Kcat], python),
+    Group {
+        // Most of its tests use the listener without a login.
+        upstream: Some(Protocol::SaslPlaintext),
+        ..group(
+            "franz-go-suite",
+            "franz-go's own tests (only if named)",
+            &[Part::GoSuites],
+            upstream::go_suite,
+        )
+    },
+    Group {
+        upstream: Some(Protocol::Plaintext),
+        setup: upstream::SARAMA_BROKERS,
+        ..group(
+            "sarama-suite",
+            "Sarama's own tests (only if named)",
+            &[Part::GoSuites],
+            upstream::go_suite,
+        )
+    },
+    Group {
+        upstream: Some(Protocol::Plaintext),
+        ..group(
+            "flink",
+            "Flink with an exactly-once sink (only if named)",
+            &[Part::Flink],
+            upstream::flink,
+        )
+    },
 ];
 
 const fn group(
@@ -93,7 +127,8 @@ const fn group(
         about,
         parts,
         program,
-        authorizer: false,
+        setup: Setup::PLAIN,
+        upstream: None,
     }
 }
 
@@ -131,10 +166,13 @@ pub(crate) fn wants_own(args: &Args) -> bool {
 
 /// The groups that the filters request and that can run over the protocol.
 pub(crate) fn selected(args: &Args) -> Vec<&'static Group> {
+    // Apache Kafka runs only as a single node.
+    let runs_upstream = !args.filters.is_empty() && args.target == Target::Klamm;
     GROUPS
         .iter()
         .filter(|group| args.wants(group.name))
-        .filter(|group| args.security.has_login() || !group.authorizer)
+        .filter(|group| args.security.has_login() || !group.setup.authorizer)
+        .filter(|group| runs_upstream || group.upstream.is_none())
         .collect()
 }
 
@@ -195,12 +233,16 @@ pub(crate) fn run(groups: &[&'static Group], args: &Args, places: &Places) -> Re
 /// Runs a group: starts a new broker, runs the client's checks, stops the broker, and reads its
 /// files with Kafka's tool.
 fn run_group(group: &Group, args: &Args, places: &Places, report: &mut Report) {
+    let own_args = group
+        .upstream
+        .map(|security| upstream::args(args, security));
+    let args = own_args.as_ref().unwrap_or(args);
     let dir = places.run.join(group.name);
     let failures = report.failures();
     let started = Instant::now();
     let broker = std::fs::create_dir_all(&dir)
         .map_err(|error| error.to_string())
-        .and_then(|()| Broker::start(args, places, &dir, group.authorizer));
+        .and_then(|()| Broker::start(args, places, &dir, group.setup));
     let log = dir.join("broker.log");
     let with_log = |message: String| format!("{message}\n{}", client::tail(&log));
     match broker {
@@ -238,14 +280,12 @@ fn client_checks(
 ) {
     let scratch = dir.join("scratch");
     let _ = std::fs::create_dir_all(&scratch);
+    let filter = args.check_filter(group.name).unwrap_or_default();
     let program = (group.program)(places, group.name)
         .envs(broker.variables())
         .env("KLAMM_TARGET", args.target.name())
         .env("KLAMM_SCRATCH", scratch.to_string_lossy())
-        .env(
-            "KLAMM_CHECKS",
-            args.check_filter(group.name).unwrap_or_default(),
-        )
+        .env("KLAMM_CHECKS", filter)
         .dir(&scratch);
     client::run(group.name, program, broker, &dir.join("client.log"), report);
 }

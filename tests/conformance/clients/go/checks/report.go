@@ -39,6 +39,13 @@ func Check(name string, run func()) {
 	say(map[string]any{"check": name, "ok": detail == "", "detail": detail})
 }
 
+// Skip reports a check that does not run.
+func Skip(name, reason string) {
+	if strings.Contains(name, filter) {
+		say(map[string]any{"skipped": name, "detail": reason})
+	}
+}
+
 // Done prints the last line and ends the program, even if goroutines are still running.
 func Done() {
 	say(map[string]any{"done": true})

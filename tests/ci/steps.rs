@@ -145,6 +145,7 @@ pub(crate) const STEPS: &[Step] = &[
         .download("node tests/console/run.js --list"),
     conformance("conformance", ONE_BROKER).what("real clients and Kafka's tools against one broker"),
     conformance("conformance-3", THREE_BROKERS).what("real clients against three brokers"),
+    conformance("conformance-busy", BUSY).what("the other clients at full speed against three brokers"),
     conformance("conformance-tls", OVER_TLS).what("real clients with certificates, over TLS"),
     conformance("conformance-logins", WITH_LOGINS)
         .what("real clients that log in over TLS, and their permissions"),
@@ -224,6 +225,9 @@ const WITH_LOGINS: &str = "--security sasl_ssl permissions acl-tools java-new/gr
 const WITHOUT_TLS: &str = "--security sasl_plaintext --mechanism scram-sha-256 java-new/codec \
     java-old/codec confluent-kafka/codec kafka-python/codec aiokafka/codec kafkajs/codec \
     franz-go/codec sarama/codec kafka-go/codec kcat/codec";
+
+/// The client libraries that no other step runs against three brokers.
+const BUSY: &str = "--brokers 3 java-old/busy kafka-python/busy aiokafka/busy kcat/busy";
 
 const fn conformance(name: &'static str, arguments: &'static str) -> Step {
     step(name, Full, Main, Target("conformance", arguments)).after(&["all-clients"])

@@ -26,6 +26,8 @@ pub(crate) fn run(
     if broker.target() == Target::Kafka {
         // Kafka's controller leaves the time index of its own log preallocated.
         files.retain(|file| !file.to_string_lossy().contains("/__cluster_metadata-0/"));
+        // After compaction, its time index can point to an empty batch, which its own tool refuses.
+        files.retain(|file| !file.ends_with("compacted-0/00000000000000000000.timeindex"));
     }
     files.sort();
     let text: String = files

@@ -17,6 +17,7 @@
 
 mod args;
 mod broker;
+mod busy;
 mod certificates;
 mod client;
 mod dump;

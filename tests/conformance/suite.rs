@@ -12,7 +12,7 @@ use crate::places::Places;
 use crate::process::Invocation;
 use crate::report::Report;
 use crate::security::Protocol;
-use crate::{client, dump, permissions, secured, upstream};
+use crate::{busy, client, dump, permissions, secured, upstream};
 
 /// A client program, which gets a new broker.
 pub(crate) struct Group {
@@ -21,8 +21,17 @@ pub(crate) struct Group {
     parts: &'static [Part],
     program: fn(&Places, &str) -> Invocation,
     setup: Setup<'static>,
+    /// Whether the program is a client library's, and so has the checks that read [`busy`] logs.
+    is_library: bool,
     /// For one of the [`upstream`] groups, the protocol that it uses.
     upstream: Option<Protocol>,
+}
+
+impl Group {
+    fn reads_busy_logs(&self, args: &Args) -> bool {
+        let filter = args.check_filter(self.name);
+        self.is_library && filter.is_some_and(|filter| busy::are_read(&filter))
+    }
 }
 
 const NEW: Part = Part::Java("java", "java-new");
@@ -30,13 +39,13 @@ const OLD: Part = Part::Java("java", "java-old");
 const TOOLS: Part = Part::Java("kafka-tools", "tools");
 
 const GROUPS: &[Group] = &[
-    group(
+    library(
         "java-new",
         "the newest Java client",
         &[Part::Maven, NEW],
         java_client,
     ),
-    group(
+    library(
         "java-old",
         "an old Java client",
         &[Part::Maven, OLD],
@@ -72,19 +81,19 @@ const GROUPS: &[Group] = &[
         &[Part::Maven, Part::Java("streams", "streams")],
         java_program,
     ),
-    group(
+    library(
         "confluent-kafka",
         "librdkafka from Python",
         &[Part::Python],
         python,
     ),
-    group("kafka-python", "kafka-python", &[Part::Python], python),
-    group("aiokafka", "aiokafka", &[Part::Python], python),
-    group("kafkajs", "kafkajs", &[Part::Node], kafkajs),
-    group("franz-go", "franz-go", &[Part::Go], go),
-    group("sarama", "sarama", &[Part::Go], go),
-    group("kafka-go", "segmentio's kafka-go", &[Part::Go], go),
-    group("kcat", "kcat", &[Part::Python, Part::Kcat], python),
+    library("kafka-python", "kafka-python", &[Part::Python], python),
+    library("aiokafka", "aiokafka", &[Part::Python], python),
+    library("kafkajs", "kafkajs", &[Part::Node], kafkajs),
+    library("franz-go", "franz-go", &[Part::Go], go),
+    library("sarama", "sarama", &[Part::Go], go),
+    library("kafka-go", "segmentio's kafka-go", &[Part::Go], go),
+    library("kcat", "kcat", &[Part::Python, Part::Kcat], python),
     Group {
         // Most of its tests use the listener without a login.
         upstream: Some(Protocol::SaslPlaintext),
@@ -128,7 +137,20 @@ const fn group(
         parts,
         program,
         setup: Setup::PLAIN,
+        is_library: false,
         upstream: None,
+    }
+}
+
+const fn library(
+    name: &'static str,
+    about: &'static str,
+    parts: &'static [Part],
+    program: fn(&Places, &str) -> Invocation,
+) -> Group {
+    Group {
+        is_library: true,
+        ..group(name, about, parts, program)
     }
 }
 
@@ -190,6 +212,9 @@ pub(crate) fn parts(groups: &[&Group], args: &Args) -> Vec<Part> {
     let mut parts = vec![Part::Maven, TOOLS];
     if args.filters.is_empty() || !groups.is_empty() {
         parts.extend(groups.iter().flat_map(|group| group.parts.iter().copied()));
+    }
+    if groups.iter().any(|group| group.reads_busy_logs(args)) {
+        parts.push(busy::PART);
     }
     if args.security.has_tls() {
         parts.push(Part::Openssl);
@@ -281,6 +306,9 @@ fn client_checks(
     let scratch = dir.join("scratch");
     let _ = std::fs::create_dir_all(&scratch);
     let filter = args.check_filter(group.name).unwrap_or_default();
+    if group.reads_busy_logs(args) {
+        busy::write_logs(group.name, broker, places, &scratch, report);
+    }
     let program = (group.program)(places, group.name)
         .envs(broker.variables())
         .env("KLAMM_TARGET", args.target.name())

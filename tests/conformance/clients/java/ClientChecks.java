@@ -4,6 +4,7 @@ public final class ClientChecks {
     }
 
     public static void main(String[] args) {
+        BusyChecks.run();
         DataChecks.run();
         GroupChecks.run();
         AdminChecks.run();

@@ -1,16 +1,21 @@
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import kafka.admin.ConfigCommand;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.tools.BrokerApiVersionsCommand;
 import org.apache.kafka.tools.ClientMetricsCommand;
@@ -66,6 +71,9 @@ public final class ToolChecks {
         Report.check("describe-producers", ToolChecks::describeProducers);
         Report.check("transactions", ToolChecks::transactions);
         Report.check("producer-perf-test", ToolChecks::perfTest);
+        Report.check("busy/idempotent", () -> busy("busy-idempotent"));
+        Report.check("busy/transactional", () -> busy("busy-transactional",
+            "--transactional-id", "busy", "--transaction-duration-ms", "100"));
         Report.check("verifiable", ToolChecks::verifiable);
         Report.done();
     }
@@ -424,6 +432,30 @@ public final class ToolChecks {
             "compression.type=lz4").ok().has("20000 records sent", "99th");
         tool(ConsumerPerformance::main, "--topic", "perf", "--num-records", "20000", "--timeout",
             "20000").ok().has("20000");
+    }
+
+    /** The tool at full speed, with its default settings. */
+    private static void busy(String topic, String... options) throws Exception {
+        int count = 30_000;
+        create(topic, 3);
+        var partitions = IntStream.range(0, 3).mapToObj(number -> new TopicPartition(topic, number)).toList();
+        Map<String, Object> config = Connection.properties();
+        config.putAll(Map.of("isolation.level", "read_committed", "auto.offset.reset", "earliest"));
+        try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+            consumer.assign(partitions);
+            // Returns when all partitions have leaders.
+            consumer.endOffsets(partitions);
+            tool(ProducerPerformance::main, with(options, "--topic", topic, "--num-records", "" + count,
+                "--record-size", "200", "--throughput", "-1")).ok().has(count + " records sent");
+            // The values are random, so no two are equal.
+            Set<String> found = new HashSet<>();
+            long deadline = System.currentTimeMillis() + 60_000;
+            while (found.size() < count) {
+                Report.require(System.currentTimeMillis() < deadline, "found only " + found.size());
+                consumer.poll(Duration.ofMillis(100))
+                    .forEach(record -> Report.require(found.add(record.value()), "a record is there twice"));
+            }
+        }
     }
 
     private static void verifiable() throws Exception {

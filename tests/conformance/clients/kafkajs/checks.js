@@ -3,6 +3,7 @@
 
 const { CompressionTypes, ConfigResourceTypes } = require('kafkajs')
 const { check, done, restartBroker, require: demand, same, until } = require('./report')
+const busy = require('./busy')
 const kit = require('./kit')
 const transactions = require('./transactions')
 
@@ -265,6 +266,7 @@ async function groupSurvives() {
 async function main() {
   await kit.installCodecs()
   await admin.connect()
+  for (const [name, run] of Object.entries(busy)) await check(name, run)
   for (const name of ['None', 'GZIP', 'Snappy', 'LZ4', 'ZSTD']) {
     await check(`codec/${name.toLowerCase()}`, () => codec(name))
   }

@@ -23,11 +23,11 @@ function security(env) {
   }
 }
 
+const connection = { brokers: [process.env.KLAMM_BOOTSTRAP], ...security(process.env), logLevel: logLevel.NOTHING }
+const withDefaults = new Kafka(connection)
 const kafka = new Kafka({
+  ...connection,
   clientId: 'kafkajs-checks',
-  brokers: [process.env.KLAMM_BOOTSTRAP],
-  ...security(process.env),
-  logLevel: logLevel.NOTHING,
   retry: { initialRetryTime: 50, maxRetryTime: 200, retries: 200 },
 })
 const admin = kafka.admin()
@@ -147,4 +147,5 @@ const text = (records) => records.map((record) => record.value.toString())
 
 module.exports = {
   BROKERS, admin, create, fill, installCodecs, join, kafka, read, readAll, refused, text, topic, transactional, values,
+  withDefaults,
 }

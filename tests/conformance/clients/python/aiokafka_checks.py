@@ -72,6 +72,13 @@ class AioProducer:
     def send(self, topic, key, value, headers=None, partition=None, timestamp=None):
         return Sent(wait(self.producer.send(topic, value, key, partition, timestamp, headers)))
 
+    def send_all(self, topic, keys, value):
+        # Inside the loop, because a switch between threads for each record is slow.
+        async def send():
+            await asyncio.gather(*[await self.producer.send(topic, value, key) for key in keys])
+
+        wait(send())
+
     def serve(self):
         pass  # the loop does
 
@@ -189,6 +196,12 @@ class AioKafka:
             heartbeat_interval_ms=300,
             partition_assignment_strategy=[RangePartitionAssignor],
         )
+
+    def default_producer(self, transactional_id=None):
+        return AioProducer(enable_idempotence=True, transactional_id=transactional_id)
+
+    def default_consumer(self):
+        return AioConsumer(group_id=None, auto_offset_reset="earliest", isolation_level="read_committed")
 
     def create_topic(self, name, partitions, configs):
         topic = NewTopic(name, num_partitions=partitions, replication_factor=REPLICAS, topic_configs=configs)

@@ -5,8 +5,9 @@ import time
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
 
+import busy
 from connection import of_librdkafka
-from kit import Record, Refused
+from kit import Record, Refused, send_all
 from matrix import Matrix
 from quotas import alter_quota
 from report import REPLICAS, check, same
@@ -76,6 +77,9 @@ class RdProducer:
         self.producer.produce(topic, value, key, on_delivery=sent.delivered, **options)
         self.producer.poll(0)
         return sent
+
+    def send_all(self, topic, keys, value):
+        send_all(self, topic, keys, value)
 
     def serve(self):
         self.producer.poll(0)
@@ -190,6 +194,13 @@ class Librdkafka:
         if instance:
             config["group.instance.id"] = instance
         return RdConsumer(config)
+
+    def default_producer(self, transactional_id=None, **settings):
+        transactional = {"transactional.id": transactional_id} if transactional_id else {}
+        return RdProducer({**CONNECTION, "enable.idempotence": True, **transactional, **settings})
+
+    def default_consumer(self):
+        return RdConsumer({**CONNECTION, "group.id": "busy"})
 
     def create_topic(self, name, partitions, configs):
         topic = NewTopic(name, num_partitions=partitions, replication_factor=REPLICAS, config=configs)
@@ -313,4 +324,7 @@ def quota_consumer():
 
 check("quotas/producer", quota_producer)
 check("quotas/consumer", quota_consumer)
-Matrix(Librdkafka()).run()
+matrix = Matrix(Librdkafka())
+# At full speed, the library has one batch in flight for a partition. It has more only if they are tiny.
+check("busy/transactional-tiny-batches", busy.transactional, matrix, {"batch.num.messages": 2}, 60)
+matrix.run()

@@ -10,7 +10,7 @@ from kafka.errors import KafkaError, NodeNotReadyError
 from kafka.structs import OffsetAndMetadata
 
 from connection import of_kafka_python
-from kit import Record, Refused
+from kit import Record, Refused, send_all
 from matrix import Matrix
 from report import REPLICAS
 
@@ -72,6 +72,9 @@ class PyProducer:
                 timestamp_ms=timestamp,
             )
         )
+
+    def send_all(self, topic, keys, value):
+        send_all(self, topic, keys, value)
 
     def serve(self):
         pass  # it has a thread of its own
@@ -216,6 +219,15 @@ class KafkaPython:
                 partition_assignment_strategy=[StickyPartitionAssignor if cooperative else RangePartitionAssignor],
             )
         )
+
+    def default_producer(self, transactional_id=None):
+        producer = KafkaProducer(**CONNECTION, enable_idempotence=True, transactional_id=transactional_id)
+        if transactional_id:
+            ask(producer.init_transactions)
+        return PyProducer(producer)
+
+    def default_consumer(self):
+        return PyConsumer(KafkaConsumer(**CONNECTION, auto_offset_reset="earliest", isolation_level="read_committed"))
 
     def create_topic(self, name, partitions, configs):
         topic = NewTopic(name, num_partitions=partitions, replication_factor=REPLICAS, topic_configs=configs)

@@ -6,6 +6,7 @@ import pathlib
 import random
 import subprocess
 
+import busy
 from connection import of_librdkafka
 from report import BOOTSTRAP, BROKERS, check, done, restart_broker, same
 
@@ -44,6 +45,25 @@ def produce(topic, values, *args):
 
 def consume(topic, *args):
     return kcat("-C", "-t", topic, "-e", "-q", *args).splitlines()
+
+
+def busy_producer(topic, runs, count, *args):
+    for first in range(0, runs * count, count):
+        produce(topic, [f"{number}:{busy.VALUE.decode()}" for number in range(first, first + count)], "-K:", *args)
+    busy.in_order(runs * count, [tuple(map(int, line.split())) for line in consume(topic, "-f", "%p %k\n")])
+
+
+def busy_idempotent():
+    busy_producer("busy-idempotent", 1, busy.RECORDS, "-X", "enable.idempotence=true")
+
+
+def busy_transactional():
+    # A run of kcat is one transaction. Its default limit of 5 s for a commit would make this a test of speed.
+    busy_producer("busy-transactional", 3, busy.TRANSACTION_RECORDS_MAX, "-X", "transactional.id=busy", "-m", "30")
+
+
+def read_log(topic):
+    same(busy.keys_of_log(topic), consume(topic, "-f", "%k\n"), "keys")
 
 
 def codec(name):
@@ -122,6 +142,10 @@ def restart():
     same(lines(100) + lines(1), consume("kept"), "values")
 
 
+check("busy/idempotent", busy_idempotent)
+check("busy/transactional", busy_transactional)
+for name in busy.LOGS:
+    check(f"busy/read-{name}", read_log, name)
 for name in ("none", "gzip", "snappy", "lz4", "zstd"):
     check(f"codec/{name}", codec, name)
 check("keys-and-headers", keys_and_headers)

@@ -20,6 +20,14 @@ def values(count):
     return [b"value-%d-" % i + b"abcdefgh" * (i % 20) for i in range(count)]
 
 
+def send_all(producer, topic, keys, value):
+    """Sends a record for each key without waiting, and then checks all outcomes."""
+    futures = [producer.send(topic, key, value) for key in keys]
+    producer.flush()
+    for future in futures:
+        future()
+
+
 def read(consumer, count):
     """Polls until `count` records have arrived, and checks that there were no more."""
     records = []

@@ -7,6 +7,7 @@ An adapter has the attributes `codecs`, `idempotent`, `static` and `cooperative`
 import random
 import threading
 
+import busy
 import transactions
 from kit import patiently, read, refused, send_until, sizes, values
 from report import BROKERS, check, done, restart_broker, same, wait_until
@@ -22,6 +23,7 @@ class Matrix:
 
     def run(self):
         client = self.client
+        busy.run(self)
         for codec in ["none", *client.codecs]:
             check(f"codec/{codec}", self.codec, codec)
         check("headers", self.headers)

@@ -72,6 +72,10 @@ type Client interface {
 	Code(err error) int16
 
 	Producer(options ProducerOptions) Producer
+	// DefaultProducer has the library's default settings, and is idempotent if the library can be.
+	DefaultProducer() Producer
+	// DefaultConsumer has the default settings. It passes on all committed records until it is stopped.
+	DefaultConsumer(topic string, partitions int32, each func(Record)) (stop func())
 	// Read reads count records from one partition.
 	Read(topic string, partition int32, from int64, count int) ([]Record, error)
 	Range(topic string, partition int32) (first, end int64, err error)
@@ -101,6 +105,8 @@ type TransactionalClient interface {
 	Client
 	// Transactional fences the earlier producers with this transactional id.
 	Transactional(id string) Transactional
+	// DefaultTransactional has the library's default settings.
+	DefaultTransactional(id string) Transactional
 	Copier(id, group, topic string) Copier
 	// ReadCommitted is like Read, but skips the records of aborted transactions.
 	ReadCommitted(topic string, partition int32, from int64, count int) ([]Record, error)

@@ -28,6 +28,7 @@ func Run(client Client) {
 			Check(name, run)
 		}
 	}
+	m.busyChecks(check)
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		check("codec/"+codec, func() { m.codec(codec) })
 	}

@@ -31,9 +31,18 @@ func open(options ...kgo.Opt) *kgo.Client { return checks.Get(kgo.NewClient(with
 func with(options ...kgo.Opt) []kgo.Opt {
 	// A restart stops one broker after the other. The client then connects to one that is about to
 	// stop, and takes the end of such a new connection for a missing login unless told otherwise.
-	options = append(options, kgo.SeedBrokers(checks.Bootstrap), kgo.MetadataMinAge(50*time.Millisecond),
+	return connected(append(options, kgo.MetadataMinAge(50*time.Millisecond),
 		kgo.RetryTimeout(25*time.Second), kgo.AlwaysRetryEOF(),
-		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}))
+		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}))...)
+}
+
+func openWithDefaults(options ...kgo.Opt) *kgo.Client {
+	return checks.Get(kgo.NewClient(connected(options...)...))
+}
+
+// connected adds the address, TLS and the login.
+func connected(options ...kgo.Opt) []kgo.Opt {
+	options = append(options, kgo.SeedBrokers(checks.Bootstrap))
 	if checks.TLS != nil {
 		options = append(options, kgo.DialTLSConfig(checks.TLS))
 	}
@@ -81,6 +90,22 @@ func (*client) Producer(o checks.ProducerOptions) checks.Producer {
 		options = append(options, kgo.DisableIdempotentWrite())
 	}
 	return producer{open(options...)}
+}
+
+func (*client) DefaultProducer() checks.Producer { return producer{openWithDefaults()} }
+
+func (*client) DefaultTransactional(id string) checks.Transactional {
+	return transactional{producer{openWithDefaults(kgo.TransactionalID(id))}}
+}
+
+func (*client) DefaultConsumer(topic string, _ int32, each func(checks.Record)) func() {
+	c := openWithDefaults(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	go func() {
+		for fetches := c.PollFetches(ctx); !fetches.IsClientClosed(); fetches = c.PollFetches(ctx) {
+			fetches.EachRecord(func(r *kgo.Record) { each(from(r)) })
+		}
+	}()
+	return c.Close
 }
 
 // partitioner uses the partition of the record, or else its key.

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -100,12 +101,43 @@ func (*client) Producer(o checks.ProducerOptions) checks.Producer {
 			}
 			return byKey.Balance(m, partitions...)
 		}),
-		Completion: func(messages []kafka.Message, err error) {
-			for _, m := range messages {
-				m.WriterData.(sent).done(int32(m.Partition), m.Offset, err)
-			}
-		},
+		Completion: completed,
 	}}
+}
+
+func completed(messages []kafka.Message, err error) {
+	for _, m := range messages {
+		m.WriterData.(sent).done(int32(m.Partition), m.Offset, err)
+	}
+}
+
+// DefaultProducer waits for acknowledgements and uses keys, which the library does not by default.
+func (*client) DefaultProducer() checks.Producer {
+	return producer{&kafka.Writer{
+		Addr: broker, Transport: transport, RequiredAcks: kafka.RequireAll, Balancer: &kafka.Hash{},
+		Async: true, Completion: completed,
+	}}
+}
+
+// DefaultConsumer drops markers and aborted records by their keys, because the library returns them.
+func (*client) DefaultConsumer(topic string, partitions int32, each func(checks.Record)) func() {
+	running, stop := context.WithCancel(ctx)
+	for partition := range int(partitions) {
+		r := kafka.NewReader(kafka.ReaderConfig{
+			Brokers: []string{checks.Bootstrap}, Dialer: dialer, Topic: topic, Partition: partition,
+			IsolationLevel: kafka.ReadCommitted,
+		})
+		go func() {
+			defer r.Close()
+			for running.Err() == nil {
+				m, err := r.ReadMessage(running)
+				if err == nil && !bytes.HasPrefix(m.Key, []byte{0}) && !bytes.HasPrefix(m.Key, []byte("aborted")) {
+					each(from(m))
+				}
+			}
+		}()
+	}
+	return stop
 }
 
 func (p producer) Send(topic string, r checks.Record, done func(int32, int64, error)) {

@@ -21,11 +21,10 @@ func main() {
 }
 
 func config() *sarama.Config {
-	c := sarama.NewConfig()
+	c := defaults()
 	c.Version = sarama.MaxVersion
 	c.Metadata.Retry.Max, c.Metadata.Retry.Backoff = 100, 100*time.Millisecond
 	c.Metadata.AllowAutoTopicCreation = true
-	c.Producer.Return.Successes, c.Producer.Return.Errors = true, true
 	c.Producer.Retry.Max, c.Producer.Retry.Backoff = 1000, 50*time.Millisecond
 	c.Consumer.Return.Errors = false
 	c.Consumer.Offsets.Initial = sarama.OffsetOldest
@@ -33,6 +32,13 @@ func config() *sarama.Config {
 	c.Consumer.Group.Session.Timeout = 6 * time.Second
 	c.Consumer.Group.Heartbeat.Interval = 300 * time.Millisecond
 	c.Consumer.Retry.Backoff = 100 * time.Millisecond
+	return c
+}
+
+// defaults adds only TLS, the login, and the reports of outcomes.
+func defaults() *sarama.Config {
+	c := sarama.NewConfig()
+	c.Producer.Return.Successes, c.Producer.Return.Errors = true, true
 	c.Net.TLS.Enable, c.Net.TLS.Config = checks.TLS != nil, checks.TLS
 	if login := checks.Login; login.Mechanism != "" {
 		c.Net.SASL.Enable, c.Net.SASL.Mechanism = true, sarama.SASLMechanism(login.Mechanism)
@@ -110,6 +116,22 @@ func produce(c *sarama.Config) *producer {
 	c.Producer.Partitioner = func(topic string) sarama.Partitioner {
 		return partitioner{sarama.NewHashPartitioner(topic)}
 	}
+	return start(c)
+}
+
+func (*client) DefaultProducer() checks.Producer { return idempotentWithDefaults("") }
+
+func (*client) DefaultTransactional(id string) checks.Transactional {
+	return transactional{idempotentWithDefaults(id)}
+}
+
+func idempotentWithDefaults(transactionalID string) *producer {
+	c := defaults()
+	c.Producer.Transaction.ID, c.Producer.Idempotent, c.Producer.RequiredAcks = transactionalID, true, sarama.WaitForAll
+	return start(c)
+}
+
+func start(c *sarama.Config) *producer {
 	if c.Producer.Idempotent {
 		c.Net.MaxOpenRequests = 1
 	}
@@ -251,6 +273,28 @@ func read(topic string, partition int32, offset int64, count int, level sarama.I
 	records := collect(reader.Messages(), 30*time.Second, count)
 	checks.Same(count, len(records), "records read")
 	return records, nil
+}
+
+func (*client) DefaultConsumer(topic string, partitions int32, each func(checks.Record)) func() {
+	settings := defaults()
+	settings.Consumer.IsolationLevel = sarama.ReadCommitted
+	consumer := checks.Get(sarama.NewConsumer([]string{checks.Bootstrap}, settings))
+	var readers []sarama.PartitionConsumer
+	for partition := range partitions {
+		reader := checks.Get(consumer.ConsumePartition(topic, partition, sarama.OffsetOldest))
+		readers = append(readers, reader)
+		go func() {
+			for message := range reader.Messages() {
+				each(from(message))
+			}
+		}()
+	}
+	return func() {
+		for _, reader := range readers {
+			reader.AsyncClose()
+		}
+		checks.Must(consumer.Close())
+	}
 }
 
 // collect reads up to count messages.

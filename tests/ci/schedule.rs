@@ -42,7 +42,7 @@ impl Schedule<'_> {
         let steps = self.plan.steps.iter().zip(&self.outcomes);
         for (step, slot) in steps.filter(|(step, _)| step.lane == lane) {
             let mut outcome = self.obstacle(step).unwrap_or_else(|| self.run_step(step));
-            if self.plan.install {
+            if self.plan.install && !step.has_exclusions {
                 outcome.forbid_skips();
             }
             let seconds = (outcome.compile_time + outcome.run_time).as_secs();

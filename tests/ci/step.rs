@@ -20,6 +20,8 @@ pub(crate) struct Step {
     pub(crate) uses: &'static [Package],
     /// A command that downloads the step's tools while the tests are compiled.
     pub(crate) download: Option<&'static str>,
+    /// Whether the suite has a list of tests that it skips on every machine, which `--install` allows.
+    pub(crate) has_exclusions: bool,
     pub(crate) work: Work,
 }
 
@@ -34,6 +36,7 @@ pub(crate) const fn step(name: &'static str, scope: Scope, lane: Lane, work: Wor
         needs: &[],
         uses: &[],
         download: None,
+        has_exclusions: false,
         work,
     }
 }

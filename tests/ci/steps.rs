@@ -65,12 +65,12 @@ pub(crate) const STEPS: &[Step] = &[
         .what("unit, property and fuzz tests, and simulations of one crate")
         .after(BUILD),
     // Real clients.
-    step("clients", Always, Side, Target("conformance", "install comparison java-new confluent-kafka"))
+    step("clients", Always, Side, Function(|job| install(job, "comparison java-new confluent-kafka")))
         .what("installs Apache Kafka, its Java client and librdkafka")
         .after(BUILD)
         .needs(JAVA_AND_PYTHON)
         .download(DOWNLOAD_KAFKA),
-    step("all-clients", Full, Side, Target("conformance", "install"))
+    step("all-clients", Full, Side, Function(|job| install(job, "")))
         .what("installs all other clients")
         .after(&["clients"])
         .needs(ALL_CLIENTS),
@@ -249,6 +249,12 @@ fn unit_tests(job: &Job) -> Outcome {
         _ => None,
     });
     executables::run_all_except(job, &targets.collect::<Vec<_>>())
+}
+
+/// Installs the clients of these conformance groups; without names, of all groups.
+fn install(job: &Job, groups: &str) -> Outcome {
+    let command = executables::target("conformance", &format!("install {groups}"));
+    Outcome::of_check(job.run(command))
 }
 
 fn long_comparison(job: &Job) -> Outcome {

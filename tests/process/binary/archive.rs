@@ -312,7 +312,9 @@ fn the_s3_bucket_of_another_cluster_is_not_changed() {
 fn archived_records_that_clients_do_not_receive_count_as_memory() {
     let dir = TempDir::new();
     let total = ("klamm.queued.max.response.bytes", "3000000");
-    let broker = Broker::start(&dir, &[&SOON[..], &[total]].concat());
+    // A fetch that gives up on a slow archive has an empty response.
+    let patient = ("remote.fetch.max.wait.ms", "30000");
+    let broker = Broker::start(&dir, &[&SOON[..], &[total, patient]].concat());
     let mut client = broker.client();
     let large = [("internal.segment.bytes", "1000000")];
     client.create_topic("t", &[&ARCHIVED[..2], &ARCHIVED[3..], &large].concat());

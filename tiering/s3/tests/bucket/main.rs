@@ -3,11 +3,7 @@
 //! Each test starts its own versitygw, an S3 server that stores objects in a directory, on a free
 //! port. Tests of request headers use a server that only records requests.
 #![forbid(unsafe_code)]
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a test from outside: it starts processes, opens sockets and files, and may panic"
-)]
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 #[path = "../../../tests/suite/suite.rs"]
 mod suite;

@@ -150,7 +150,7 @@ pub(crate) const STEPS: &[Step] = &[
     conformance("conformance-logins", WITH_LOGINS)
         .what("real clients that log in over TLS, and their permissions"),
     conformance("conformance-plain", WITHOUT_TLS).what("real clients that log in without TLS"),
-    conformance("upstream", "--jobs 2 sarama-suite franz-go-suite flink")
+    Step { has_exclusions: true, ..conformance("upstream", "--jobs 2 sarama-suite franz-go-suite flink") }
         .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers"),
     step("packages", Full, Main, Tests("python3 tests/packages"))
         .what("the packages install and run; the alerts fire when they should")

@@ -243,3 +243,23 @@ fn transactions_that_nobody_else_would_end_are_ended_by_the_leader() {
     assert_eq!(aborted("lost"), 0, "its other records were committed");
     assert_eq!(aborted("unknown"), 1);
 }
+
+/// The coordinator is slow while it waits for the fsync that ends the previous transaction.
+#[test]
+fn a_batch_may_time_out_while_it_waits_for_the_coordinator() {
+    let world = World::with_topics(&["t"]);
+    let (mut client, mut other) = (world.client(), world.client());
+    let (producer_id, first_epoch) = init(&mut client, "t");
+    for epoch in first_epoch..first_epoch + 20 {
+        let patient = produce("t", (producer_id, epoch), "t", 0, 1);
+        eventually("the batch", || {
+            (client.append_request(12, &patient).error_code == 0).then_some(())
+        });
+        let commit = end("t", (producer_id, epoch));
+        other.send(5, &commit).expect("it takes requests");
+        let impatient = produce("t", (producer_id, epoch + 1), "t", 0, 1).with_timeout_ms(0);
+        client.append_request(12, &impatient);
+        let ended = other.receive::<EndTxnRequest>(5).expect("an answer");
+        assert_eq!(ended.error_code, 0);
+    }
+}

@@ -106,7 +106,15 @@ impl PendingProduce {
     /// Stores the reply for a part whose batch was staged. It is sent once the batch is
     /// acknowledged.
     pub(super) fn staged(&self, part: usize, reply: PartitionReply) {
-        self.parts.borrow_mut()[part].reply = Some(reply);
+        // A batch that has waited for its coordinator may be staged after the client's timeout.
+        if let Some(part) = self
+            .parts
+            .borrow_mut()
+            .get_mut(part)
+            .filter(|part| !part.done)
+        {
+            part.reply = Some(reply);
+        }
     }
 
     /// Finishes a part whose batch was refused.

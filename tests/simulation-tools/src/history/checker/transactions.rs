@@ -92,7 +92,7 @@ fn zombies(facts: &Facts<'_>) -> Vec<Anomaly> {
         };
         let mut successors = facts.initialized.iter().filter(|(id, producer, at_us)| {
             *id == transaction.transactional_id
-                && *producer > transaction.producer
+                && replaces(facts, *producer, transaction.producer)
                 && *at_us < requested_us
         });
         let is_committed = committed.contains(number);
@@ -103,6 +103,21 @@ fn zombies(facts: &Facts<'_>) -> Vec<Anomaly> {
         }
     }
     found
+}
+
+/// Whether a producer was given its transactional id after another one. Each broker has its own block of
+/// producer ids, so a later id may be lower. But it appears later, and its epochs begin again.
+fn replaces(facts: &Facts<'_>, (id, epoch): (i64, i16), (old_id, old_epoch): (i64, i16)) -> bool {
+    if id == old_id {
+        return epoch > old_epoch;
+    }
+    let first = |id| {
+        facts
+            .initialized
+            .iter()
+            .position(|(_, (other, _), _)| *other == id)
+    };
+    epoch < old_epoch && first(old_id).is_some_and(|old| Some(old) < first(id))
 }
 
 /// Checks that the committed transactions of each transactional id have processed its inputs in

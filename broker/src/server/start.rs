@@ -372,8 +372,17 @@ async fn register(controller: &Rc<Controller>, owner: &Owner) -> Result<(), Serv
             reported = Some(now);
         }
     }
-    if shard.is_controller() {
-        initialize_cluster(controller, owner).await?;
+    while shard.is_controller() {
+        match initialize_cluster(controller, owner).await {
+            // Only a cluster that is initialized already has another broker that can take over.
+            Ok(Err(ErrorCode::NotController)) => {
+                controller.shard.peers.wait_for_change(PAUSE).await
+            }
+            result => {
+                result?.map_err(|error| ServeError::Metadata(error.message()))?;
+                break;
+            }
+        }
     }
     let incarnation = Some(shard.peers.own().incarnation);
     let is_known = || {
@@ -387,27 +396,32 @@ async fn register(controller: &Rc<Controller>, owner: &Owner) -> Result<(), Serv
     Ok(())
 }
 
+/// The pause before a controller tries again to initialize its cluster.
+const PAUSE: Duration = Duration::from_millis(50);
 /// How often to log that the broker is waiting for its cluster.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Gives a new cluster its id, its feature levels and its first users. They are in one batch, so a
 /// cluster with an id has its users. Without an id, it admits no other broker.
-async fn initialize_cluster(controller: &Rc<Controller>, owner: &Owner) -> Result<(), ServeError> {
-    let failed = |error: ErrorCode| ServeError::Metadata(error.message());
+async fn initialize_cluster(
+    controller: &Rc<Controller>,
+    owner: &Owner,
+) -> Result<Result<(), ErrorCode>, InitialUsersError> {
     let is_new = controller::change(controller, |decider| Decision {
         records: Vec::new(),
         reply: decider.image.cluster_id().is_none(),
     });
-    let first = match is_new.await.map_err(failed)? {
-        true => founding_records(&controller.shard, owner).await?,
-        false => Vec::new(),
+    let first = match is_new.await {
+        Ok(true) => founding_records(&controller.shard, owner).await?,
+        Ok(false) => Vec::new(),
+        Err(error) => return Ok(Err(error)),
     };
     let initialized = controller::change(controller, |decider| {
         let mut records = Vec::from_iter(decider.finalize_features());
         records.extend(first);
         Decision { records, reply: () }
     });
-    initialized.await.map_err(failed)
+    Ok(initialized.await)
 }
 
 /// The id and the first users of a new cluster.

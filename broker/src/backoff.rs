@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Computes the pause before the next attempt: 1 second at first, then twice as long after each
 /// failure.
 #[derive(Clone, Copy, Debug)]
-pub struct Backoff {
+pub(crate) struct Backoff {
     wait: Duration,
 }
 
@@ -14,12 +14,12 @@ impl Backoff {
     const LONGEST: Duration = Duration::from_secs(60);
 
     /// The pause before the next attempt.
-    pub fn wait(&self) -> Duration {
+    pub(crate) fn wait(&self) -> Duration {
         self.wait
     }
 
     /// Notes the result of an attempt.
-    pub fn tried(&mut self, has_succeeded: bool) {
+    pub(crate) fn tried(&mut self, has_succeeded: bool) {
         self.wait = match has_succeeded {
             true => Self::FIRST,
             false => Self::LONGEST.min(self.wait * 2),

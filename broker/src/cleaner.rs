@@ -95,6 +95,7 @@ async fn schedule(cleaner: Rc<Cleaner>) {
             continue;
         }
         tokio::select! {
+            biased;
             () = cleaner.freed.notified() => {}
             () = tokio::time::sleep(settings.backoff) => {}
         }

@@ -10,7 +10,7 @@
 
 pub(crate) mod catching_up;
 mod confirming;
-pub mod duties;
+mod duties;
 pub(crate) mod internal_topics;
 pub(crate) mod load;
 mod producer_ids;
@@ -127,6 +127,11 @@ impl Controller {
     pub(crate) fn note_applied(&self, changes: &Changes) {
         self.note_read(changes);
         self.advanced.notify_waiters();
+    }
+
+    /// The first record that the image does not hold yet.
+    pub(crate) fn applied_offset(&self) -> Offset {
+        self.applied.get()
     }
 
     /// The number of committed records, as far as this broker knows, that are not applied yet.

@@ -5,17 +5,17 @@
 //! partitions, which belong to the crate `klamm-data-plane`.
 #![forbid(unsafe_code)]
 
-pub mod backoff;
-pub mod controller;
 pub mod metrics;
 pub mod server;
 
 mod access;
 mod accounts;
 mod admin;
+mod backoff;
 mod broker;
 mod cleaner;
 mod closer;
+mod controller;
 mod coordinator;
 mod copies;
 mod dispatch;

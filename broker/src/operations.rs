@@ -12,7 +12,7 @@ pub(crate) mod reports;
 pub(crate) mod rounds;
 mod snapshot;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use klamm_data_plane::health::Health;
 use klamm_data_plane::shard::Shard;
 use klamm_model::Instant;
-use klamm_operations::{MoveCounts, Query, Response, Supervisor, removed_broker};
+use klamm_operations::{MoveCounts, Query, Response, Round, Snapshot, Supervisor, removed_broker};
 use tokio::sync::{Mutex, Notify};
 
 use self::lag::GroupLags;
@@ -43,7 +43,11 @@ pub(crate) struct Operations {
     /// When this broker first saw that all brokers support a higher level than the cluster's.
     upgraded_at: Cell<Option<Instant>>,
     lags: RefCell<Option<(Instant, GroupLags)>>,
+    /// Set only by simulations, which check the planner's decisions.
+    round_watcher: OnceCell<RoundWatcher>,
 }
+
+type RoundWatcher = Box<dyn Fn(&Snapshot, &Round)>;
 
 impl Operations {
     pub(crate) fn new(controller: Rc<Controller>, copies: Rc<Copies>, health: Arc<Health>) -> Self {
@@ -57,18 +61,29 @@ impl Operations {
             moves: Cell::default(),
             upgraded_at: Cell::default(),
             lags: RefCell::default(),
+            round_watcher: OnceCell::new(),
         }
+    }
+
+    /// Calls `watcher` after each round of the planner.
+    pub(crate) fn watch_rounds(&self, watcher: RoundWatcher) {
+        self.round_watcher.get_or_init(|| watcher);
+    }
+
+    /// What this broker knows, and what the others report now.
+    pub(crate) async fn snapshot(self: &Rc<Self>) -> Snapshot {
+        let reports = reports::collect(self, reports::TIMEOUT).await;
+        snapshot::take(self, reports).await
     }
 
     /// Answers a question from what this broker knows, and what the others report now.
     pub(crate) async fn answer(self: &Rc<Self>, query: Query) -> Response {
-        let reports = reports::collect(self, reports::TIMEOUT).await;
+        let snapshot = self.snapshot().await;
         // A removed broker gets no more metadata, so its image may lack the removal.
         let own = self.shard.node_id;
         if query == Query::Broker(own) && self.shard.peers.is_removed() {
             return Ok(removed_broker(own)).into();
         }
-        let snapshot = snapshot::take(self, reports).await;
         let answering = move || query.answer(&snapshot);
         self.shard.background.run(answering).await
     }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_data_plane::channel::{Channel, Writer};
+use klamm_data_plane::channel::{Channel, Listener, Stream, Writer};
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::net::connection::{Connection, FrameHandler, Origin, Sender};
@@ -24,7 +24,6 @@ use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_identity::cluster::user_of;
 use klamm_model::{BrokerId, Principal};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
 use crate::broker::Broker;
@@ -49,7 +48,7 @@ pub(crate) struct ClientHandlers {
 }
 
 /// Accepts connections until the task is dropped. `clients` handles the requests of clients.
-pub(crate) async fn accept(broker: Rc<Broker>, listener: TcpListener, clients: ClientHandlers) {
+pub(crate) async fn accept(broker: Rc<Broker>, listener: Listener, clients: ClientHandlers) {
     let rejections = Rc::new(LogLimits::once_per(REJECTION_INTERVAL));
     loop {
         match listener.accept().await {
@@ -75,7 +74,7 @@ const REJECTION_INTERVAL: Duration = Duration::from_secs(600);
 
 async fn serve(
     broker: &Rc<Broker>,
-    stream: TcpStream,
+    stream: Stream,
     peer: SocketAddr,
     clients: ClientHandlers,
     rejections: &LogLimits,

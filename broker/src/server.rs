@@ -10,6 +10,7 @@ mod listeners;
 mod lost_metadata;
 mod open_files;
 mod seeking;
+mod simulated;
 mod start;
 mod stop;
 mod systemd;
@@ -26,7 +27,7 @@ use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::{self, Health, Phase};
 use klamm_data_plane::log_limit::LogLimit;
-use klamm_data_plane::net::handshakes::Handshakes;
+use klamm_data_plane::net::handshakes::{Handshakes, TlsListener};
 use klamm_data_plane::net::listener::{Acceptor, Entrance};
 use klamm_data_plane::peer::FIRST_SUCCESSION_TIME;
 use klamm_data_plane::shard::lost_cluster::{Obstacle, obstacle};
@@ -34,21 +35,22 @@ use klamm_data_plane::shard::{Shard, in_sync};
 use klamm_data_plane::tasks;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, InitialUsersError};
-use klamm_storage::LogDirError;
-use tokio::net::TcpListener;
+use klamm_storage::{Disk, FileDisk, LogDirError};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::mpsc;
-use tokio::task::LocalSet;
+use tokio::task::{JoinHandle, LocalSet};
 
 pub use self::certificates::CertificateError;
 use self::certificates::{Certificates, TlsListeners};
 pub use self::joining::NotAdmitted;
 pub use self::lost_metadata::LostMetadata;
+pub use self::simulated::SimulatedBroker;
 use self::start::{SharedWithAdmin, Started};
 use self::systemd::Systemd;
 use crate::admin;
 use crate::broker::follow;
 use crate::broker::questions::{self, Question, Questions};
+use crate::closer::Closer;
 use crate::controller;
 pub use crate::controller::LoadError;
 use crate::gateway::BrokerHost;
@@ -244,7 +246,8 @@ struct Threads {
     writers: Vec<Background>,
     /// Threads for compaction.
     cleaner: Background,
-    closer: Background,
+    /// The disk, whose files are closed on a thread of their own.
+    disk: Arc<dyn Disk>,
     /// The archive's threads, and the functions that the binary provides.
     archive: (Handle, Outside),
     /// The thread for TLS handshakes with clients.
@@ -277,6 +280,8 @@ impl Threads {
         // own pool, where it never has to wait for other work.
         let (runtime, closer) = Background::start("klamm-closer", 1)?;
         runtimes.push(runtime);
+        let closer = Closer::new(closer);
+        let disk = Arc::new(FileDisk::closing_with(move |closing| closer.close(closing)));
         let archive = archive_runtime()?;
         let handle = archive.handle().clone();
         runtimes.push(archive);
@@ -293,7 +298,7 @@ impl Threads {
                 background,
                 writers,
                 cleaner,
-                closer,
+                disk,
                 archive: (handle, outside),
                 handshakes,
                 peer_handshakes,
@@ -344,6 +349,43 @@ fn become_ready(shard: &Rc<Shard>, health: &Arc<Health>) {
     limits::check(shard);
 }
 
+/// Starts to accept clients, and the periodic tasks. `tls` has an entry for each listener. Returns the
+/// tasks that accept.
+fn begin_serving(
+    started: Started,
+    tls: impl Iterator<Item = Option<(Arc<TlsListener>, Rc<Handshakes>)>>,
+) -> Vec<JoinHandle<()>> {
+    let (broker, shard) = (&started.broker, &started.broker.shard);
+    if !shard.peers.is_alone() {
+        // The other brokers report the leaders once they are reached. Until then, responses that
+        // need them wait.
+        let now = shard.clock.now();
+        shard.peers.expect_leaders(now, FIRST_SUCCESSION_TIME);
+    }
+    let mut accepting = Vec::new();
+    for (index, (listener, tls)) in started.listeners.into_iter().zip(tls).enumerate() {
+        let configured = &shard.config().listeners[index];
+        let acceptor = Acceptor {
+            listener,
+            index,
+            name: configured.name.as_str().into(),
+            entrance: Entrance {
+                tls,
+                needs_login: configured.security.sasl.is_some(),
+            },
+            shared: shard.net.clone(),
+            handler: started.handler.clone(),
+            clock: shard.clock,
+            refused: LogLimit::default(),
+        };
+        accepting.push(tasks::spawn(acceptor.run()));
+    }
+    upkeep::start(broker);
+    shard.remove_leftovers();
+    tasks::spawn(controller::perform_duties(broker.controller.clone()));
+    accepting
+}
+
 async fn serve(
     clock: Clock,
     config: BrokerConfig,
@@ -374,60 +416,30 @@ async fn serve(
         log,
     };
     let handshake_thread = threads.handshakes.clone();
+    let addresses: Vec<_> = bound.iter().map(|bound| bound.address).collect();
+    let starting = async {
+        let started = start::start(clock, config, threads, shared, bound, peers).await?;
+        started.join(&health).await.map(|()| started)
+    };
     let started = tokio::select! {
-        started = start::start(clock, config, threads, shared, bound, peers) => started?,
+        biased;
+        started = starting => started?,
         () = signals.wait() => {
             health.enter(Phase::Stopping);
             tracing::info!("stopped while starting; the next start begins from the same state");
             return Ok(());
         }
     };
-    let Started {
-        broker,
-        handler,
-        listeners,
-    } = started;
+    let broker = started.broker.clone();
     let shard = broker.shard.clone();
 
-    let bound: Result<Vec<_>, _> = listeners.iter().map(TcpListener::local_addr).collect();
-    let bound = bound.map_err(ServeError::Process)?;
-    if !shard.peers.is_alone() {
-        // The other brokers report the leaders once they are reached. Until then, responses that
-        // need them wait.
-        shard
-            .peers
-            .expect_leaders(clock.now(), FIRST_SUCCESSION_TIME);
-    }
     let handshakes = Rc::new(Handshakes::new(handshake_thread, &shard.config().network));
     tasks::spawn(certificates.watch(broker.clone()));
-    let mut accepting = Vec::new();
-    for (index, (listener, tls)) in listeners
-        .into_iter()
-        .zip(tls_listeners.of_clients)
-        .enumerate()
-    {
-        let configured = &shard.config().listeners[index];
-        let entrance = Entrance {
-            tls: tls.map(|tls| (tls, handshakes.clone())),
-            needs_login: configured.security.sasl.is_some(),
-        };
-        let acceptor = Acceptor {
-            listener,
-            index,
-            name: configured.name.as_str().into(),
-            entrance,
-            shared: shard.net.clone(),
-            handler: handler.clone(),
-            clock,
-            refused: LogLimit::default(),
-        };
-        accepting.push(tasks::spawn(acceptor.run()));
-    }
-    upkeep::start(&broker);
-    shard.remove_leftovers();
-    tasks::spawn(controller::perform_duties(broker.controller.clone()));
+    let tls = tls_listeners.of_clients.into_iter();
+    let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
+    let accepting = begin_serving(started, tls);
     tasks::spawn(questions::answer(broker.clone(), asked));
-    start::announce_addresses(&shard, &bound);
+    start::announce_addresses(&shard, &addresses);
     let host = BrokerHost {
         own: shard.node_id,
         questions,
@@ -451,6 +463,7 @@ async fn serve(
     }
 
     let removed = tokio::select! {
+        biased;
         () = signals.wait() => None,
         error = follow::follow(broker.clone()) => return Err(error.into()),
         reason = shard.peers.removed() => Some(reason),

@@ -59,6 +59,9 @@ pub(crate) const STEPS: &[Step] = &[
         .what("no warning in the replacement of openssl-sys, which is outside the workspace"),
     step("docs", Full, Background, Function(documentation))
         .what("the documentation builds without a warning"),
+    step("simulation-long", Full, Background, Function(long_simulation))
+        .what("whole clusters with more seeds")
+        .after(BUILD),
     step("release", Full, Background, Check("cargo build --release --bin klamm"))
         .what("compiles the release binary"),
     step("unit", Always, Main, Function(unit_tests))
@@ -255,6 +258,17 @@ fn unit_tests(job: &Job) -> Outcome {
 fn install(job: &Job, groups: &str) -> Outcome {
     let command = executables::target("conformance", &format!("install {groups}"));
     Outcome::of_check(job.run(command))
+}
+
+fn long_simulation(job: &Job) -> Outcome {
+    let mut command = executables::target("simulation", "whole::");
+    command.envs([
+        ("KLAMM_WHOLE_SEEDS", "200"),
+        ("KLAMM_POWER_SEEDS", "100"),
+        ("KLAMM_FULL_DISK_SEEDS", "50"),
+        ("KLAMM_OPERATED_SEEDS", "60"),
+    ]);
+    job.tests(command, "debug")
 }
 
 fn long_comparison(job: &Job) -> Outcome {

@@ -85,6 +85,7 @@ const DATA_PLANE: &[Layer] = &[
         ("tasks", "tasks of the data plane"),
         ("telemetry", "metrics that clients send"),
     ],
+    &[("simulation", "lets a simulation stand in for the machine")],
 ];
 
 #[test]
@@ -205,4 +206,19 @@ fn paths_are_found_in_imports_and_in_code() {
     let text =
         "use crate::shard::Shard;\nlet x = crate::clock::now(); // crate::net\nklamm_crate::y();";
     assert_eq!(modules_used(text), BTreeSet::from(["clock", "shard"]));
+}
+
+#[test]
+fn every_select_is_biased() {
+    let mut findings = Vec::new();
+    for file in CRATES.iter().flat_map(|(root, _)| sources(root)) {
+        let mut selects = file.text.split("select! {").skip(1);
+        if selects.any(|branches| !branches.trim_start().starts_with("biased;")) {
+            findings.push(file.path);
+        }
+    }
+    assert_none(
+        &findings,
+        "tokio would choose a branch at random, which no simulation can repeat",
+    );
 }

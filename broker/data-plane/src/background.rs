@@ -9,6 +9,8 @@ use klamm_storage::{PopulateTicket, Populated};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Semaphore;
 
+use crate::simulation;
+
 /// How often data is populated for one read. If the data is still cold after that, or cold again,
 /// the machine is short of memory, and the reader blocks on the disk.
 pub const POPULATE_ROUNDS_MAX: usize = 16;
@@ -29,6 +31,7 @@ pub fn lower_priority() {
 /// A pool of threads. They start when there is work, and end after being idle for a while.
 #[derive(Debug)]
 pub struct Background {
+    name: &'static str,
     handle: Handle,
     /// Allows half of the threads to populate data. Producers wait for fsyncs, which must not queue
     /// behind consumers of old records, or behind reads from a slowly failing disk.
@@ -38,17 +41,17 @@ pub struct Background {
 impl Background {
     /// Creates a pool of at most `threads_max` threads. They end when the returned runtime is
     /// dropped.
-    pub fn start(name: &str, threads_max: usize) -> std::io::Result<(Runtime, Self)> {
+    pub fn start(name: &'static str, threads_max: usize) -> std::io::Result<(Runtime, Self)> {
         Self::start_with(name, threads_max, || {})
     }
 
     /// Like [`start`](Self::start), with threads of lower priority.
-    pub fn start_idle(name: &str, threads_max: usize) -> std::io::Result<(Runtime, Self)> {
+    pub fn start_idle(name: &'static str, threads_max: usize) -> std::io::Result<(Runtime, Self)> {
         Self::start_with(name, threads_max, lower_priority)
     }
 
     fn start_with(
-        name: &str,
+        name: &'static str,
         threads_max: usize,
         on_start: impl Fn() + Send + Sync + 'static,
     ) -> std::io::Result<(Runtime, Self)> {
@@ -57,12 +60,17 @@ impl Background {
             .thread_name(name)
             .on_thread_start(on_start)
             .build()?;
-        let handle = runtime.handle().clone();
-        let background = Self {
+        let background = Self::on(runtime.handle().clone(), name, threads_max);
+        Ok((runtime, background))
+    }
+
+    /// Uses the blocking threads of an existing runtime.
+    pub fn on(handle: Handle, name: &'static str, threads_max: usize) -> Self {
+        Self {
+            name,
             handle,
             populating: Semaphore::new(threads_max.div_ceil(2)),
-        };
-        Ok((runtime, background))
+        }
     }
 
     /// Runs `work` on a background thread. A panic there is passed on to the caller.
@@ -116,7 +124,16 @@ impl Background {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let started = self.handle.spawn_blocking(work);
+        let started = match simulation::machine() {
+            None => self.handle.spawn_blocking(work),
+            Some(machine) => {
+                let time = machine.background_time(self.name);
+                tokio::task::spawn_local(async move {
+                    tokio::time::sleep(time).await;
+                    work()
+                })
+            }
+        };
         async move {
             match started.await {
                 Ok(result) => result,

@@ -6,6 +6,7 @@
 mod blocking;
 pub(crate) mod handshake;
 mod session;
+mod socket;
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
@@ -19,10 +20,11 @@ use std::time::Duration;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 pub use self::blocking::BlockingChannel;
 use self::session::Session;
+pub use self::socket::{Listener, Stream};
+use self::socket::{ReadHalf, WriteHalf};
 
 /// Both halves of a connection.
 #[derive(Debug)]
@@ -36,14 +38,14 @@ pub struct Channel {
 /// The receiving half. Reading returns plaintext.
 #[derive(Debug)]
 pub struct Reader {
-    socket: OwnedReadHalf,
+    socket: ReadHalf,
     session: Option<Rc<RefCell<Session>>>,
 }
 
 /// The sending half. What it accepts, it encrypts at once.
 #[derive(Debug)]
 pub struct Writer {
-    socket: OwnedWriteHalf,
+    socket: WriteHalf,
     session: Option<Rc<RefCell<Session>>>,
 }
 
@@ -52,6 +54,12 @@ const CIPHERTEXT_BYTES: usize = 16 << 10;
 
 impl From<TcpStream> for Channel {
     fn from(stream: TcpStream) -> Self {
+        Stream::Tcp(stream).into()
+    }
+}
+
+impl From<Stream> for Channel {
+    fn from(stream: Stream) -> Self {
         Self::new(stream, None)
     }
 }
@@ -59,7 +67,8 @@ impl From<TcpStream> for Channel {
 impl Channel {
     /// A connection whose TLS handshake is complete.
     pub fn encrypted(stream: TcpStream, session: rustls::Connection) -> Self {
-        Self::new(stream, Some(Rc::new(RefCell::new(Session::new(session)))))
+        let session = Rc::new(RefCell::new(Session::new(session)));
+        Self::new(Stream::Tcp(stream), Some(session))
     }
 
     /// The certificates that the other end has shown, its own first; none without TLS.
@@ -83,13 +92,12 @@ impl Channel {
             let session = Rc::into_inner(session).expect("only the two halves share it");
             session.into_inner()
         });
-        let socket = reader.socket.reunite(writer.socket);
-        let socket = socket.expect("both halves are of one socket").into_std()?;
+        let socket = socket::reunite(reader.socket, writer.socket)?.into_std()?;
         Ok(DetachedChannel { socket, session })
     }
 
-    fn new(stream: TcpStream, session: Option<Rc<RefCell<Session>>>) -> Self {
-        let (reader, writer) = stream.into_split();
+    fn new(stream: Stream, session: Option<Rc<RefCell<Session>>>) -> Self {
+        let (reader, writer) = stream.split();
         Self {
             reader: Reader {
                 socket: reader,
@@ -129,7 +137,8 @@ impl DetachedChannel {
     /// Gives the connection to the runtime of the calling thread.
     pub fn attach(self) -> io::Result<Channel> {
         let session = self.session.map(|session| Rc::new(RefCell::new(session)));
-        Ok(Channel::new(TcpStream::from_std(self.socket)?, session))
+        let stream = Stream::Tcp(TcpStream::from_std(self.socket)?);
+        Ok(Channel::new(stream, session))
     }
 }
 
@@ -152,7 +161,7 @@ impl AsyncRead for Reader {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let Some(session) = &this.session else {
-            return Pin::new(&mut this.socket).poll_read(context, out);
+            return this.socket.poll_read(context, out);
         };
         let mut session = session.borrow_mut();
         let before = out.filled().len();
@@ -160,7 +169,7 @@ impl AsyncRead for Reader {
         while out.filled().len() == before && !session.has_ended() && out.remaining() > 0 {
             let mut buffer = [std::mem::MaybeUninit::uninit(); CIPHERTEXT_BYTES];
             let mut ciphertext = ReadBuf::uninit(&mut buffer);
-            ready!(Pin::new(&mut this.socket).poll_read(context, &mut ciphertext))?;
+            ready!(this.socket.poll_read(context, &mut ciphertext))?;
             session.decrypt(ciphertext.filled(), out)?;
         }
         Poll::Ready(Ok(()))
@@ -178,9 +187,7 @@ impl Writer {
     pub(crate) fn try_write_vectored(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.session {
             None => self.socket.try_write_vectored(pieces),
-            Some(session) => session
-                .borrow_mut()
-                .write(pieces, &mut Unwaiting(&self.socket)),
+            Some(session) => session.borrow_mut().write(pieces, &mut &self.socket),
         }
     }
 
@@ -199,7 +206,7 @@ impl Writer {
     pub(crate) fn try_flush(&self) -> io::Result<()> {
         match &self.session {
             None => Ok(()),
-            Some(session) => session.borrow_mut().flush(&mut Unwaiting(&self.socket)),
+            Some(session) => session.borrow_mut().flush(&mut &self.socket),
         }
     }
 
@@ -224,27 +231,9 @@ impl Writer {
     /// other end is told, so that it does not suspect an attacker.
     pub(crate) fn shut_down(&self) -> io::Result<()> {
         if let Some(session) = &self.session {
-            session.borrow_mut().end(&mut Unwaiting(&self.socket));
+            session.borrow_mut().end(&mut &self.socket);
         }
-        let socket = socket2::SockRef::from(self.socket.as_ref());
-        socket.shutdown(std::net::Shutdown::Both)
-    }
-}
-
-/// The socket as rustls writes to it on the data plane: without waiting.
-struct Unwaiting<'a>(&'a OwnedWriteHalf);
-
-impl io::Write for Unwaiting<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
-    }
-
-    fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(pieces)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        self.socket.shut_down()
     }
 }
 

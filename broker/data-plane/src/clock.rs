@@ -6,17 +6,20 @@ use std::time::{Duration, SystemTime};
 
 use klamm_model::{Instant, Timestamp};
 
+use crate::simulation;
+
 /// The system's clocks: monotonic time since this clock was created, and wall-clock time.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    start: std::time::Instant,
+    /// The runtime's clock, which is the system's unless a simulation has paused it.
+    start: tokio::time::Instant,
 }
 
 impl Clock {
     /// Creates a clock that starts at zero.
     pub fn start() -> Self {
         Self {
-            start: std::time::Instant::now(),
+            start: tokio::time::Instant::now(),
         }
     }
 
@@ -27,6 +30,9 @@ impl Clock {
 
     /// Wall-clock time. Times before 1970 are returned as 0.
     pub fn wall(&self) -> Timestamp {
+        if let Some(machine) = simulation::machine() {
+            return machine.wall();
+        }
         let since_epoch = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default();
@@ -42,6 +48,6 @@ impl Clock {
 
     /// Converts `instant` for the runtime's timers.
     pub(crate) fn at(&self, instant: Instant) -> tokio::time::Instant {
-        tokio::time::Instant::from_std(self.start + instant.since_start())
+        self.start + instant.since_start()
     }
 }

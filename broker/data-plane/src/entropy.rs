@@ -1,9 +1,15 @@
 //! The only module that reads the operating system's random numbers, for seeds and ids that are
 //! generated at start. All other code uses seeded generators.
 
+use crate::simulation;
+
 /// Returns random bytes. Panics if the kernel has none, which cannot happen after it has booted.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
+    if let Some(machine) = simulation::machine() {
+        machine.fill_random(&mut bytes);
+        return bytes;
+    }
     let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty())
         .expect("the kernel has random bytes");
     assert_eq!(filled, N, "small requests are filled completely");

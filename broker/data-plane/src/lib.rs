@@ -25,6 +25,7 @@ pub mod process;
 pub mod purgatory;
 pub mod quota;
 pub mod shard;
+pub mod simulation;
 pub mod tasks;
 pub mod telemetry;
 pub mod throttle;

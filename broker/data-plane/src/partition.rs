@@ -1,7 +1,7 @@
 //! A partition as the shard sees it: appends, reads, and the requests that wait for them.
 //!
 //! All of this is plain data that belongs to one thread. [`PartitionDriver`] is the synchronous
-//! core, which the simulation also runs. This module adds the producers that wait for their
+//! core. This module adds the producers that wait for their
 //! acknowledgement ([`acks`]) and the consumers that wait for records ([`Waiter`]).
 
 pub mod acks;

@@ -74,6 +74,7 @@ impl Purgatory {
             match next {
                 None => self.earlier.notified().await,
                 Some(deadline) => tokio::select! {
+                    biased;
                     () = tokio::time::sleep_until(clock.at(deadline)) => {}
                     () = self.earlier.notified() => {}
                 },

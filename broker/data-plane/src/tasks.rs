@@ -2,6 +2,8 @@
 
 use tokio::task::JoinHandle;
 
+use crate::simulation;
+
 /// Starts a task on this thread. A panic in it ends the process: it is a bug in Klamm, the state
 /// may be inconsistent, and acknowledged records are on the disk. (Panics of replicas are caught
 /// earlier.)
@@ -22,6 +24,9 @@ struct AbortOnPanic;
 impl Drop for AbortOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
+            if let Some(machine) = simulation::machine() {
+                return machine.task_panicked();
+            }
             tracing::error!("a task has panicked, the message is above; the process ends");
             std::process::abort();
         }

@@ -56,6 +56,7 @@ impl Questions {
         let question = move |broker| {
             tasks::spawn(async move {
                 tokio::select! {
+                    biased;
                     found = find(broker) => drop(sender.send(found)),
                     () = sender.closed() => {}
                 }

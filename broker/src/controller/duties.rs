@@ -132,29 +132,27 @@ pub(super) async fn revoke_vote(
 
 /// The state of a registered broker, as a member of the metadata's group.
 #[derive(Clone, Copy, Debug)]
-pub struct Standing<'a> {
+struct Standing<'a> {
     /// Its replica.
-    pub replica: ReplicaId,
+    replica: ReplicaId,
     /// Whether the broker is reached.
-    pub is_alive: bool,
+    is_alive: bool,
     /// Whether the broker is reached and its replica has caught up.
-    pub may_vote: bool,
+    may_vote: bool,
     /// Whether the broker has been unreachable for so long that another one may replace it as a
     /// voter.
-    pub is_gone: bool,
+    is_gone: bool,
     /// Whether the broker has to give up its vote. It stays a learner, because it needs the metadata
     /// until it is removed.
-    pub is_draining: bool,
+    is_draining: bool,
     /// The rack of the broker.
-    pub rack: Option<&'a str>,
+    rack: Option<&'a str>,
 }
 
 /// Returns the members that the group should have; `None` if it has them already. All registered
 /// brokers are members, and an odd number of them votes. Voters keep their votes as long as they
 /// are registered and there are not too many.
-///
-/// This function is pure: simulations use it for their clusters, too.
-pub fn wanted_members(
+fn wanted_members(
     current: &Members,
     registered: &[Standing<'_>],
     voters_max: usize,

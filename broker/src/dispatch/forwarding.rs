@@ -118,6 +118,7 @@ impl Forwarding {
         let (served, shard) = (forwarder.clone(), shard.clone());
         tasks::spawn(async move {
             tokio::select! {
+                biased;
                 () = served.receive(Frames::new(reader, FRAME_BYTES_MAX)) => {}
                 () = send(queue, writer) => {}
                 // A process that hangs keeps its connections open.

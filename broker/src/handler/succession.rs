@@ -70,6 +70,7 @@ pub(crate) async fn ended(is_open: impl Fn() -> bool) {
         }
     };
     tokio::select! {
+        biased;
         () = waiting => {}
         () = patience => {}
     }

@@ -21,6 +21,7 @@ pub(crate) fn handle(call: Call, request: &UnregisterBrokerRequest) {
         // the controller first, and the others may have closed their connections to it by then. So
         // also wait until the removal is known here.
         let asked = tokio::select! {
+            biased;
             asked = requests::ask(&controller, peer::Request::Unregister(broker)) => asked.map(|_| ()),
             () = is_removed(&controller, broker), if is_news => Ok(()),
         };
@@ -45,6 +46,7 @@ async fn is_removed(controller: &Controller, broker: BrokerId) {
         }
     };
     tokio::select! {
+        biased;
         () = applied => {}
         _ = shard.peers.removed(), if broker == shard.node_id => {}
     }

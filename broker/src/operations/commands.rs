@@ -38,6 +38,7 @@ pub(crate) async fn submit(operations: &Rc<Operations>, request: Value) -> Respo
     let request = Request::Operate(bytes.clone());
     let asked = requests::ask_with(controller, &request, || answer(operations, &bytes));
     let answered = tokio::select! {
+        biased;
         answered = tokio::time::timeout(TIMEOUT, asked) => answered,
         // The others close their connections to a removed broker, possibly before the response.
         _ = shard.peers.removed(), if is_own_removal => {

@@ -67,6 +67,9 @@ async fn round(operations: &Rc<Operations>, announced: &mut Announced) -> Result
     };
     let (next, snapshot, round) = shard.background.run(planning).await;
     *supervisor = next;
+    if let Some(watcher) = operations.round_watcher.get() {
+        watcher(&snapshot, &round);
+    }
     operations.moves.set(round.moves);
     announced.update(now, &round, &snapshot.image);
     if !round.records.is_empty() {

@@ -79,6 +79,7 @@ pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstac
             look(recovery).await;
         };
         tokio::select! {
+            biased;
             () = begun => {}
             () = looking => {}
         }

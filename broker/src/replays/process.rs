@@ -126,6 +126,7 @@ async fn follow(
     let mut lines = BufReader::new(output).lines();
     loop {
         tokio::select! {
+            biased;
             line = lines.next_line() => match line? {
                 Some(line) => {
                     let progress = serde_json::from_str(&line).unwrap_or_default();

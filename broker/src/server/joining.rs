@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_data_plane::channel::Channel;
+use klamm_data_plane::channel::{Channel, Listener, Stream};
 use klamm_data_plane::entropy;
 use klamm_data_plane::log_dirs::Owner;
 use klamm_data_plane::peer::encryption::Encryption;
@@ -33,7 +33,6 @@ use klamm_data_plane::tasks;
 use klamm_identity::cluster::Mistrust;
 use klamm_model::{BrokerId, TopicId};
 use klamm_settings::ClusterConfig;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
 use super::seeking;
@@ -89,7 +88,7 @@ struct Discovered {
 pub(crate) async fn join(
     config: &ClusterConfig,
     node_id: Option<BrokerId>,
-    listener: &TcpListener,
+    listener: &Listener,
     address: Address,
     incarnation: TopicId,
     encryption: Rc<Encryption>,
@@ -111,6 +110,7 @@ pub(crate) async fn join(
             discovered
         };
         let discovered = tokio::select! {
+            biased;
             discovered = round => discovered,
             () = candidate.receive(listener) => unreachable!("it accepts forever"),
         };
@@ -127,6 +127,7 @@ pub(crate) async fn join(
             }
         } else {
             let founded = tokio::select! {
+                biased;
                 founded = candidate.found(config.size, &discovered.candidates) => founded,
                 () = candidate.receive(listener) => unreachable!("it accepts forever"),
             };
@@ -267,7 +268,7 @@ impl Candidate {
     // ---- Requests of other brokers ----
 
     /// Accepts connections for as long as it is polled.
-    async fn receive(self: &Rc<Self>, listener: &TcpListener) {
+    async fn receive(self: &Rc<Self>, listener: &Listener) {
         loop {
             match listener.accept().await {
                 Ok((stream, peer)) => {
@@ -286,7 +287,7 @@ impl Candidate {
         }
     }
 
-    async fn serve(&self, stream: TcpStream, peer: SocketAddr) -> Result<(), LinkError> {
+    async fn serve(&self, stream: Stream, peer: SocketAddr) -> Result<(), LinkError> {
         let channel = socket::accept(stream, peer, &self.encryption).await?;
         let Channel { mut reader, writer } = channel;
         let greeting = socket::read_greeting(&mut reader).await?;

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{self, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
+use klamm_data_plane::channel;
 use klamm_data_plane::net::listener::{SocketConfig, bind};
 use klamm_data_plane::peer::Address;
 use klamm_metadata::record::ListenerAddress;
@@ -13,13 +14,14 @@ use super::ServeError;
 
 /// A listening socket, and the address that clients are told for it.
 pub(super) struct Bound {
-    pub(super) listener: TcpListener,
+    pub(super) listener: channel::Listener,
+    pub(super) address: SocketAddr,
     pub(super) advertised: ListenerAddress,
 }
 
 /// The listener for other brokers, and the address that they are told.
 pub(super) struct PeerPort {
-    pub(super) listener: TcpListener,
+    pub(super) listener: channel::Listener,
     pub(super) advertised: Address,
 }
 
@@ -61,7 +63,7 @@ pub(super) fn bind_peer_port(
         }
     };
     Ok(Some(PeerPort {
-        listener,
+        listener: channel::Listener::Tcp(listener),
         advertised,
     }))
 }
@@ -73,7 +75,7 @@ pub(super) fn bind_private_port() -> Result<PeerPort, ServeError> {
     let listener = bound.map_err(ServeError::Process)?;
     let port = listener.local_addr().map_err(ServeError::Process)?.port();
     Ok(PeerPort {
-        listener,
+        listener: channel::Listener::Tcp(listener),
         advertised: Address { host, port },
     })
 }
@@ -111,7 +113,7 @@ fn bind_one(listener: &Listener, shares_port: bool, network: &NetworkConfig) -> 
     let socket = resolve(&listener.host, listener.port)
         .and_then(|address| bind(address, shares_port, options))
         .and_then(TcpListener::from_std)?;
-    let port = socket.local_addr()?.port();
+    let address = socket.local_addr()?;
     let host = match listener.advertised_host.as_str() {
         "" => own_name(),
         host => host.to_owned(),
@@ -120,13 +122,14 @@ fn bind_one(listener: &Listener, shares_port: bool, network: &NetworkConfig) -> 
         name: listener.name.clone(),
         host,
         port: if listener.advertised_port == 0 {
-            port
+            address.port()
         } else {
             listener.advertised_port
         },
     };
     Ok(Bound {
-        listener: socket,
+        listener: channel::Listener::Tcp(socket),
+        address,
         advertised,
     })
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use klamm_archive::Archiver;
 use klamm_archive::table::TABLE_CHECKS;
+use klamm_data_plane::channel::Listener;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::counters::meter::Meter;
@@ -38,8 +39,7 @@ use klamm_protocol::ErrorCode;
 use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, InitialUsersError, PeerSecurity};
-use klamm_storage::{Disk, FileDisk, FirstLog};
-use tokio::net::TcpListener;
+use klamm_storage::FirstLog;
 
 use super::identity::Identity;
 use super::listeners::{Bound, PeerPort};
@@ -47,7 +47,6 @@ use super::{ServeError, Threads, identity, limits, listeners, open_files, seekin
 use crate::accounts::Accounts;
 use crate::broker::{Broker, events, follow};
 use crate::cleaner::Cleaner;
-use crate::closer::Closer;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
@@ -65,7 +64,8 @@ pub(super) struct SharedWithAdmin {
     pub(super) log: LogControl,
 }
 
-/// Opens the log directories, finds the cluster, reads its metadata, and opens all partitions.
+/// Finds the cluster, opens the log directories and the metadata, and connects to the other brokers.
+/// [`Started::join`] completes the start.
 pub(super) async fn start(
     clock: Clock,
     config: BrokerConfig,
@@ -84,14 +84,11 @@ pub(super) async fn start(
         background,
         writers,
         cleaner,
-        closer,
+        disk,
         archive: (archive_runtime, outside),
         handshakes: _,
         peer_handshakes,
     } = threads;
-    let closer = Closer::new(closer);
-    let disk: Arc<dyn Disk> =
-        Arc::new(FileDisk::closing_with(move |closing| closer.close(closing)));
     let incarnation = entropy::uuid();
     if peers.is_some() {
         health.enter(Phase::SeeksCluster);
@@ -200,28 +197,36 @@ pub(super) async fn start(
     }
     if !shard.peers.is_alone() {
         connect_to_peers(&shard)?;
-    }
-    if !shard.peers.is_alone() {
         health.enter(Phase::SeeksController);
     }
-    join_cluster(&broker, &owner).await?;
-    health.enter(Phase::Starting);
-    open_partitions(&shard).await;
-    broker.handle_events(&mut Vec::new());
-    broker.mover.resume();
-    lost_cluster::seek(&broker.recovery).await;
     Ok(Started {
         broker,
         handler,
         listeners,
+        owner,
     })
 }
 
-/// A started broker, ready to accept connections.
+/// A broker that takes part in the metadata's group, but serves no clients yet.
 pub(super) struct Started {
     pub(super) broker: Rc<Broker>,
     pub(super) handler: Rc<Dispatcher>,
-    pub(super) listeners: Vec<TcpListener>,
+    pub(super) listeners: Vec<Listener>,
+    owner: Owner,
+}
+
+impl Started {
+    /// Registers with the cluster, reads its metadata, and opens all partitions.
+    pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
+        let broker = &self.broker;
+        join_cluster(broker, &self.owner).await?;
+        health.enter(Phase::Starting);
+        open_partitions(&broker.shard).await;
+        broker.handle_events(&mut Vec::new());
+        broker.mover.resume();
+        lost_cluster::seek(&broker.recovery).await;
+        Ok(())
+    }
 }
 
 /// The address for the brokers' own processes. Nobody uses it if there is no such port.
@@ -346,6 +351,7 @@ async fn join_cluster(broker: &Broker, owner: &Owner) -> Result<(), ServeError> 
         return Err(ServeError::Registration(reason));
     }
     tokio::select! {
+        biased;
         known = register(&broker.controller, owner) => known?,
         error = follow::follow_quietly(broker) => return Err(error.into()),
         reason = shard.peers.removed() => return Err(ServeError::Removed(reason)),
@@ -565,7 +571,7 @@ mod tests {
     use klamm_data_plane::background::Background;
     use klamm_replication::ReplicaId;
     use klamm_settings::WriterMode;
-    use klamm_storage::{Crash, MemDisk};
+    use klamm_storage::{Crash, Disk, MemDisk};
 
     use super::*;
 

@@ -31,6 +31,7 @@ impl Signals {
 
     pub(super) async fn wait(&mut self) {
         tokio::select! {
+            biased;
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
         }

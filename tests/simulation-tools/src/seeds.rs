@@ -5,7 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::trace::Trace;
 
-/// The seeds to run: a single one, a given number, or the default number.
+/// The seeds to run: a single one, a given number, or the default number. `KLAMM_FIRST_SEED` lets several
+/// processes share the work.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeds {
     /// The environment variable with a single seed.
@@ -28,7 +29,10 @@ impl Seeds {
     fn asked(&self) -> Range<u64> {
         match number_from(self.one) {
             Some(seed) => seed..seed + 1,
-            None => 0..number_from(self.many).unwrap_or(self.ordinary),
+            None => {
+                let first = number_from("KLAMM_FIRST_SEED").unwrap_or(0);
+                first..first + number_from(self.many).unwrap_or(self.ordinary)
+            }
         }
     }
 

@@ -1,98 +1,59 @@
 //! The beginning of a simulation: brokers start, and clients that create topics and use them.
 
-use klamm_coordinator::transactions::{TRANSACTIONS_TOPIC, TransactionVersion};
-use klamm_metadata::NewTopic;
-use klamm_simulation::history::event::Partition;
+use std::rc::Rc;
 
-use super::clients::admin::Admin;
-use super::clients::member::Member;
-use super::clients::permissions::Permissions;
-use super::clients::producer::Producer;
-use super::clients::reader::Reader;
-use super::clients::transactional::Transactional;
-use super::messages::{Isolation, Membership};
+use klamm_coordinator::transactions::TransactionVersion;
+
+use super::clients::reading::Isolation;
+use super::clients::{admin, member, permissions, producer, reader, transactional};
 use super::old_id::OLD_ID;
-use super::rules::OFFSETS_TOPIC;
-use super::world::{Event, TICK_US, World};
+use super::rules::data;
+use super::world::World;
 
-/// Number of data partitions: as many as a transaction needs to be torn.
-const PARTITIONS: i32 = 2;
-/// Number of partitions without records, which give a planner more to choose from.
-const IDLE_PARTITIONS: i32 = 3;
-
-impl World<'_> {
-    /// Starts the brokers and the first clients.
-    pub(super) fn begin(&mut self) {
-        for broker in 0..self.brokers.len() {
-            let after_us = self.random.below(500_000);
-            self.after(after_us, Event::Starts { broker });
+impl World {
+    /// Starts the brokers, the clients and the faults.
+    pub(super) fn begin(self: &Rc<Self>) {
+        for place in self.in_use() {
+            self.after(self.millis(0, 500), move |world| world.start(place));
         }
-        self.after(TICK_US, Event::Watch);
-        self.data = (0..PARTITIONS)
-            .map(|index| Partition::new("data", index))
-            .collect();
-        self.seat_admins();
-        self.seat_producers();
-        self.seat_consumers();
-        self.after(2_000_000, Event::Fault);
+        self.start_client("admin", admin::run);
+        self.start_client("permissions", permissions::run);
+        self.start_producers();
+        for isolation in [Isolation::Uncommitted, Isolation::Committed] {
+            let read = async move |client| reader::run(client, isolation).await;
+            self.start_client(&format!("reader {isolation:?}"), read);
+        }
+        for nth in 1..=2 + self.below(2) {
+            self.start_client(&format!("member {nth}"), member::run);
+        }
+        self.spawn(self.clone().cause_faults());
+        self.spawn(self.clone().watch_disks());
     }
 
-    fn seat_admins(&mut self) {
-        let topic = |name: &str, num_partitions| NewTopic {
-            name: name.to_owned(),
-            num_partitions,
-            replication_factor: 3,
-            ..NewTopic::default()
-        };
-        let mut topics = vec![
-            topic("data", PARTITIONS),
-            topic(OFFSETS_TOPIC, 1),
-            topic(TRANSACTIONS_TOPIC, 1),
-        ];
-        let moves_us = 1_000_000 + self.random.below(4_000_000);
-        let mut moves = (self.brokers.len() > 3 || self.random.one_in(2)).then_some(moves_us);
-        if self.rules.planning.is_some() {
-            topics.insert(0, topic("idle", IDLE_PARTITIONS));
-            // The planner does not balance topics that a client has reassigned.
-            moves = moves.filter(|_| self.random.one_in(3));
+    fn start_producers(self: &Rc<Self>) {
+        for nth in 1..=1 + self.below(2) as u32 {
+            let partition = self.any_of(&data());
+            let produce = async move |client| producer::run(client, nth, partition).await;
+            self.start_client(&format!("producer {nth}"), produce);
         }
-        self.seat(Box::new(Admin::new(topics, moves)));
-        self.seat(Box::<Permissions>::default());
-    }
-
-    fn seat_producers(&mut self) {
-        for nth in 1..=1 + self.random.below(2) as u32 {
-            let partition = self.data[self.random.place(&self.data)].clone();
-            let pace_us = 20_000 + self.random.below(200_000);
-            self.seat(Box::new(Producer::new(nth, partition, pace_us)));
-        }
-        // Two producers with the same transactional id replace each other.
-        for (id, producers) in [(OLD_ID, 1..=2), ("own", 3..=3)] {
+        let [shared, own] = [(); 2].map(|()| {
             // In the older protocol, transactions share an epoch, so their results cannot always be
             // restored after a majority has lost power.
-            let is_older = self.random.one_in(3) && !self.loses_majority;
-            let transaction = Membership {
-                transactional_id: id.to_owned(),
-                version: match is_older {
-                    true => TransactionVersion::V1,
-                    false => TransactionVersion::V2,
-                },
-            };
-            for nth in producers {
-                let pace_us = 50_000 + self.random.below(200_000);
-                let client = Transactional::new(nth, transaction.clone(), &self.data, pace_us);
-                self.seat(Box::new(client));
+            if self.one_in(3) && !self.rules.loses_majority {
+                TransactionVersion::V1
+            } else {
+                TransactionVersion::V2
             }
-        }
-    }
-
-    fn seat_consumers(&mut self) {
-        let data = self.data.clone();
-        for isolation in [Isolation::Uncommitted, Isolation::Committed] {
-            self.seat(Box::new(Reader::new(isolation, &data)));
-        }
-        for nth in 1..=2 + self.random.below(2) as usize {
-            self.seat(Box::new(Member::new(nth, &data)));
-        }
+        });
+        self.start_client("transactional 1", async move |client| {
+            let world = client.world.clone();
+            world.create_old_id().await;
+            // Two producers with the same transactional id replace each other.
+            let replace = async move |client| transactional::run(client, 2, OLD_ID, shared).await;
+            world.start_client("transactional 2", replace);
+            transactional::run(client, 1, OLD_ID, shared).await;
+        });
+        let produce = async move |client| transactional::run(client, 3, "own", own).await;
+        self.start_client("transactional 3", produce);
     }
 }

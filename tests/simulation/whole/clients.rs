@@ -1,251 +1,207 @@
-//! Simulated clients. Each has a few requests in flight at most. They time out, search for leaders,
-//! retry, and record what they do and which answers they get.
+//! Simulated clients. They speak Kafka's protocol, time out, search for leaders, retry, and record in
+//! the history what they do and which answers they get.
 
 pub(super) mod admin;
+mod connection;
 pub(super) mod member;
+mod offsets;
 pub(super) mod permissions;
 pub(super) mod producer;
 pub(super) mod reader;
+pub(super) mod reading;
 pub(super) mod transactional;
+mod writing;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
 
-use klamm_metadata::MetadataImage;
-use klamm_model::record_batch::Marker;
-use klamm_model::{LeaderEpoch, Offset, ProducerId, RecordBatch};
-use klamm_simulation::Random;
-use klamm_simulation::history::event::{Entry, Event, Partition};
-use klamm_simulation::history::payload;
-use klamm_storage::AbortedTransaction;
+use kafka_protocol::messages::{MetadataRequest, TopicName};
+use kafka_protocol::protocol::{Request, StrBytes};
+use klamm_model::BrokerId;
+use klamm_protocol::ErrorCode;
+use klamm_simulation::history::event::{Event, Partition};
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
 
-use super::hosted::records;
-use super::messages::{Group, Known, Reply, Request};
+use self::connection::Connection;
+use self::permissions::ExpectedAcls;
+use super::rules::place_of;
+use super::world::World;
 
-/// How long a client waits for an answer, in µs.
-const CALL_TIMEOUT_US: u64 = 1_500_000;
-/// How long a client waits before it retries, in µs.
-const PAUSE_US: u64 = 100_000;
+/// How long a client waits for a response.
+const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How long a client waits before it retries.
+const PAUSE: Duration = Duration::from_millis(100);
 
-/// See the [module](self).
-pub(super) trait Client {
-    /// The client's name in the history.
-    fn name(&self) -> &str;
-
-    /// Processes an answer or a timeout, and continues.
-    fn act(&mut self, at: &mut Moment<'_>, answer: Option<(u64, Reply)>);
-
-    /// Makes the client finish what it has begun, and stop.
-    fn wind_up(&mut self);
-
-    /// Whether the client has stopped.
-    fn is_done(&self) -> bool;
-
-    /// Checks the metadata at the end, after everything has settled.
-    fn check(&self, _image: &MetadataImage) {}
+/// The clients of a simulation.
+#[derive(Default)]
+pub(super) struct Clients {
+    running: RefCell<BTreeMap<String, AbortHandle>>,
+    /// Whether clients should finish what they have begun, and stop.
+    pub(super) are_ending: Cell<bool>,
+    /// Whether no client reassigns partitions.
+    pub(super) keeps_replicas: Cell<bool>,
+    pub(super) acls: RefCell<ExpectedAcls>,
 }
 
-/// The environment in which a client acts.
-pub(super) struct Moment<'a> {
-    pub(super) now_us: u64,
-    /// The brokers that are in use.
-    pub(super) brokers: &'a [usize],
-    pub(super) random: &'a mut Random,
-    pub(super) history: &'a mut Vec<Entry>,
-    /// Requests to brokers, each with a number chosen by the client.
-    pub(super) asked: Vec<(usize, u64, Request)>,
-    /// The time of the client's next action, unless an answer arrives earlier.
-    pub(super) wake_us: u64,
-}
-
-impl Moment<'_> {
-    pub(super) fn note(&mut self, event: Event) {
-        let at_us = self.now_us;
-        self.history.push(Entry { at_us, event });
-    }
-
-    pub(super) fn any_broker(&mut self) -> usize {
-        self.brokers[self.random.place(self.brokers)]
-    }
-
-    pub(super) fn wake_in(&mut self, us: u64) {
-        self.wake_us = self.wake_us.min(self.now_us + us);
+impl Clients {
+    pub(super) fn running(&self) -> Vec<String> {
+        self.running.borrow().keys().cloned().collect()
     }
 }
 
-/// A client's connection, with at most one request in progress.
-#[derive(Debug, Default)]
-pub(super) struct Line {
-    calls: u64,
-    waits: Option<(u64, u64)>,
-    begun_us: u64,
-}
-
-impl Line {
-    /// A connection whose requests have higher numbers than this, so that a client can distinguish
-    /// the answers of several connections.
-    pub(super) fn numbered_from(calls: u64) -> Self {
-        Self {
-            calls,
-            ..Self::default()
-        }
-    }
-
-    /// Sends a request to a broker.
-    pub(super) fn ask(&mut self, at: &mut Moment<'_>, broker: usize, request: Request) {
-        self.ask_for(at, broker, request, CALL_TIMEOUT_US);
-    }
-
-    /// Sends a request with a longer timeout.
-    pub(super) fn ask_for(
-        &mut self,
-        at: &mut Moment<'_>,
-        broker: usize,
-        request: Request,
-        timeout_us: u64,
+impl World {
+    pub(super) fn start_client(
+        self: &Rc<Self>,
+        name: &str,
+        run: impl AsyncFnOnce(Client) + 'static,
     ) {
-        self.calls += 1;
-        self.waits = Some((self.calls, at.now_us + timeout_us));
-        self.begun_us = at.now_us;
-        at.asked.push((broker, self.calls, request));
-        at.wake_in(timeout_us);
+        let (world, client) = (self.clone(), name.to_owned());
+        self.record(Event::Started {
+            client: client.clone(),
+        });
+        let task = self.spawn(async move {
+            run(Client::new(&world, &client)).await;
+            world.clients.running.borrow_mut().remove(&client);
+            world.record(Event::Stopped { client });
+        });
+        self.clients
+            .running
+            .borrow_mut()
+            .insert(name.to_owned(), task);
     }
 
-    /// When the last request was sent.
-    pub(super) fn begun_us(&self) -> u64 {
-        self.begun_us
-    }
-
-    /// The answer to the current request. Answers to abandoned requests are ignored.
-    pub(super) fn answered(&mut self, answer: Option<(u64, Reply)>) -> Option<Reply> {
-        let (call, reply) = answer?;
-        let is_ours = self.waits.is_some_and(|(waits, _)| waits == call);
-        is_ours.then(|| {
-            self.waits = None;
-            reply
-        })
-    }
-
-    /// Whether a request is in progress.
-    pub(super) fn is_busy(&self, at: &mut Moment<'_>) -> bool {
-        let waits = self.waits.filter(|(_, until)| at.now_us < *until);
-        if let Some((_, until)) = waits {
-            at.wake_in(until - at.now_us);
+    /// Ends all clients in the middle of what they do.
+    pub(super) fn abort_clients(&self) {
+        for (client, task) in self.clients.running.take() {
+            task.abort();
+            self.record(Event::Stopped { client });
         }
-        waits.is_some()
-    }
-
-    /// Whether the request has timed out. Returns `true` once per request.
-    pub(super) fn has_given_up(&mut self, at: &Moment<'_>) -> bool {
-        let late = self.waits.take_if(|(_, until)| at.now_us >= *until);
-        late.is_some()
     }
 }
 
-/// A leader and its epoch.
-type Leader = (usize, LeaderEpoch);
-
-/// A client's knowledge about partitions, which may be outdated.
-#[derive(Debug, Default)]
-pub(super) struct Map {
-    known: BTreeMap<(String, i32), (Group, Option<Leader>)>,
+/// The connections of one client, and its knowledge about leaders, which may be outdated.
+pub(super) struct Client {
+    pub(super) world: Rc<World>,
+    name: String,
+    connections: BTreeMap<usize, Connection>,
+    /// The leaders with the highest epochs that the client has heard of.
+    leaders: BTreeMap<Partition, Leader>,
+    /// Whether a request has failed since the client last asked for the leaders.
+    has_doubts: bool,
 }
 
-impl Map {
-    /// Updates the map with a broker's answer. Keeps the leader with the highest known epoch.
-    pub(super) fn learn(&mut self, known: Vec<Known>) {
-        for Known {
-            topic,
-            group,
-            leader,
-        } in known
-        {
-            let place = self.known.entry((topic, group.index.0));
-            let (_, before) = place.or_insert((group, None));
-            let epoch = |leader: &Option<Leader>| leader.map(|(_, epoch)| epoch);
-            if epoch(before) <= epoch(&leader) {
-                *before = leader;
-            }
-        }
-    }
-
-    /// The group and leader of a partition.
-    pub(super) fn leader(&self, partition: &Partition) -> Option<(Group, usize, LeaderEpoch)> {
-        let key = (partition.topic.clone(), partition.index);
-        let (group, leader) = self.known.get(&key)?;
-        let (broker, epoch) = (*leader)?;
-        Some((*group, broker, epoch))
-    }
+#[derive(Clone, Copy, Debug)]
+struct Leader {
+    place: usize,
+    epoch: i32,
 }
 
-/// Passes records to an application that has read up to an offset, except those of the aborted
-/// transactions. Returns the next offset to read.
-pub(super) fn poll(
-    at: &mut Moment<'_>,
-    consumer: &str,
-    (partition, from): (&Partition, Offset),
-    mut bytes: bytes::Bytes,
-    aborted: Vec<AbortedTransaction>,
-) -> Offset {
-    let mut next = from;
-    let mut aborted = Aborted::new(aborted);
-    while !bytes.is_empty() {
-        let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
-        next = batch.next_offset();
-        if batch.header().is_control() {
-            at.note(Event::Marker {
-                partition: partition.clone(),
-                offset: batch.base_offset().get(),
-            });
-        }
-        if aborted.skips(&batch) {
-            continue;
-        }
-        for record in records(&batch).filter(|record| record.offset >= from) {
-            let value = record.value.unwrap_or_default();
-            at.note(Event::Polled {
-                consumer: consumer.to_owned(),
-                partition: partition.clone(),
-                offset: record.offset.get(),
-                value: payload::value(partition, &value),
-                leader_epoch: Some(batch.header().leader_epoch().0),
-            });
-        }
-    }
-    next
-}
-
-/// The aborted transactions in a response, as Kafka's consumers use them.
-struct Aborted {
-    /// The transactions that have not begun yet, the next one last.
-    later: Vec<AbortedTransaction>,
-    /// The producers whose records belong to an aborted transaction.
-    producers: BTreeSet<ProducerId>,
-}
-
-impl Aborted {
-    fn new(mut all: Vec<AbortedTransaction>) -> Self {
-        all.reverse();
+impl Client {
+    pub(super) fn new(world: &Rc<World>, name: &str) -> Self {
         Self {
-            later: all,
-            producers: BTreeSet::new(),
+            world: world.clone(),
+            name: name.to_owned(),
+            connections: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            has_doubts: true,
         }
     }
 
-    /// Whether the application must not see the next batch.
-    fn skips(&mut self, batch: &RecordBatch) -> bool {
-        while let Some(begun) = self
-            .later
-            .pop_if(|transaction| transaction.first_offset <= batch.last_offset())
-        {
-            self.producers.insert(begun.producer_id);
-        }
-        let header = batch.header();
-        if header.is_control() {
-            if Marker::read(batch).is_some_and(|marker| marker.aborts) {
-                self.producers.remove(&header.producer_id());
-            }
-            return true;
-        }
-        header.is_transactional() && self.producers.contains(&header.producer_id())
+    fn is_ending(&self) -> bool {
+        self.world.clients.are_ending.get()
     }
+
+    fn note(&self, line: impl std::fmt::Display) {
+        self.world.note(format!("{}: {line}", self.name));
+    }
+
+    /// Sends a request without waiting for earlier responses.
+    fn send<R: Request>(&mut self, place: usize, version: i16, request: &R) {
+        let connection = self.connections.entry(place);
+        let connection = connection.or_insert_with(|| Connection::open(&self.world, place));
+        connection.send(version, request);
+    }
+
+    /// The next response of a broker; `None` if it takes too long or the connection has ended. The
+    /// responses to all later requests are then lost, too.
+    async fn receive<R: Request>(
+        &mut self,
+        place: usize,
+        version: i16,
+        limit: Duration,
+    ) -> Option<R::Response> {
+        let connection = self.connections.get_mut(&place)?;
+        let response = timeout(limit, connection.receive::<R>(version)).await;
+        let response = response.ok().flatten();
+        if response.is_none() {
+            self.note(format!("no response from {}", place + 1));
+            self.connections.remove(&place);
+            self.has_doubts = true;
+        }
+        response
+    }
+
+    pub(super) async fn call<R: Request>(
+        &mut self,
+        place: usize,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
+        self.send(place, version, request);
+        self.receive::<R>(place, version, CALL_TIMEOUT).await
+    }
+
+    async fn call_any<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
+        self.call(self.world.any_broker(), version, request).await
+    }
+
+    /// The leader of a partition. After a failure, the client asks any broker first.
+    async fn leader(&mut self, partition: &Partition) -> Option<Leader> {
+        if self.has_doubts || !self.leaders.contains_key(partition) {
+            let all = MetadataRequest::default().with_topics(None);
+            let metadata = self.call_any(9, &all).await?;
+            self.has_doubts = false;
+            for topic in metadata.topics {
+                let name = topic.name.expect("topics have names");
+                for known in topic.partitions.iter().filter(|one| one.leader_id.0 >= 0) {
+                    let new = Leader {
+                        place: place_of(BrokerId(known.leader_id.0)),
+                        epoch: known.leader_epoch,
+                    };
+                    let partition = Partition::new(&name, known.partition_index);
+                    let old = self.leaders.entry(partition).or_insert(new);
+                    if old.epoch <= new.epoch {
+                        *old = new;
+                    }
+                }
+            }
+        }
+        self.leaders.get(partition).copied()
+    }
+
+    /// The leader of the only partition of a coordinators' topic.
+    async fn coordinator(&mut self, topic: &str) -> Option<usize> {
+        Some(self.leader(&Partition::new(topic, 0)).await?.place)
+    }
+
+    /// Pauses before a retry, which begins with a search for the leaders.
+    async fn back_off(&mut self) {
+        self.has_doubts = true;
+        sleep(PAUSE).await;
+    }
+}
+
+pub(super) fn error(code: i16) -> ErrorCode {
+    ErrorCode::from_code(code).expect("brokers send only known codes")
+}
+
+fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+fn topic_name(name: &str) -> TopicName {
+    TopicName(text(name))
 }

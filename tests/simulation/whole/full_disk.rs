@@ -1,95 +1,67 @@
 //! A simulation in which one disk is full twice. The second time, another broker is killed meanwhile.
 
-use klamm_storage::Crash;
+use std::rc::Rc;
+use std::time::Duration;
 
-use super::messages::Group;
-use super::settle::{Lived, REASSIGNMENT_US};
+use klamm_storage::Crash;
+use tokio::time::sleep;
+
+use super::settle::{ELECTION, RunResult};
 use super::world::World;
 
 /// Time until all topics and leaders exist.
-const BEGINNING_US: u64 = 10_000_000;
-/// Time until a finished reassignment has its effects everywhere.
-const FOLLOWING_US: u64 = 1_000_000;
+const BEGINNING: Duration = Duration::from_secs(5);
 /// Time until other brokers lead the partitions of a broker with a full disk: a second until the next
 /// check of the disk, and an election.
-const HANDING_OVER_US: u64 = 1_250_000;
+const HANDING_OVER: Duration = Duration::from_millis(1_500);
 /// How long the disk stays full.
-const FULL_US: u64 = 5_000_000;
+const FULL: Duration = Duration::from_secs(3);
 /// Time until a broker whose disk has room again can lead: it has caught up, and the others know.
-const RETURN_US: u64 = 2_500_000;
-/// Time until there are leaders again after the loss of another broker.
-const ELECTION_US: u64 = 10_000_000;
+const RETURN: Duration = Duration::from_millis(2_500);
 
-impl World<'_> {
-    pub(super) fn live_with_a_full_disk(mut self) -> Lived {
-        self.is_healed = true;
-        self.pace.lost_one_in = 1_000_000;
-        self.begin();
-        self.live_until(BEGINNING_US, |_| false);
+impl World {
+    pub(super) async fn run_with_a_full_disk(self: Rc<Self>) -> RunResult {
+        self.is_healed.set(true);
         // A partition that leaves the full disk would make room there.
-        let admins = self.clients.iter_mut().map(|seat| &mut seat.client);
-        admins
-            .filter(|client| client.name() == "admin")
-            .for_each(|admin| admin.wind_up());
-        self.live_until(self.now_us + REASSIGNMENT_US, |world| !world.reassigns());
-        self.live_until(self.now_us + FOLLOWING_US, |_| false);
-        self.note_standing();
+        self.clients.keeps_replicas.set(true);
+        self.begin();
+        sleep(BEGINNING).await;
         assert!(self.is_led(), "not every group has a leader");
         let full = self.leads_most();
         let led = self.led_by(full);
-        self.check_full(full);
-        self.brokers[full].disk.set_capacity(None);
-        self.live_until(self.now_us + RETURN_US, |_| false);
+        self.check_full(full).await;
+        self.hosts[full].disk.set_capacity(None);
+        sleep(RETURN).await;
         for group in &led {
             self.have_lead(*group, full);
         }
-        self.live_until(self.now_us + FULL_US, |_| false);
-        self.note_standing();
-        assert_eq!(self.led_by(full), led, "it has room and does not lead");
-        self.check_full(full);
+        let leads_again = |world: &Self| led.iter().all(|one| world.leader_of(*one) == Some(full));
+        let leads_again = self.wait_for(HANDING_OVER, leads_again).await;
+        assert!(leads_again, "it has room and does not lead");
+        self.check_full(full).await;
         // Without another broker, its vote is needed.
         let killed = self.leads_most();
-        self.brokers[killed].end(Crash::Kill);
-        self.network.stopped(killed);
+        self.stop(killed, Crash::Kill);
         self.note(format!("{}: killed", killed + 1));
-        self.live_until(self.now_us + ELECTION_US, World::is_led);
-        self.note_standing();
-        assert!(
-            self.is_led(),
-            "no election beside a broker with a full disk"
-        );
-        self.settle()
+        let is_led = self.wait_for(ELECTION, Self::is_led).await;
+        assert!(is_led, "no election beside a broker with a full disk");
+        self.settle().await
     }
 
     /// Fills a disk, and checks that other brokers lead until it has room again.
-    fn check_full(&mut self, full: usize) {
+    async fn check_full(&self, full: usize) {
         self.fill_disk(full);
-        self.live_until(self.now_us + HANDING_OVER_US, |world| {
-            world.led_by(full).is_empty() && world.is_led()
-        });
-        self.note_standing();
-        let none: [Group; 0] = [];
-        assert_eq!(self.led_by(full), none, "a broker with a full disk leads");
-        assert!(self.is_led(), "nobody leads in its place");
-        self.live_until(self.now_us + FULL_US, |_| false);
-        assert_eq!(
-            self.led_by(full),
-            none,
-            "a broker with a full disk leads again"
-        );
+        let is_relieved = |world: &Self| world.led_by(full).is_empty() && world.is_led();
+        let is_relieved = self.wait_for(HANDING_OVER, is_relieved).await;
+        assert!(is_relieved, "a broker with a full disk leads");
+        let leads = self
+            .wait_for(FULL, |world| !world.led_by(full).is_empty())
+            .await;
+        assert!(!leads, "a broker with a full disk leads again");
     }
 
     fn leads_most(&self) -> usize {
-        let brokers = 0..self.brokers.len();
-        let most = brokers.max_by_key(|broker| self.led_by(*broker).len());
+        let most = (0..self.hosts.len()).max_by_key(|place| self.led_by(*place).len());
         most.expect("there are brokers")
-    }
-
-    /// The groups that a broker leads.
-    fn led_by(&self, broker: usize) -> Vec<Group> {
-        let hosted = self.brokers[broker].process.iter();
-        let hosted = hosted.flat_map(|process| &process.hosted);
-        let led = hosted.filter(|(_, hosted)| hosted.leads());
-        led.map(|(group, _)| *group).collect()
     }
 }

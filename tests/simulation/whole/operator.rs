@@ -12,33 +12,43 @@
 mod rest;
 pub(super) mod transitions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
+use kafka_protocol::messages::UnregisterBrokerRequest;
+use klamm_broker::server::SimulatedBroker;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_metadata::{Duty, MetadataImage};
 use klamm_model::Offset;
-use klamm_operations::Command;
+use klamm_operations::Verdict;
+use klamm_protocol::ErrorCode;
 use klamm_simulation::{Random, Trace};
 use klamm_storage::Crash;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use self::transitions::{Transition, Transitions};
-use super::broker::Service;
-use super::messages::{Asker, Refusal, Reply, Request, Sender};
-use super::process::Process;
-use super::rules::{METADATA, Planning, Rules, broker_id, metadata_replica, place_of};
-use super::settle::Lived;
-use super::world::{Event, World};
+use super::clients::{Client, error};
+use super::faults::Pace;
+use super::host::Service;
+use super::rules::{Rules, broker_id, place_of};
+use super::settle::RunResult;
+use super::standing::METADATA;
+use super::world::World;
 
-/// How long there are faults and commands, in µs.
-const TROUBLE_US: u64 = 25_000_000;
-/// The longest time between two actions of the operator, in µs.
-const PAUSE_US: u64 = 1_500_000;
+/// How long there are faults and commands.
+const TROUBLE: Duration = Duration::from_secs(25);
+/// The longest time between two actions of the operator.
+const PAUSE_MS: u64 = 1_500;
 /// Number of machines that can join. As many are never given up.
 const SPARES: usize = 3;
-/// Time until all brokers miss a machine that is gone, in µs.
-const MISSED_US: u64 = 1_500_000;
-/// Time in which a request to remove a broker takes effect, if it ever does, in µs.
-const REMOVAL_US: u64 = 6_000_000;
+/// Time until all brokers miss a machine that is gone.
+const MISSED: Duration = Duration::from_secs(2);
+/// Time in which a request to remove a broker takes effect, if it ever does.
+const REMOVAL: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug)]
 enum Action {
@@ -71,292 +81,262 @@ const GROWING: &[(Action, u64)] = &[
     (Action::Undrain, 2),
 ];
 
-/// See the [module](self).
+/// What the operator knows and has done.
 #[derive(Debug, Default)]
 pub(super) struct Operator {
-    actions: &'static [(Action, u64)],
     /// The newest metadata of any broker, and the offset after their last record.
-    image: MetadataImage,
-    applied: Option<Offset>,
+    image: RefCell<Arc<MetadataImage>>,
+    applied: Cell<Option<Offset>>,
     /// The brokers that were ever drained, removed or lost, whether that succeeded or not.
-    given_up: BTreeSet<usize>,
-    calls: u64,
-    /// The unanswered requests that may remove a broker together with its replicas, and until when, in
-    /// µs.
-    removals: BTreeMap<u64, u64>,
+    given_up: RefCell<BTreeSet<usize>>,
+    /// The number of requests that may still remove a broker together with its replicas.
+    removals: Cell<usize>,
     /// One in this many transitions is followed by a fault.
-    fault_one_in: u64,
-    pub(super) transitions: Transitions,
+    fault_one_in: Cell<u64>,
+    pub(super) transitions: RefCell<Transitions>,
 }
 
-impl<'a> World<'a> {
-    pub(super) fn operated(seed: u64, trace: &'a Trace) -> Self {
-        let mut random = Random::new(seed);
-        let founders = 3 + random.weighted(&[1, 2, 1]);
-        let rules = Rules {
-            planning: Some(Planning::draw(&mut random)),
-            ..Rules::draw(founders + SPARES, None, &mut random)
-        };
-        let mut world = Self::with_rules(rules, random, trace);
-        for host in &mut world.brokers[founders..] {
-            host.service = Service::Spare;
-        }
-        // Moves change leaders all the time. If each new one is isolated, few moves finish.
-        world.targeted.is_enabled &= world.random.one_in(3);
-        // Many faults are aimed at the steps of operations instead.
-        world.pace.faults_us *= 2;
-        world.operator.actions = ALL_ACTIONS;
-        // Balancing waits while any broker is away.
-        if world.random.one_in(5) {
-            world.operator.actions = GROWING;
-            world.targeted.is_enabled = false;
-            world.pace.faults_us *= 4;
-        }
-        world.operator.fault_one_in = 3 + world.random.below(12);
-        world
+impl Operator {
+    pub(super) fn image(&self) -> Arc<MetadataImage> {
+        self.image.borrow().clone()
     }
+}
 
-    pub(super) fn live_with_an_operator(mut self) -> Lived {
-        self.note(format!("{:?}", self.rules));
-        self.begin();
-        self.after(PAUSE_US, Event::Operates);
-        self.live_until(TROUBLE_US, |_| false);
-        self.settle()
+pub(super) fn run(seed: u64, trace: &Trace) -> RunResult {
+    let mut random = Random::new(seed);
+    let rules = Rules::draw(None, &mut random).operated(SPARES, &mut random);
+    let mut pace = Pace::draw(&mut random);
+    // Moves change leaders all the time. If each new one is isolated, few moves finish.
+    pace.targets_leaders &= random.one_in(3);
+    // Many faults are aimed at the steps of operations instead.
+    pace.faults_ms *= 2;
+    let mut actions = ALL_ACTIONS;
+    // Balancing waits while any broker is away.
+    if random.one_in(5) {
+        actions = GROWING;
+        pace.targets_leaders = false;
+        pace.faults_ms *= 4;
     }
+    World::run((rules, pace, random), trace, async |world| {
+        world.operator.fault_one_in.set(3 + world.below(12));
+        world.begin();
+        while world.elapsed() < TROUBLE {
+            sleep(world.millis(0, PAUSE_MS)).await;
+            // Topics cannot be created once too few brokers take replicas. This one is the last.
+            if world.operator.image().topic(TRANSACTIONS_TOPIC).is_some() {
+                let weights: Vec<_> = actions.iter().map(|(_, weight)| *weight).collect();
+                let (action, _) = actions[world.random().weighted(&weights)];
+                world.operate(action);
+            }
+        }
+        world.settle().await
+    })
+}
 
+impl World {
     // ---- Actions ----
 
-    /// Does something at random, and schedules the next action.
-    pub(super) fn operate(&mut self) {
-        if self.is_healed {
-            return;
-        }
-        let next_us = self.random.below(PAUSE_US);
-        self.after(next_us, Event::Operates);
-        // Topics cannot be created once too few brokers take replicas. This one is the last.
-        if self.operator.image.topic(TRANSACTIONS_TOPIC).is_none() {
-            return;
-        }
-        let broker = self
-            .any_registered(|_, _| true)
+    fn operate(self: &Rc<Self>, action: Action) {
+        let place = self
+            .any_registered(|_| true)
             .expect("a cluster has a broker");
-        let actions = self.operator.actions;
-        let weights: Vec<_> = actions.iter().map(|(_, weight)| *weight).collect();
-        match actions[self.random.weighted(&weights)].0 {
+        match action {
             Action::Add => self.add_broker(),
-            Action::Drain => {
-                let duty = [Duty::Drains, Duty::Leaves][self.random.below(2) as usize];
-                self.set_duty(broker, duty);
-            }
-            Action::Cordon => {
-                let duty = [Duty::NothingNew, Duty::Follows][self.random.below(2) as usize];
-                self.set_duty(broker, duty);
-            }
+            Action::Drain => self.set_duty(place, self.any_of(&[Duty::Drains, Duty::Leaves])),
+            Action::Cordon => self.set_duty(place, self.any_of(&[Duty::NothingNew, Duty::Follows])),
             Action::Undrain => {
-                let has_duty = |world: &Self, broker| world.duty(broker) != Duty::Full;
-                let broker = self.any_registered(has_duty).unwrap_or(broker);
-                self.set_duty(broker, Duty::Full);
+                let has_duty = self.any_registered(|place| self.duty(place) != Duty::Full);
+                self.set_duty(has_duty.unwrap_or(place), Duty::Full);
             }
             Action::Balance => {
-                let is_active = !self.random.one_in(4);
-                self.request(Request::Operate(Command::Balance(is_active)));
-            }
-            Action::Lose => self.lose(broker),
-            Action::Remove => {
-                let is_done_with = |world: &Self, broker| {
-                    !world.is_in_use(broker) || !world.holds_replicas(broker)
+                let command = if self.one_in(4) {
+                    "stop_balancing"
+                } else {
+                    "balance"
                 };
-                let broker = self.any_registered(is_done_with).unwrap_or(broker);
-                let is_dead = self.brokers[broker].process.is_none();
-                self.ask_to_remove(broker, remove(broker, is_dead));
+                self.submit(json!({ "command": command }));
+            }
+            Action::Lose => self.lose(place),
+            Action::Remove => {
+                let is_done_with = |place| !self.is_in_use(place) || !self.holds_replicas(place);
+                let place = self.any_registered(is_done_with).unwrap_or(place);
+                let command = remove(place, !self.hosts[place].runs());
+                self.try_removal(place, async |world| world.command(command).await);
             }
             Action::Unregister => {
-                self.ask_to_remove(broker, Request::Unregister(broker_id(broker)))
+                self.try_removal(place, async move |world| world.unregister(place).await)
             }
         }
     }
 
-    fn any_registered(&mut self, is_wanted: impl Fn(&Self, usize) -> bool) -> Option<usize> {
-        let all = self.operator.image.brokers().map(|one| place_of(one.id));
-        let wanted: Vec<_> = all.filter(|broker| is_wanted(self, *broker)).collect();
-        (!wanted.is_empty()).then(|| wanted[self.random.place(&wanted)])
+    fn any_registered(&self, is_wanted: impl Fn(usize) -> bool) -> Option<usize> {
+        let image = self.operator.image();
+        let all = image.brokers().map(|one| place_of(one.id));
+        let wanted: Vec<_> = all.filter(|place| is_wanted(*place)).collect();
+        (!wanted.is_empty()).then(|| self.any_of(&wanted))
     }
 
-    fn add_broker(&mut self) {
-        let mut all = self.brokers.iter();
-        if let Some(spare) = all.position(|host| host.service == Service::Spare) {
-            self.brokers[spare].service = Service::InUse;
+    fn add_broker(self: &Rc<Self>) {
+        let mut all = self.hosts.iter();
+        if let Some(spare) = all.position(|host| host.service.get() == Service::Spare) {
+            self.hosts[spare].service.set(Service::InUse);
             self.start(spare);
         }
     }
 
-    fn set_duty(&mut self, broker: usize, duty: Duty) {
-        if duty.drains() && !self.give_up(broker) {
-            return;
+    fn set_duty(self: &Rc<Self>, place: usize, duty: Duty) {
+        if !duty.drains() || self.give_up(place) {
+            self.submit(json!({
+                "command": "duty",
+                "broker": broker_id(place).0,
+                "duty": duty.name(),
+                "fewer_racks": !self.one_in(3),
+            }));
         }
-        let command = Command::SetDuty {
-            broker: broker_id(broker),
-            duty,
-            reason: String::new(),
-            accepts_fewer_racks: !self.random.one_in(3),
-        };
-        self.request(Request::Operate(command));
     }
 
-    /// The controller can only guard against losses that it has had time to notice.
-    fn ask_to_remove(&mut self, broker: usize, request: Request) {
-        let is_unnoticed =
-            |service| matches!(service, Service::Gone(at_us) if self.now_us < at_us + MISSED_US);
-        let mut hosts = self.brokers.iter();
-        if !hosts.any(|host| host.is_lossy || is_unnoticed(host.service)) && self.give_up(broker) {
-            let call = self.request(request).filter(|_| self.is_in_use(broker));
-            let until_us = self.now_us + REMOVAL_US;
-            self.operator
-                .removals
-                .extend(call.map(|call| (call, until_us)));
+    /// Makes a request that may remove a broker, and that returns whether its result is known. The
+    /// controller can only guard against losses that it has had time to notice.
+    fn try_removal(
+        self: &Rc<Self>,
+        place: usize,
+        request: impl AsyncFnOnce(Rc<Self>) -> bool + 'static,
+    ) {
+        let is_unnoticed = |service| matches!(service, Service::Gone(at) if at.elapsed() < MISSED);
+        let mut hosts = self.hosts.iter();
+        if hosts.any(|host| host.is_lossy.get() || is_unnoticed(host.service.get()))
+            || !self.give_up(place)
+        {
+            return;
         }
+        let world = self.clone();
+        self.operator.removals.update(|count| count + 1);
+        self.spawn(async move {
+            if !request(world.clone()).await {
+                sleep(REMOVAL).await;
+            }
+            world.operator.removals.update(|count| count - 1);
+        });
     }
 
     /// Notes that a broker may go; `false` if too few would be left.
-    fn give_up(&mut self, broker: usize) -> bool {
-        let given_up = &mut self.operator.given_up;
-        if given_up.len() + SPARES < self.brokers.len() {
-            given_up.insert(broker);
+    fn give_up(&self, place: usize) -> bool {
+        let mut given_up = self.operator.given_up.borrow_mut();
+        if given_up.len() + SPARES < self.hosts.len() {
+            given_up.insert(place);
         }
-        given_up.contains(&broker)
+        given_up.contains(&place)
     }
 
-    /// Sends a request to the broker that some broker takes for the controller. Returns its number, if
-    /// it was sent.
-    fn request(&mut self, request: Request) -> Option<u64> {
-        let asked = self.any_broker();
-        let process = self.brokers[asked].process.as_ref()?;
-        let &(_, broker) = process.leaders.get(&METADATA)?;
+    /// Gives a command without waiting for its response.
+    fn submit(self: &Rc<Self>, command: Value) {
+        let world = self.clone();
+        self.spawn(async move {
+            world.command(command).await;
+        });
+    }
+
+    /// Gives a command to any broker. Returns whether its result is known.
+    async fn command(self: Rc<Self>, command: Value) -> bool {
+        let (place, text) = (self.any_broker(), command.to_string());
         // A suspended broker would carry it out much later.
-        if self.brokers[broker].halted_until > self.now_us {
-            return None;
+        if self.hosts[place].is_halted() {
+            return true;
         }
-        self.operator.calls += 1;
-        let (sender, call) = (Sender::Operator, self.operator.calls);
-        let asked = Event::Asked {
-            broker,
-            life: self.network.life(broker),
-            asker: Asker { sender, call },
-            request,
+        self.note(format!("operator: asks {}: {text}", place + 1));
+        let operate = async |broker: SimulatedBroker| broker.operate(command).await;
+        let Some(response) = self.at_broker(place, operate).await else {
+            return false;
         };
-        self.after(self.pace.message_us, asked);
-        Some(call)
+        self.note(format!(
+            "operator: {text}: {:?} {}",
+            response.verdict, response.body["reasons"]
+        ));
+        assert_ne!(response.verdict, Verdict::Malformed, "{}", response.body);
+        if response.verdict == Verdict::Rejected {
+            self.passed(Transition::Rejected, place);
+        }
+        response.verdict != Verdict::Unknown
     }
 
-    /// Processes the answer to a command.
-    pub(super) fn tell_operator(&mut self, call: u64, reply: &Reply) {
-        self.note(format!("operator told: {reply}"));
-        // After another refusal, the record may still be committed by the next controller.
-        if matches!(reply, Reply::Done | Reply::Refused(Refusal::Undesired)) {
-            self.operator.removals.remove(&call);
+    /// Sends Kafka's UnregisterBroker, which also removes brokers that run and hold replicas. Returns
+    /// whether its result is known.
+    async fn unregister(self: Rc<Self>, place: usize) -> bool {
+        let request = UnregisterBrokerRequest::default().with_broker_id(broker_id(place).0.into());
+        let (mut client, asked) = (Client::new(&self, "operator"), self.any_broker());
+        self.note(format!("operator: unregisters {}", place + 1));
+        let response = client.call(asked, 0, &request).await;
+        let error = response.map_or(ErrorCode::RequestTimedOut, |one| error(one.error_code));
+        self.note(format!(
+            "operator: unregistering {}: {}",
+            place + 1,
+            error.name()
+        ));
+        if !error.is_none() && !error.is_retriable() {
+            self.passed(Transition::RemovalRefused, asked);
         }
-        if matches!(reply, Reply::Refused(Refusal::Undesired)) && !self.is_healed {
-            self.operator.transitions.count(Transition::Rejected);
-        }
+        !error.is_retriable()
     }
 
     // ---- Machines that are gone ----
 
     /// Destroys a machine, if every group has a majority without it.
-    fn lose(&mut self, broker: usize) {
-        let is_left = |replica| {
-            let mut others = self.in_use().into_iter().filter(|other| *other != broker);
-            others.any(|other| metadata_replica(other) == replica)
-        };
-        let keeps_metadata = self.controller().is_some_and(|controller| {
-            let driver = &controller.hosted[&METADATA].driver;
+    fn lose(self: &Rc<Self>, place: usize) {
+        let keeps_metadata = self.controller().is_some_and(|(_, controller)| {
+            let metadata = controller.shard().metadata();
+            let is_left = |replica| {
+                let holder = metadata.broker_of(replica).map(place_of);
+                holder.is_some_and(|holder| holder != place && self.is_in_use(holder))
+            };
+            let driver = metadata.driver();
             driver.can_change_members()
                 && driver.members_are_known()
                 && driver.members().have_majority(is_left)
         });
         let keeps_records =
-            !self.lacks_replicas() && self.brokers.iter().all(|host| !host.is_lossy);
-        if keeps_metadata && keeps_records && self.is_in_use(broker) && self.give_up(broker) {
-            self.tally.count("machines lost for good");
-            self.retire(broker, "is lost for good");
+            !self.lacks_replicas() && self.hosts.iter().all(|host| !host.is_lossy.get());
+        if keeps_metadata && keeps_records && self.is_in_use(place) && self.give_up(place) {
+            self.count("machines lost for good");
+            self.note(format!("{}: is lost for good", place + 1));
+            self.retire(place);
         }
     }
 
-    /// Ends a broker if `witness` knows that it has been removed. Returns whether that is so.
-    pub(super) fn end_if_removed(&mut self, broker: usize, witness: usize) -> bool {
-        let witness = self.brokers[witness].process.as_ref();
-        let is_removed = witness.is_some_and(|process| process.image.is_removed(broker_id(broker)));
-        if is_removed && self.is_in_use(broker) {
-            self.retire(broker, "exits, because it has been removed");
-        }
-        is_removed
-    }
-
-    fn retire(&mut self, broker: usize, why: &str) {
-        let host = &mut self.brokers[broker];
-        host.end(Crash::Kill);
-        host.service = Service::Gone(self.now_us);
-        host.is_lossy = false;
-        self.network.stopped(broker);
-        self.note(format!("{}: {why}", broker + 1));
-    }
-
-    /// Tells the brokers that machines which are not in use cannot be reached. The network says so only
-    /// once, and a start or the end of an isolation makes them forget it.
-    pub(super) fn miss_unused(&mut self) {
-        for unused in 0..self.brokers.len() {
-            let is_missed = match self.brokers[unused].service {
-                Service::Spare => true,
-                Service::InUse => false,
-                Service::Gone(at_us) => self.now_us >= at_us + MISSED_US / 2,
-            };
-            for broker in (0..self.brokers.len()).filter(|_| is_missed) {
-                let process = self.brokers[broker].process.as_ref();
-                if process.is_some_and(|process| process.reached.contains(&unused)) {
-                    self.at_broker(broker, |process, turn| process.miss(unused, turn));
-                }
-            }
-        }
+    /// Ends a broker for good.
+    pub(super) fn retire(self: &Rc<Self>, place: usize) {
+        self.stop(place, Crash::Kill);
+        self.hosts[place].service.set(Service::Gone(Instant::now()));
+        self.hosts[place].is_lossy.set(false);
     }
 
     /// Whether a partition has lost a replica for good and has no new one yet, or may be about to.
     pub(super) fn lacks_replicas(&self) -> bool {
-        let is_gone =
-            |broker| !self.is_in_use(broker) || self.operator.image.is_removed(broker_id(broker));
-        self.operator
-            .removals
-            .values()
-            .any(|until_us| self.now_us < *until_us)
-            || (0..self.brokers.len()).any(|broker| is_gone(broker) && self.holds_replicas(broker))
+        let image = self.operator.image();
+        let is_gone = |place| !self.is_in_use(place) || image.is_removed(broker_id(place));
+        self.operator.removals.get() > 0
+            || (0..self.hosts.len()).any(|place| is_gone(place) && self.holds_replicas(place))
     }
 
     // ---- The state of the cluster ----
 
-    fn duty(&self, broker: usize) -> Duty {
-        self.operator.image.duty(broker_id(broker))
+    fn duty(&self, place: usize) -> Duty {
+        self.operator.image().duty(broker_id(place))
     }
 
-    fn holds_replicas(&self, broker: usize) -> bool {
-        transitions::holds_replicas(&self.operator.image, broker_id(broker))
-    }
-
-    fn processes(&self) -> impl Iterator<Item = &Process> {
-        self.brokers.iter().filter_map(|host| host.process.as_ref())
+    fn holds_replicas(&self, place: usize) -> bool {
+        transitions::holds_replicas(&self.operator.image(), broker_id(place))
     }
 
     /// The leader of the metadata, unless a broker knows of a later epoch.
-    fn controller(&self) -> Option<&Process> {
-        let epoch = |process: &Process| process.hosted[&METADATA].driver.leader_epoch();
-        let latest = self.processes().map(epoch).max()?;
-        self.processes()
-            .find(|process| process.hosted[&METADATA].leads() && epoch(process) == latest)
+    fn controller(&self) -> Option<(usize, SimulatedBroker)> {
+        let epoch = |broker: &SimulatedBroker| broker.shard().metadata().driver().leader_epoch();
+        let latest = self.brokers().map(|(_, broker)| epoch(&broker)).max()?;
+        let place = self.leader_of(METADATA)?;
+        let controller = self.hosts[place].broker()?;
+        (epoch(&controller) == latest).then_some((place, controller))
     }
 }
 
-fn remove(broker: usize, is_dead: bool) -> Request {
-    Request::Operate(Command::Remove {
-        broker: broker_id(broker),
-        is_dead,
-        accepts_loss: false,
-    })
+fn remove(place: usize, is_dead: bool) -> Value {
+    json!({ "command": "remove", "broker": broker_id(place).0, "dead": is_dead })
 }

@@ -2,19 +2,21 @@
 //! each offset of the metadata.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_data_plane::peer::Group;
 use klamm_metadata::MetadataImage;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
 
-use super::messages::Group;
-
-/// See the [module](self).
+/// What brokers have led, shown and applied so far.
 #[derive(Default)]
 pub(super) struct Oracle {
     leaders: BTreeMap<(Group, LeaderEpoch), (usize, u64)>,
     shown: BTreeMap<Group, Shown>,
-    images: BTreeMap<Offset, MetadataImage>,
+    images: BTreeMap<Offset, Arc<MetadataImage>>,
+    /// How often the end of a log was truncated.
+    pub(super) corrections: u64,
 }
 
 /// The batches that replicas of a group have shown.
@@ -53,7 +55,7 @@ impl Oracle {
     }
 
     /// Records that a broker's image contains all metadata before `offset`.
-    pub(super) fn applied(&mut self, offset: Offset, image: MetadataImage) {
+    pub(super) fn applied(&mut self, offset: Offset, image: Arc<MetadataImage>) {
         let first = self.images.entry(offset).or_insert_with(|| image.clone());
         assert_eq!(*first, image, "one image at {offset}");
     }

@@ -1,13 +1,31 @@
 //! The invariants of the planner, checked in each of its rounds against what the controller knew.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_metadata::{Duty, MetadataImage, MetadataRecord, PartitionImage};
 use klamm_model::BrokerId;
-use klamm_operations::{Presence, Query, Snapshot};
+use klamm_operations::{Presence, Query, Round, Snapshot};
+
+use super::operator::transitions::Transition;
+use super::world::World;
+
+impl World {
+    /// Checks a round of the controller at `place`.
+    pub(super) fn check_round(self: &Rc<Self>, place: usize, snapshot: &Snapshot, round: &Round) {
+        for record in &round.records {
+            self.note(format!("{}: plans {record:?}", place + 1));
+            check_record(snapshot, record);
+        }
+        check_moves_count(snapshot);
+        for goal in &round.started {
+            self.passed(Transition::Move(*goal), place);
+        }
+    }
+}
 
 /// Checks a record that starts, changes or cancels a move.
-pub(super) fn check_record(snapshot: &Snapshot, record: &MetadataRecord) {
+fn check_record(snapshot: &Snapshot, record: &MetadataRecord) {
     let MetadataRecord::Partition { topic, index, .. } = record else {
         return;
     };
@@ -47,7 +65,7 @@ pub(super) fn check_record(snapshot: &Snapshot, record: &MetadataRecord) {
 
 /// Checks that moves in progress count as done: if nothing will be left to do after them, nothing
 /// more is planned now.
-pub(super) fn check_moves_count(snapshot: &Snapshot) {
+fn check_moves_count(snapshot: &Snapshot) {
     let completed = completions(&snapshot.image);
     // A move to a broker that is away may have to be changed.
     let are_all_reached = snapshot.brokers.keys().all(|id| is_reached(snapshot, *id));

@@ -6,78 +6,45 @@
 //! partitions.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
 
 use klamm_simulation::history::event::{Entry, Event, Value};
 use klamm_storage::Crash;
+use tokio::time::sleep;
 
-use super::clients::{Client, Moment};
-use super::messages::Reply;
-use super::oracle::Oracle;
-use super::settle::Lived;
+use super::settle::RunResult;
 use super::world::World;
 
-/// Time until all brokers have started, in µs.
-const STARTING_US: u64 = 1_000_000;
-/// Time until all topics and leaders exist, in µs.
-const BEGINNING_US: u64 = 20_000_000;
-/// How long the clients can work at most after that, in µs.
-const WORKING_US: u64 = 6_000_000;
+/// Time until all topics and leaders exist.
+const BEGINNING: Duration = Duration::from_secs(20);
+/// How long the clients work at most after that.
+const WORKING_MS: u64 = 4_000;
 
-/// A client that has ended.
-struct Ended(String);
-
-impl Client for Ended {
-    fn name(&self) -> &str {
-        &self.0
-    }
-
-    fn act(&mut self, _at: &mut Moment<'_>, _answer: Option<(u64, Reply)>) {}
-
-    fn wind_up(&mut self) {}
-
-    fn is_done(&self) -> bool {
-        true
-    }
-}
-
-impl World<'_> {
-    pub(super) fn live_with_a_power_failure(mut self) -> Lived {
+impl World {
+    pub(super) async fn run_with_a_power_failure(self: Rc<Self>) -> RunResult {
         // Only the timeout ends a transaction whose producer is gone.
-        for host in &mut self.brokers {
-            host.clock.wall_off_ms = 0;
+        for host in &self.hosts {
+            host.wall_error_ms.set(0);
         }
-        self.loses_majority = true;
+        self.is_healed.set(true);
         self.begin();
-        self.is_healed = true;
-        self.live_until(STARTING_US, |_| false);
-        self.live_until(BEGINNING_US, World::is_led);
-        let working_us = self.random.below(WORKING_US);
-        self.live_until(self.now_us + working_us, |_| false);
+        self.wait_for(BEGINNING, Self::is_led).await;
+        sleep(self.millis(1_000, WORKING_MS)).await;
         self.note_standing();
-        self.end_clients();
-        let first = self.random.place(&self.brokers);
-        let majority = self.brokers.len() / 2 + 1;
-        for nth in 0..self.brokers.len() {
-            let broker = (first + nth) % self.brokers.len();
-            let crash = match nth < majority {
-                true => Crash::PowerLoss,
-                false => Crash::Kill,
+        self.abort_clients();
+        let (first, brokers) = (self.any_broker(), self.hosts.len());
+        for nth in 0..brokers {
+            let crash = if nth <= brokers / 2 {
+                Crash::PowerLoss
+            } else {
+                Crash::Kill
             };
-            self.end(broker, crash);
+            self.end((first + nth) % brokers, crash);
         }
         // Other records may take the place of those that were lost.
-        self.oracle = Oracle::default();
-        self.settle()
-    }
-
-    fn end_clients(&mut self) {
-        for seat in &mut self.clients {
-            let client = seat.client.name().to_owned();
-            seat.client = Box::new(Ended(client.clone()));
-            let event = Event::Stopped { client };
-            let at_us = self.now_us;
-            self.history.push(Entry { at_us, event });
-        }
+        self.oracle.take();
+        self.settle().await
     }
 }
 

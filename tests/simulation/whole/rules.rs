@@ -1,42 +1,29 @@
 //! Settings for all brokers of a simulation, including an optional sabotage.
 
-use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+use std::net::Ipv4Addr;
 
-use klamm_metadata::controller::METADATA_TOPIC;
-use klamm_metadata::{BalanceMode, BrokerLayers, Configs, TOPIC_SETTINGS, TopicConfig, TopicRules};
-use klamm_model::{BrokerId, PartitionIndex, TopicId, TopicName};
-use klamm_replication::{Members, ReplicaId};
+use klamm_model::BrokerId;
+use klamm_settings::{BrokerConfig, Sources};
 use klamm_simulation::Random;
-use klamm_storage::LogConfig;
+use klamm_simulation::history::event::Partition;
 
-use super::messages::Group;
+use super::network::{CLIENT_PORT, PEER_PORT};
 
-/// The group of the metadata.
-pub(super) const METADATA: Group = Group {
-    // Kafka's `Uuid.METADATA_TOPIC_ID`.
-    topic: TopicId::from_bytes([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]),
-    index: PartitionIndex(0),
-};
+/// The topic with the records of all producers.
+pub(super) const DATA: &str = "data";
+/// Its number of partitions: as many as a transaction needs to be torn.
+pub(super) const PARTITIONS: i32 = 2;
+/// Limit for `klamm.balance.delay.ms`.
+pub(super) const BALANCE_AFTER_MS: u64 = 3_000;
 
-/// Largest number of voters for the metadata.
-pub(super) const METADATA_VOTERS: usize = 3;
-
-/// The topic of the consumer groups. It has one partition here.
-pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-/// A safety measure that is left out, or a false result that brokers get.
+/// A promise that is broken on purpose, to show that the simulation notices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sabotage {
-    /// Producers are answered as soon as the leader has written their batches.
+    /// Producers send `acks=1`, and trust the answer as if it were `acks=all`.
     AckByLeaderAlone,
-    /// Coordinators are told that their records are committed as soon as they are staged.
-    OffsetsBeforeCommit,
-    /// Metadata are applied as soon as they are written.
-    ImageBeforeCommit,
     /// A new leader does not know the state of earlier producers.
     ProducersAreForgotten,
-    /// After a power loss, a replica is told that no entry can be missing.
+    /// After a power loss, replicas are told that no entry can be missing, so they vote at once.
     NoVoteBar,
     /// Segments are not synced.
     SegmentSyncIsALie,
@@ -44,172 +31,159 @@ pub(super) enum Sabotage {
     JournalSyncIsALie,
 }
 
-/// See the [module](self).
+/// What stays the same during a simulation.
 #[derive(Debug)]
 pub(super) struct Rules {
+    /// The number of machines, including spare ones.
     pub(super) brokers: usize,
+    pub(super) founders: usize,
     /// Whether records are acknowledged only after a majority has fsynced them.
     pub(super) strict: bool,
-    pub(super) segment_bytes: u32,
-    /// How long a log may have unsynced records.
-    pub(super) flush_ms: i64,
     pub(super) sabotage: Option<Sabotage>,
-    /// `None` if the controller has no planner, and the brokers stay the same.
-    pub(super) planning: Option<Planning>,
+    /// Whether an operator changes the brokers, and the planner moves replicas.
+    pub(super) is_operated: bool,
+    /// Whether the brokers are in three racks.
+    has_racks: bool,
+    /// Whether a majority loses power, so that visible records may be missing at the end.
+    pub(super) loses_majority: bool,
+    settings: Vec<(&'static str, String)>,
 }
 
-/// The settings of a cluster with a planner.
-#[derive(Debug)]
-pub(super) struct Planning {
-    pub(super) rules: klamm_operations::Rules,
-    /// `klamm.metadata.voter.replacement.ms`.
-    pub(super) voter_replacement_after: Duration,
-    /// Whether the brokers are in three racks.
-    pub(super) has_racks: bool,
-}
+/// The settings of every simulation.
+const FIXED: &[(&str, &str)] = &[
+    ("log.dirs", "/data"),
+    ("auto.create.topics.enable", "false"),
+    ("offsets.topic.num.partitions", "1"),
+    ("transaction.state.log.num.partitions", "1"),
+    ("log.segment.bytes", "1048576"),
+    ("offsets.topic.segment.bytes", "1048576"),
+    ("transaction.state.log.segment.bytes", "1048576"),
+    ("log.index.interval.bytes", "256"),
+    ("group.min.session.timeout.ms", "1000"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    // Wall clocks are wrong by hours.
+    ("log.message.timestamp.after.max.ms", "86400000"),
+    // Followers of a compacted log may need a copy of it, which threads of their own make.
+    ("log.cleaner.enable", "false"),
+    (
+        "authorizer.class.name",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ),
+    ("super.users", "User:ANONYMOUS"),
+    ("klamm.peer.security", "open"),
+];
 
 impl Rules {
-    pub(super) fn draw(brokers: usize, sabotage: Option<Sabotage>, random: &mut Random) -> Self {
+    pub(super) fn draw(sabotage: Option<Sabotage>, random: &mut Random) -> Self {
+        let brokers = 3 + random.below(3) as usize;
+        let strict = random.one_in(4);
+        let mut settings = vec![
+            // A full index ends a segment, here after 2 to 10 KB.
+            (
+                "log.index.size.max.bytes",
+                (96 + random.below(384)).to_string(),
+            ),
+            (
+                "log.flush.interval.ms",
+                (20 + random.below(500)).to_string(),
+            ),
+            (
+                "klamm.log.writer",
+                ["inline", "offload"][random.below(2) as usize].to_owned(),
+            ),
+            ("klamm.balance", "off".to_owned()),
+        ];
+        settings.extend(strict.then(|| ("log.flush.interval.messages", "1".to_owned())));
         Self {
             brokers,
-            strict: random.one_in(4),
-            segment_bytes: 2_048 + random.below(8_192) as u32,
-            flush_ms: 20 + random.below(500) as i64,
+            founders: brokers,
+            strict,
             sabotage,
-            planning: None,
+            is_operated: false,
+            has_racks: false,
+            loses_majority: false,
+            settings,
         }
     }
 
-    /// The rack of a broker.
-    pub(super) fn rack(&self, place: usize) -> Option<&'static str> {
-        let planning = self.planning.as_ref()?;
-        planning.has_racks.then_some(["a", "b", "c"][place % 3])
-    }
-
-    pub(super) fn sabotages(&self, sabotage: Sabotage) -> bool {
-        self.sabotage == Some(sabotage)
-    }
-
-    /// The log settings of a topic.
-    pub(super) fn log_config(&self, topic: &TopicName) -> LogConfig {
-        LogConfig {
-            segment_bytes: self.segment_bytes,
-            index_interval_bytes: 256,
-            segment_index_bytes: 4_096,
-            flush_messages: match self.is_strict(topic) {
-                true => 1,
-                false => i64::MAX,
-            },
-            flush_ms: self.flush_ms,
-            ..LogConfig::default()
-        }
-    }
-
-    /// Whether records are always synced before they are acknowledged, as in the metadata log.
-    fn is_strict(&self, topic: &TopicName) -> bool {
-        self.strict || topic.as_str() == METADATA_TOPIC
-    }
-
-    /// Whether a broker may lack acknowledged records after a power loss.
-    pub(super) fn bars(&self, topic: &TopicName) -> bool {
-        !self.is_strict(topic) && !self.sabotages(Sabotage::NoVoteBar)
-    }
-
-    /// The initial members of the metadata's group: the replica of the broker that founds the
-    /// cluster.
-    pub(super) fn founders(&self) -> Members {
-        Members::of_voters([metadata_replica(0)])
-    }
-}
-
-impl Planning {
-    /// Times are seconds instead of minutes, so that ordinary faults exceed them, too.
-    pub(super) fn draw(random: &mut Random) -> Self {
-        let mut millis = |least: u64, more| Duration::from_millis(least + random.below(more));
-        let (balance_after, dead_after) = (millis(0, BALANCE_AFTER_MS), millis(1_000, 5_000));
-        let voter_replacement_after = millis(1_000, 5_000);
-        let rules = klamm_operations::Rules {
-            mode: BalanceMode::ALL[random.weighted(&[4, 1, 1])],
-            balance_after,
-            disk_percent: 80,
-            dead_after: Some(dead_after),
-            move_rate: random.one_in(2).then_some(5_000),
-            settled_after: Duration::ZERO,
-            voters_max: METADATA_VOTERS,
-            topic_defaults: Arc::new(topic_defaults().clone()),
-        };
+    /// Adds spare machines and a planner. Its times are seconds instead of minutes, so that ordinary
+    /// faults exceed them, too.
+    pub(super) fn operated(mut self, spares: usize, random: &mut Random) -> Self {
+        let mode = ["on", "repair", "off"][random.weighted(&[4, 1, 1])];
+        let mut millis = |least: u64, more| (least + random.below(more)).to_string();
+        self.settings.retain(|(name, _)| *name != "klamm.balance");
+        self.settings.extend([
+            ("klamm.balance", mode.to_owned()),
+            ("klamm.balance.delay.ms", millis(0, BALANCE_AFTER_MS)),
+            ("klamm.broker.dead.ms", millis(1_000, 5_000)),
+            ("klamm.metadata.voter.replacement.ms", millis(1_000, 5_000)),
+            ("klamm.leader.restore.delay.ms", "0".to_owned()),
+        ]);
         Self {
-            rules,
-            voter_replacement_after,
+            brokers: self.founders + spares,
+            is_operated: true,
             has_racks: random.one_in(3),
+            ..self
         }
+    }
+
+    pub(super) fn rack(&self, place: usize) -> Option<&'static str> {
+        self.has_racks.then_some(["a", "b", "c"][place % 3])
+    }
+
+    /// The settings of one broker.
+    pub(super) fn config(&self, place: usize) -> BrokerConfig {
+        let address = address_of(place);
+        let seeds = (0..self.brokers).map(|seed| format!("{}:{PEER_PORT}", address_of(seed)));
+        let mut settings = vec![
+            ("node.id", broker_id(place).0.to_string()),
+            ("listeners", format!("PLAINTEXT://{address}:{CLIENT_PORT}")),
+            ("klamm.peer.listener", format!("{address}:{PEER_PORT}")),
+            ("klamm.seed.brokers", seeds.collect::<Vec<_>>().join(",")),
+            ("klamm.cluster.size", self.founders.to_string()),
+        ];
+        settings.extend(
+            self.rack(place)
+                .map(|rack| ("broker.rack", rack.to_owned())),
+        );
+        settings.extend(
+            FIXED
+                .iter()
+                .map(|(name, value)| (*name, (*value).to_owned())),
+        );
+        let all = settings.iter().chain(&self.settings);
+        let sources = Sources {
+            set: all
+                .map(|(name, value)| ((*name).to_owned(), value.clone()))
+                .collect(),
+            ..Sources::default()
+        };
+        BrokerConfig::load(&sources).unwrap_or_else(|error| panic!("{error}"))
     }
 }
 
-/// Limit for `klamm.balance.delay.ms`.
-pub(super) const BALANCE_AFTER_MS: u64 = 3_000;
+/// The partitions of [`DATA`].
+pub(super) fn data() -> Vec<Partition> {
+    (0..PARTITIONS)
+        .map(|index| Partition::new(DATA, index))
+        .collect()
+}
 
-/// The id of a broker. Positions start at 0, ids at 1.
+/// The id of a broker. Places start at 0, ids at 1.
 pub(super) fn broker_id(place: usize) -> BrokerId {
     BrokerId(i32::try_from(place).expect("few brokers") + 1)
 }
 
-/// The position of the broker with this id.
 pub(super) fn place_of(broker: BrokerId) -> usize {
-    usize::try_from(broker.0 - 1).expect("numbers begin with 1")
+    usize::try_from(broker.0 - 1).expect("ids begin with 1")
 }
 
-/// The id of a broker's replica of the metadata.
-pub(super) fn metadata_replica(place: usize) -> ReplicaId {
-    ReplicaId::new(place as u64 + 2).expect("it is not 0")
+/// The address of a machine, from the range for documentation. No real socket ever gets it.
+pub(super) fn address_of(place: usize) -> Ipv4Addr {
+    Ipv4Addr::new(192, 0, 2, place as u8 + 1)
 }
 
-/// The name of the metadata topic.
-pub(super) fn metadata_topic() -> TopicName {
-    TopicName::new(METADATA_TOPIC).expect("a legal name")
-}
-
-static NOTHING_SET: Configs = Configs::new();
-static DEFAULTS: LazyLock<TopicConfig> = LazyLock::new(|| TopicConfig::defaults(&layers()));
-
-/// The default topic settings.
-pub(super) fn topic_defaults() -> &'static TopicConfig {
-    &DEFAULTS
-}
-
-/// The default broker settings.
-pub(super) fn layers() -> BrokerLayers<'static> {
-    BrokerLayers {
-        dynamic: &NOTHING_SET,
-        dynamic_default: &NOTHING_SET,
-        fixed: &NOTHING_SET,
-        table: &TOPIC_SETTINGS,
-    }
-}
-
-/// The rules for creating topics.
-pub(super) const TOPIC_RULES: TopicRules = TopicRules {
-    num_partitions: 1,
-    default_replication_factor: 3,
-    partitions_max: 1_000,
-    clamp_replication_factor: false,
-    deletion_enabled: true,
-};
-
-/// The errors of a broker's clocks.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct WrongClock {
-    /// Drift of the monotonic clock, in parts per million.
-    pub(super) drift_ppm: i64,
-    /// Offset of the wall clock.
-    pub(super) wall_off_ms: i64,
-}
-
-impl WrongClock {
-    /// The reading of the monotonic clock after this many µs.
-    pub(super) fn elapsed(&self, us: u64) -> Duration {
-        let us = i128::from(us);
-        let shown = us + us * i128::from(self.drift_ppm) / 1_000_000;
-        Duration::from_micros(u64::try_from(shown).expect("clocks go forward"))
-    }
+pub(super) fn place_at(host: &str) -> usize {
+    let address: Ipv4Addr = host.parse().expect("brokers are known by their addresses");
+    usize::from(address.octets()[3]) - 1
 }

@@ -9,23 +9,16 @@
 //! In simulations with an operator, any step of a drain, a repair or a removal may be followed by a
 //! fault of a broker that takes part in it.
 
-use klamm_simulation::Random;
+use std::rc::Rc;
 
-use super::messages::Group;
-use super::process::{Process, Turn};
-use super::world::{Event, World};
+use klamm_data_plane::peer::Group;
 
-/// See the [module](self).
-#[derive(Debug)]
-pub(super) struct TargetedFaults {
-    pub(super) is_enabled: bool,
-    /// The isolated broker.
-    isolated: Option<usize>,
-}
+use super::rules::broker_id;
+use super::world::World;
 
 /// A fault of one broker.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum TargetedFault {
+enum TargetedFault {
     Isolate,
     Reconnect,
     Kill,
@@ -33,143 +26,104 @@ pub(super) enum TargetedFault {
     LeadAgain(Group),
 }
 
-/// How long a leader leads at most before it is isolated, in µs.
-const LEADING_US: u64 = 400_000;
-/// How long an isolated leader hears nothing from its successor at most, in µs.
-const BEHIND_US: u64 = 400_000;
-/// How long a broker is isolated at most, in µs.
-const ISOLATED_US: u64 = 4_000_000;
+/// How long a leader leads at most before it is isolated.
+const LEADING_MS: u64 = 400;
+/// How long an isolated leader hears nothing from its successor at most.
+const BEHIND_MS: u64 = 400;
+/// How long a broker is isolated at most.
+const ISOLATED_MS: u64 = 4_000;
 /// Number of disk operations within which a log is truncated.
 const OPERATIONS: u64 = 12;
 
-impl TargetedFaults {
-    pub(super) fn draw(random: &mut Random) -> Self {
-        Self {
-            is_enabled: random.one_in(2),
-            isolated: None,
-        }
-    }
-}
-
-impl World<'_> {
-    fn targets_faults(&self) -> bool {
-        self.targeted.is_enabled && !self.is_healed
+impl World {
+    fn targets_leaders(&self) -> bool {
+        self.pace.targets_leaders && !self.is_healed.get()
     }
 
-    fn schedule(&mut self, broker: usize, within_us: u64, fault: TargetedFault) {
-        let life = self.network.life(broker);
-        let us = self.random.below(within_us);
-        self.after(
-            us,
-            Event::TargetedFault {
-                broker,
-                life,
-                fault,
-            },
-        );
+    fn schedule_fault(self: &Rc<Self>, place: usize, within_ms: u64, fault: TargetedFault) {
+        let life = self.hosts[place].life.get();
+        self.after(self.millis(0, within_ms), move |world| {
+            world.inject(place, life, fault);
+        });
     }
 
     /// Called when a broker becomes the leader of a group.
-    pub(super) fn target_new_leader(&mut self, broker: usize) {
-        if !self.targets_faults() {
-            return;
-        }
-        match self.targeted.isolated {
-            Some(isolated) if isolated != broker => {
-                self.schedule(isolated, BEHIND_US, TargetedFault::Reconnect);
+    pub(super) fn target_new_leader(self: &Rc<Self>, place: usize) {
+        match self.network.isolated.get() {
+            _ if !self.targets_leaders() => {}
+            Some(isolated) if isolated != place => {
+                self.schedule_fault(isolated, BEHIND_MS, TargetedFault::Reconnect);
             }
-            None => self.schedule(broker, LEADING_US, TargetedFault::Isolate),
-            _ => {}
+            Some(_) => {}
+            None => self.schedule_fault(place, LEADING_MS, TargetedFault::Isolate),
         }
     }
 
     /// Called when a broker is no longer the leader of a group.
-    pub(super) fn target_deposed_leader(&mut self, broker: usize) {
-        if self.targets_faults() && self.random.one_in(6) {
-            self.crash_within(broker, OPERATIONS);
+    pub(super) fn target_deposed_leader(&self, place: usize) {
+        if self.targets_leaders() && self.one_in(6) {
+            self.crash_within(place, OPERATIONS);
         }
     }
 
     /// Called when a broker has truncated entries that the other replicas do not have.
-    pub(super) fn target_truncated_log(&mut self, broker: usize, group: Group) {
-        if !self.targets_faults() {
-            return;
-        }
-        match self.random.below(4) {
-            0 => self.schedule(broker, 6_000, TargetedFault::LosePower),
-            1 | 2 => self.schedule(broker, 6_000, TargetedFault::LeadAgain(group)),
+    pub(super) fn target_truncated_log(self: &Rc<Self>, place: usize, group: Group) {
+        match self.below(4) {
+            _ if !self.targets_leaders() => {}
+            0 => self.schedule_fault(place, 6, TargetedFault::LosePower),
+            1 | 2 => self.schedule_fault(place, 6, TargetedFault::LeadAgain(group)),
             _ => {}
         }
     }
 
     /// Called when a broker takes part in a step of an operation.
-    pub(super) fn target_step(&mut self, broker: usize) {
-        let faults = [
+    pub(super) fn target_step(self: &Rc<Self>, place: usize) {
+        let fault = self.any_of(&[
             TargetedFault::Kill,
             TargetedFault::LosePower,
             TargetedFault::Isolate,
-        ];
-        let fault = faults[self.random.place(&faults)];
+        ]);
         // Some strike before any message has left, others when the next step is under way.
-        let within_us = [1_000, 30_000, 500_000][self.random.below(3) as usize];
-        self.schedule(broker, within_us, fault);
+        self.schedule_fault(place, self.any_of(&[1, 30, 500]), fault);
     }
 
-    pub(super) fn inject_targeted(&mut self, broker: usize, life: u64, fault: TargetedFault) {
-        let is_same = self.network.life(broker) == life && self.is_in_use(broker);
-        if self.is_healed {
-            return;
-        }
+    fn inject(self: &Rc<Self>, place: usize, life: u64, fault: TargetedFault) {
+        let is_same = self.hosts[place].life.get() == life && self.is_in_use(place);
+        let isolated = &self.network.isolated;
         match fault {
-            TargetedFault::Isolate if is_same && self.targeted.isolated.is_none() => {
-                self.targeted.isolated = Some(broker);
-                self.tally.count("cuts");
-                self.network.isolate(broker);
-                self.note(self.network.to_string());
-                self.tell_others(broker, |process, turn| process.miss(broker, turn));
-                self.schedule(broker, ISOLATED_US, TargetedFault::Reconnect);
+            _ if self.is_healed.get() => {}
+            TargetedFault::Isolate if is_same && isolated.get().is_none() => {
+                self.count("cuts");
+                self.note(format!("{}: is isolated", place + 1));
+                isolated.set(Some(place));
+                // The others notice at once, and elect a successor while clients still write here.
+                self.reset_peer_connections(place);
+                self.schedule_fault(place, ISOLATED_MS, TargetedFault::Reconnect);
             }
-            TargetedFault::Reconnect if self.targeted.isolated == Some(broker) => {
-                self.reconnect_isolated()
+            TargetedFault::Reconnect if isolated.get() == Some(place) => {
+                self.note(format!("{}: is reconnected", place + 1));
+                self.network.heal();
             }
-            TargetedFault::Kill if is_same => self.kill(broker),
-            TargetedFault::LosePower if is_same => self.lose_power(broker),
-            TargetedFault::LeadAgain(group) if is_same => self.have_lead(group, broker),
+            TargetedFault::Kill if is_same => self.kill(place),
+            TargetedFault::LosePower if is_same => self.lose_power(place),
+            TargetedFault::LeadAgain(group) if is_same => self.have_lead(group, place),
             _ => {}
         }
     }
 
-    /// Reconnects the isolated broker.
-    pub(super) fn reconnect_isolated(&mut self) {
-        let Some(broker) = self.targeted.isolated.take() else {
-            return;
-        };
-        self.network.heal();
-        self.note(self.network.to_string());
-        self.tell_others(broker, |process, turn| process.greet(broker, turn));
-        for other in (0..self.brokers.len()).filter(|other| *other != broker) {
-            self.at_broker(broker, |process, turn| process.greet(other, turn));
-        }
-    }
-
-    /// Tells other brokers immediately that a connection was closed or opened.
-    fn tell_others(&mut self, of: usize, tell: impl Fn(&mut Process, &mut Turn<'_>)) {
-        for other in (0..self.brokers.len()).filter(|other| *other != of) {
-            self.at_broker(other, &tell);
-        }
-    }
-
     /// Has the current leader of a group hand over to a broker.
-    pub(super) fn have_lead(&mut self, group: Group, to: usize) {
-        let leads = |host: &super::broker::Broker| {
-            let process = host.process.as_ref();
-            let hosted = process.and_then(|process| process.hosted.get(&group));
-            hosted.is_some_and(|hosted| hosted.leads())
-        };
-        if let Some(leader) = self.brokers.iter().position(leads).filter(|at| *at != to) {
-            self.tally.count("leaderships handed over");
-            self.note(format!("{}: is to lead again", to + 1));
-            self.at_broker(leader, |process, turn| process.hand_over(group, to, turn));
+    pub(super) fn have_lead(&self, group: Group, to: usize) {
+        if let Some(leader) = self.leader_of(group).filter(|leader| *leader != to) {
+            self.count("leaderships handed over");
+            self.note(format!(
+                "{}: is asked to hand over to {}",
+                leader + 1,
+                to + 1
+            ));
+            let hand_over = async move |broker: klamm_broker::server::SimulatedBroker| {
+                broker.shard().hand_over(group, broker_id(to));
+            };
+            drop(self.at_broker(leader, hand_over));
         }
     }
 }

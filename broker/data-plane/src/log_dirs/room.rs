@@ -2,8 +2,7 @@
 //!
 //! A leader without room refuses records that other replicas could store. So it hands leadership
 //! over before the disk is full, and only becomes leader again when there is clearly enough room;
-//! otherwise leaderships would move back and forth. Pure; the simulation also uses it for its
-//! disks.
+//! otherwise leaderships would move back and forth.
 
 use std::time::Duration;
 

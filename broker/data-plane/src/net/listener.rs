@@ -9,12 +9,11 @@ use std::time::Duration;
 
 use klamm_model::Principal;
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
 
 use super::connection::{Connection, FrameHandler, NetShared, Origin, Sender};
 use super::handshakes::{Handshakes, TlsListener};
 use super::session::Session;
-use crate::channel::Channel;
+use crate::channel::{Channel, Listener, Stream};
 use crate::clock::Clock;
 use crate::counters::Refusal;
 use crate::log_limit::LogLimit;
@@ -76,7 +75,7 @@ pub struct Entrance {
 /// Accepts the connections of one listener, and starts a task for each.
 pub struct Acceptor {
     /// The listening socket, from [`bind`].
-    pub listener: TcpListener,
+    pub listener: Listener,
     /// Index into the configured list of listeners.
     pub index: usize,
     /// The listener's name. Its limits for connections apply to all listeners with this name.
@@ -128,7 +127,7 @@ impl Acceptor {
         }
     }
 
-    fn admit(&self, stream: TcpStream, peer: SocketAddr) {
+    fn admit(&self, stream: Stream, peer: SocketAddr) {
         let now = self.clock.now();
         let counters = self.shared.meter.counters();
         if !self.shared.quota.open(&self.name, peer.ip(), now) {
@@ -149,7 +148,9 @@ impl Acceptor {
             return;
         }
         counters.connections_accepted.add(1);
-        if let Err(error) = stream.set_nodelay(true) {
+        if let Stream::Tcp(stream) = &stream
+            && let Err(error) = stream.set_nodelay(true)
+        {
             tracing::debug!(client = %peer, %error, "cannot set TCP_NODELAY");
         }
         let (shared, handler) = (self.shared.clone(), self.handler.clone());
@@ -174,13 +175,14 @@ impl Entrance {
     /// has to log in.
     async fn admit(
         &self,
-        stream: TcpStream,
+        stream: Stream,
         peer: SocketAddr,
         shared: &NetShared,
     ) -> Option<(Channel, Option<Session>)> {
-        let (channel, principal) = match &self.tls {
-            None => (stream.into(), Principal::anonymous()),
-            Some((listener, handshakes)) => {
+        let (channel, principal) = match (&self.tls, stream) {
+            (None, stream) => (stream.into(), Principal::anonymous()),
+            (Some(_), Stream::Simulated(_)) => return None,
+            (Some((listener, handshakes)), Stream::Tcp(stream)) => {
                 match handshakes.perform(stream, peer, listener).await {
                     Ok(secured) => secured,
                     Err(error) => {

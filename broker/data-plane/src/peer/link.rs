@@ -372,6 +372,7 @@ impl Link {
     /// Waits before connecting again, unless the link is [woken](Self::wake).
     pub(crate) async fn pause(&self, time: Duration) {
         tokio::select! {
+            biased;
             () = tokio::time::sleep(time) => {}
             () = self.woken.notified() => {}
         }

@@ -17,7 +17,8 @@ use super::wire::{
     Address, Cause, GREETING_BYTES_MAX, Greeting, LENGTH_BYTES, Refused, Welcome, WireError,
     frame_length,
 };
-use crate::channel::{Channel, Reader};
+use crate::channel::{Channel, Reader, Stream};
+use crate::simulation;
 
 /// How long connecting and exchanging greetings may take.
 const GREETING_TIME: Duration = Duration::from_secs(2);
@@ -151,7 +152,12 @@ pub async fn connect(
     encryption: &Encryption,
 ) -> Result<(Channel, Welcome), LinkError> {
     let connecting = async {
-        let channel = encryption.connect(address).await?;
+        let channel = match simulation::machine() {
+            None => encryption.connect(address).await?,
+            Some(machine) => {
+                Stream::Simulated(machine.connect(&address.host, address.port).await?).into()
+            }
+        };
         greet(channel, greeting).await
     };
     let connected = timeout(GREETING_TIME, connecting).await;
@@ -171,10 +177,13 @@ async fn greet(mut channel: Channel, greeting: &Greeting) -> Result<(Channel, We
 /// Prepares a connection from `peer` that was accepted. If the broker there cannot be trusted, this
 /// is logged.
 pub async fn accept(
-    stream: TcpStream,
+    stream: Stream,
     peer: SocketAddr,
     encryption: &Encryption,
 ) -> Result<Channel, LinkError> {
+    let Stream::Tcp(stream) = stream else {
+        return Ok(stream.into());
+    };
     set_options(&stream)?;
     let accepted = timeout(GREETING_TIME, encryption.accept(stream, peer)).await;
     accepted.unwrap_or(Err(LinkError::NoAnswer))

@@ -1,121 +1,97 @@
-//! A client that creates topics, and then reassigns partitions to other brokers.
+//! A client that creates the topics, and then reassigns partitions to other brokers.
 
-use std::collections::VecDeque;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, FindCoordinatorRequest,
+};
+use klamm_coordinator::OFFSETS_TOPIC;
+use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
+use klamm_protocol::ErrorCode;
+use tokio::time::sleep;
 
-use klamm_metadata::NewTopic;
-use klamm_metadata::controller::Reassignment;
-use klamm_model::BrokerId;
+use super::super::rules::{DATA, PARTITIONS, broker_id};
+use super::super::world::World;
+use super::{Client, error, text, topic_name};
 
-use super::super::messages::{Refusal, Reply, Request};
-use super::super::rules::broker_id;
-use super::{Client, Line, Moment, PAUSE_US};
+/// A topic without records, which gives a planner more to choose from.
+const IDLE: (&str, i32) = ("idle", 3);
 
-/// See the [module](self).
-pub(in super::super) struct Admin {
-    line: Line,
-    to_create: VecDeque<NewTopic>,
-    /// The existing topics, with their numbers of partitions.
-    topics: Vec<(String, i32)>,
-    /// The requested reassignment, until it is known to be decided.
-    wanted: Option<Reassignment>,
-    moves_every_us: Option<u64>,
-    next_us: u64,
-    is_ending: bool,
-    is_done: bool,
-}
-
-impl Admin {
-    /// A client that creates these topics, and then moves a partition at intervals, if there are
-    /// enough brokers.
-    pub(in super::super) fn new(topics: Vec<NewTopic>, moves_every_us: Option<u64>) -> Self {
-        Self {
-            line: Line::default(),
-            to_create: topics.into(),
-            topics: Vec::new(),
-            wanted: None,
-            moves_every_us,
-            next_us: 0,
-            is_ending: false,
-            is_done: false,
-        }
+pub(in super::super) async fn run(mut client: Client) {
+    let world = client.world.clone();
+    let mut topics = vec![(DATA, PARTITIONS)];
+    topics.extend(world.rules.is_operated.then_some(IDLE));
+    for topic in &topics {
+        create(&mut client, *topic).await;
     }
-
-    fn take_in(&mut self, at: &mut Moment<'_>, reply: Reply) {
-        self.next_us = at.now_us + PAUSE_US;
-        match (reply, self.to_create.front()) {
-            (Reply::Done, Some(topic)) => {
-                let created = (topic.name.clone(), topic.num_partitions);
-                self.topics.push(created);
-                self.to_create.pop_front();
-            }
-            (Reply::Done | Reply::Refused(Refusal::Undesired), None) => self.wanted = None,
-            // There are too few brokers yet, or there is no controller.
-            _ => {}
+    for (key_type, topic) in [(0, OFFSETS_TOPIC), (1, TRANSACTIONS_TOPIC)] {
+        let find = FindCoordinatorRequest::default()
+            .with_key(text("any"))
+            .with_key_type(key_type);
+        while client
+            .call_any(3, &find)
+            .await
+            .is_none_or(|found| found.error_code != 0)
+        {
+            client.back_off().await;
         }
+        topics.push((topic, 1));
     }
-
-    fn next_move(&mut self, at: &mut Moment<'_>) -> Option<Reassignment> {
-        let every_us = self.moves_every_us?;
-        self.next_us = at.now_us + at.random.below(2 * every_us);
-        let (topic, partitions) = &self.topics[at.random.place(&self.topics)];
-        let mut brokers: Vec<BrokerId> = at.brokers.iter().copied().map(broker_id).collect();
-        while brokers.len() > 3 {
-            let leaves = at.random.place(&brokers);
-            brokers.remove(leaves);
+    // The planner does not balance topics that a client has reassigned.
+    let moves = if world.rules.is_operated {
+        world.one_in(3)
+    } else {
+        world.hosts.len() > 3 || world.one_in(2)
+    };
+    let pause_ms = 1_000 + world.below(4_000);
+    while moves && !world.clients.keeps_replicas.get() && !client.is_ending() {
+        if let Some(request) = reassignment(&world, world.any_of(&topics)) {
+            client.call_any(0, &request).await;
         }
-        if brokers.len() < 3 {
-            return None;
-        }
-        let first = at.random.place(&brokers);
-        brokers.rotate_left(first);
-        Some(Reassignment {
-            topic: topic.clone(),
-            partition: at.random.below(*partitions as u64) as i32,
-            replicas: (!at.random.one_in(5)).then_some(brokers),
-        })
+        sleep(world.millis(0, 2 * pause_ms)).await;
     }
 }
 
-impl Client for Admin {
-    fn name(&self) -> &str {
-        "admin"
+/// Creates a topic with three replicas, as soon as there are three brokers.
+async fn create(client: &mut Client, (name, partitions): (&str, i32)) {
+    let topic = CreatableTopic::default()
+        .with_name(topic_name(name))
+        .with_num_partitions(partitions)
+        .with_replication_factor(3);
+    let request = CreateTopicsRequest::default()
+        .with_topics(vec![topic])
+        .with_timeout_ms(1_000);
+    loop {
+        let response = client.call_any(5, &request).await;
+        match response.map(|response| error(response.topics[0].error_code)) {
+            Some(ErrorCode::None | ErrorCode::TopicAlreadyExists) => return,
+            _ => client.back_off().await,
+        }
     }
+}
 
-    fn act(&mut self, at: &mut Moment<'_>, answer: Option<(u64, Reply)>) {
-        if let Some(reply) = self.line.answered(answer) {
-            self.take_in(at, reply);
-        }
-        if self.is_ending && self.to_create.is_empty() {
-            self.is_done = true;
-            return;
-        }
-        if self.line.is_busy(at) {
-            return;
-        }
-        if at.now_us < self.next_us {
-            return at.wake_in(self.next_us - at.now_us);
-        }
-        if let Some(topic) = self.to_create.front() {
-            let broker = at.any_broker();
-            return self
-                .line
-                .ask(at, broker, Request::CreateTopic(topic.clone()));
-        }
-        if self.wanted.is_none() {
-            self.wanted = self.next_move(at);
-            return at.wake_in(PAUSE_US);
-        }
-        if let Some(wanted) = self.wanted.clone() {
-            let broker = at.any_broker();
-            self.line.ask(at, broker, Request::Reassign(wanted));
-        }
-    }
-
-    fn wind_up(&mut self) {
-        self.is_ending = true;
-    }
-
-    fn is_done(&self) -> bool {
-        self.is_done
-    }
+/// Moves a partition to three random brokers, or cancels its move.
+fn reassignment(
+    world: &World,
+    (name, partitions): (&str, i32),
+) -> Option<AlterPartitionReassignmentsRequest> {
+    let mut brokers = world.in_use();
+    let mut draw = || {
+        let at = world.random().place(&brokers);
+        (at < brokers.len()).then(|| BrokerId(broker_id(brokers.remove(at)).0))
+    };
+    let replicas = vec![draw()?, draw()?, draw()?];
+    let partition = ReassignablePartition::default()
+        .with_partition_index(world.below(partitions as u64) as i32)
+        .with_replicas((!world.one_in(5)).then_some(replicas));
+    world.note(format!(
+        "admin: reassigns {name}-{} to {:?}",
+        partition.partition_index, partition.replicas
+    ));
+    let topic = ReassignableTopic::default()
+        .with_name(topic_name(name))
+        .with_partitions(vec![partition]);
+    Some(AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]))
 }

@@ -6,69 +6,77 @@
 //! 3. The operator does what the reasons advise: adds brokers, and removes those that are lost. Then
 //!    nothing is left, and the cluster calls itself healthy.
 
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_broker::server::SimulatedBroker;
+use klamm_data_plane::partition::holders::metadata_replica;
 use klamm_metadata::{BalanceMode, Duty, PartitionImage};
 use klamm_model::{BrokerId, TopicPartition};
 use klamm_operations::{Query, Snapshot};
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
-use super::super::broker::Service;
+use super::super::host::Service;
 use super::super::plans::target;
-use super::super::rules::{BALANCE_AFTER_MS, METADATA, broker_id, metadata_replica, place_of};
-use super::super::settle::REASSIGNMENT_US;
+use super::super::rules::{BALANCE_AFTER_MS, broker_id, place_of};
+use super::super::settle::{Check, REASSIGNMENT, ensure};
+use super::super::standing::{METADATA, leads};
 use super::super::world::World;
 use super::remove;
 
-/// Time between two checks, in µs.
-const STEP_US: u64 = 1_000_000;
-/// Time until no group is in a joint configuration, in µs.
-const JOINT_US: u64 = 60_000_000;
-/// Time until all moves are done, in µs. One may wait for a disk, and then for a minute until its
-/// receiver is given up.
-const MOVES_US: u64 = REASSIGNMENT_US + 70_000_000;
-/// How long nothing has to happen, in µs. By then, balancing would have begun.
-const QUIET_US: u64 = BALANCE_AFTER_MS * 1_000 + 2 * STEP_US;
+/// Time between two checks.
+const STEP: Duration = Duration::from_secs(1);
+/// Time until no group is in a joint configuration.
+const JOINT: Duration = Duration::from_secs(60);
+/// Time until all moves are done. One may wait for a disk, and then for a minute until its receiver is
+/// given up.
+const MOVES: Duration = REASSIGNMENT.saturating_add(Duration::from_secs(70));
+/// How long nothing has to happen. By then, an idle planner would have begun to balance.
+const QUIET: Duration = Duration::from_millis(BALANCE_AFTER_MS + 6_000);
 
-/// `Err` with the description of something that is not as it should be.
-type Check = Result<(), String>;
-
-impl World<'_> {
-    pub(in super::super) fn settle_operations(&mut self) {
-        self.wait_until(JOINT_US, 0, |world| world.check_no_joint());
-        self.wait_until(MOVES_US, QUIET_US, |world| world.check_explained());
-        self.note("the operator follows the advice".to_owned());
-        self.wait_until(MOVES_US, QUIET_US, |world| {
-            world.follow_advice();
-            world.check_explained()?;
-            world.check_finished()
-        });
+impl World {
+    pub(in super::super) async fn settle_operations(self: &Rc<Self>) {
+        self.wait_until(JOINT, Duration::ZERO, |_| self.check_no_joint())
+            .await;
+        self.wait_until(MOVES, QUIET, |view| self.check_explained(view))
+            .await;
+        self.note("the operator follows the advice");
+        let is_finished = |view: &Snapshot| {
+            self.follow_advice();
+            self.check_explained(view)?;
+            self.check_finished(view)
+        };
+        self.wait_until(MOVES, QUIET, is_finished).await;
     }
 
-    /// Waits until a check has passed for `lasting_us` without a break.
-    fn wait_until(&mut self, limit_us: u64, lasting_us: u64, check: impl Fn(&mut Self) -> Check) {
-        let (until_us, mut failed_us) = (self.now_us + limit_us, self.now_us);
+    /// Waits until a check of the controller's view has passed for `lasting` without a break.
+    async fn wait_until(
+        &self,
+        limit: Duration,
+        lasting: Duration,
+        check: impl Fn(&Snapshot) -> Check,
+    ) {
+        let (deadline, mut failed_at) = (Instant::now() + limit, Instant::now());
         loop {
-            match check(self) {
-                Ok(()) if self.now_us >= failed_us + lasting_us => return,
+            match self.view().await.and_then(|view| check(&view)) {
+                Ok(()) if failed_at.elapsed() >= lasting => return,
                 Ok(()) => {}
-                Err(problem) if self.now_us >= until_us => {
-                    self.note_standing();
-                    panic!("{problem}");
-                }
-                Err(_) => failed_us = self.now_us,
+                Err(problem) if Instant::now() >= deadline => panic!("{problem}"),
+                Err(_) => failed_at = Instant::now(),
             }
-            self.live_until(self.now_us + STEP_US, |_| false);
+            sleep(STEP).await;
         }
     }
 
-    fn follow_advice(&mut self) {
+    fn follow_advice(self: &Rc<Self>) {
         let in_use = self.in_use().into_iter();
         if in_use.filter(|broker| !self.duty(*broker).drains()).count() < 3 {
             self.add_broker();
         }
-        let registered = self.operator.image.brokers().map(|one| place_of(one.id));
-        for broker in registered.collect::<Vec<_>>() {
+        for broker in self.operator.image().brokers().map(|one| place_of(one.id)) {
             if !self.is_in_use(broker) {
-                self.request(remove(broker, true));
+                self.submit(remove(broker, true));
                 // While a reassignment waits for the broker, the rejection advises a drain.
                 if self.reassigns() {
                     self.set_duty(broker, Duty::Leaves);
@@ -79,17 +87,19 @@ impl World<'_> {
         }
     }
 
-    fn view(&self) -> Result<Snapshot, String> {
-        let controller = self.controller().ok_or("there is no controller")?;
-        Ok(controller.snapshot(self.brokers[controller.own].now(self.now_us)))
+    async fn view(&self) -> Result<Snapshot, String> {
+        let (place, _) = self.controller().ok_or("there is no controller")?;
+        let view = self.at_broker(place, async |broker: SimulatedBroker| {
+            broker.snapshot().await
+        });
+        Ok(view.await.ok_or("the controller has ended")?)
     }
 
     fn check_no_joint(&self) -> Check {
-        let hosted = self.processes().flat_map(|process| process.hosted.values());
         // A replica that was removed from its group may never learn how the change has ended.
-        let mut led = hosted.filter(|hosted| hosted.leads());
-        match led.find(|hosted| hosted.driver.members().is_joint()) {
-            Some(hosted) => Err(format!("{} stays in a joint configuration", hosted.id)),
+        let mut led = self.replicas().filter(|(_, one)| leads(one));
+        match led.find(|(_, one)| one.driver().members().is_joint()) {
+            Some((_, one)) => Err(format!("{} stays in a joint configuration", one.id())),
             None => ensure(self.is_led(), || "not every group has a leader".to_owned()),
         }
     }
@@ -97,29 +107,27 @@ impl World<'_> {
     // ---- Without commands ----
 
     /// Checks that everything is done, or waits for a true reason.
-    fn check_explained(&self) -> Check {
+    fn check_explained(&self, view: &Snapshot) -> Check {
         self.check_no_joint()?;
-        let view = self.view()?;
-        let moves = Query::Reassignments.answer(&view).body;
-        for (name, partition) in partitions(&view).filter(|(_, one)| one.is_reassigning()) {
+        let moves = Query::Reassignments.answer(view).body;
+        for (name, partition) in partitions(view).filter(|(_, one)| one.is_reassigning()) {
             self.check_reason(&moves, &name, partition)?;
         }
-        for broker in (0..self.brokers.len()).filter(|broker| self.has_to_be_empty(&view, *broker))
-        {
+        for broker in (0..self.hosts.len()).filter(|broker| self.has_to_be_empty(view, *broker)) {
             let id = broker_id(broker);
-            let state = Query::Broker(id).answer(&view).body;
+            let state = Query::Broker(id).answer(view).body;
             for (name, partition) in
-                partitions(&view).filter(|(_, one)| one.replica_on(id).is_some())
+                partitions(view).filter(|(_, one)| one.replica_on(id).is_some())
             {
                 self.check_reason(&state, &name, partition)?;
             }
-            self.check_departure(&view, broker)?;
+            self.check_departure(view, broker)?;
         }
         Ok(())
     }
 
     fn has_to_be_empty(&self, view: &Snapshot, broker: usize) -> bool {
-        let is_lost = matches!(self.brokers[broker].service, Service::Gone(_));
+        let is_lost = matches!(self.hosts[broker].service.get(), Service::Gone(_));
         let is_repaired = view.rules.mode != BalanceMode::Off && !self.looks_like_outage(view);
         view.image.is_removed(broker_id(broker))
             || self.duty(broker).drains()
@@ -183,9 +191,10 @@ impl World<'_> {
         let id = broker_id(broker);
         let votes = view.voters.contains(&id);
         if view.image.is_removed(id) {
-            let controller = self.controller().ok_or("there is no controller")?;
-            let members = controller.hosted[&METADATA].driver.members();
-            let is_there = members.contains(metadata_replica(broker)) || self.is_in_use(broker);
+            let (_, controller) = self.controller().ok_or("there is no controller")?;
+            let driver = controller.shard().metadata().driver();
+            let is_there =
+                driver.members().contains(metadata_replica(id)) || self.is_in_use(broker);
             return ensure(!is_there, || {
                 format!("broker {} is removed, but still there", id.0)
             });
@@ -204,14 +213,13 @@ impl World<'_> {
 
     // ---- After the advice ----
 
-    fn check_finished(&self) -> Check {
-        let view = self.view()?;
-        let status = Query::Status.answer(&view).body;
+    fn check_finished(&self, view: &Snapshot) -> Check {
+        let status = Query::Status.answer(view).body;
         let is_idle = status["moves"]["replicas_left"] == 0 && !view.image.is_balancing();
         ensure(status["well"] == true && is_idle, || {
             format!("the cluster is not at rest: {status}")
         })?;
-        for broker in 0..self.brokers.len() {
+        for broker in 0..self.hosts.len() {
             let id = broker_id(broker);
             let is_needless = !self.is_in_use(broker) || self.duty(broker).drains();
             let is_needed = self.holds_replicas(broker) || view.voters.contains(&id);
@@ -223,32 +231,21 @@ impl World<'_> {
                 format!("broker {} is registered: {is_registered}", id.0)
             })?;
         }
-        self.processes().try_for_each(|process| {
-            let mut partitions = process
-                .hosted
-                .iter()
-                .filter(|(group, _)| **group != METADATA);
-            partitions.try_for_each(|(_, hosted)| {
-                let members = hosted.driver.members();
-                let is_listed = members
-                    .all()
-                    .all(|replica| hosted.broker_of(replica).is_some());
-                ensure(is_listed && !members.is_joint(), || {
-                    format!(
-                        "{}: {} has the members {members}",
-                        process.own + 1,
-                        hosted.id
-                    )
-                })
+        let mut replicas = self.replicas().filter(|(_, one)| one.group() != METADATA);
+        replicas.try_for_each(|(place, partition)| {
+            let driver = partition.driver();
+            let members = driver.members();
+            let is_listed = members
+                .all()
+                .all(|replica| partition.broker_of(replica).is_some());
+            ensure(is_listed && !members.is_joint(), || {
+                format!(
+                    "{}: {} has the members {members}",
+                    place + 1,
+                    partition.id()
+                )
             })
         })
-    }
-}
-
-fn ensure(condition: bool, problem: impl FnOnce() -> String) -> Check {
-    match condition {
-        true => Ok(()),
-        false => Err(problem()),
     }
 }
 

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use klamm_metadata::{Duty, MetadataImage};
 use klamm_model::{BrokerId, Offset};
@@ -94,29 +96,28 @@ impl fmt::Display for Transitions {
     }
 }
 
-impl World<'_> {
-    /// Called when a broker has applied a record of the metadata.
+impl World {
+    /// Called when a broker has applied records of the metadata.
     pub(in super::super) fn notice_transitions(
-        &mut self,
+        self: &Rc<Self>,
         by: usize,
         offset: Offset,
-        image: &MetadataImage,
+        image: Arc<MetadataImage>,
     ) {
-        if self.rules.planning.is_none() || Some(offset) <= self.operator.applied {
+        if Some(offset) <= self.operator.applied.get() {
             return;
         }
-        self.operator.applied = Some(offset);
-        let before = std::mem::replace(&mut self.operator.image, image.clone());
+        self.operator.applied.set(Some(offset));
+        let before = self.operator.image.replace(image.clone());
         match (before.is_balancing(), image.is_balancing()) {
             (false, true) => self.passed(Transition::BalancingBegun, by),
             (true, false) => self.passed(Transition::BalancingEnded, by),
             _ => {}
         }
-        for broker in 0..self.brokers.len() {
+        for broker in 0..self.hosts.len() {
             let id = super::broker_id(broker);
-            if let Some(transition) = self.transition_of(id, &before, image) {
-                let victim = [broker, by][self.random.below(2) as usize];
-                self.passed(transition, victim);
+            if let Some(transition) = self.transition_of(id, &before, &image) {
+                self.passed(transition, self.any_of(&[broker, by]));
             }
         }
     }
@@ -144,14 +145,14 @@ impl World<'_> {
     }
 
     /// Counts a transition. Sometimes a fault follows at a broker that takes part in it.
-    pub(in super::super) fn passed(&mut self, transition: Transition, broker: usize) {
-        if self.rules.planning.is_none() {
+    pub(in super::super) fn passed(self: &Rc<Self>, transition: Transition, broker: usize) {
+        if !self.rules.is_operated {
             return;
         }
         self.note(format!("{}: {transition:?}", broker + 1));
-        if !self.is_healed {
-            self.operator.transitions.count(transition);
-            if self.random.one_in(self.operator.fault_one_in) {
+        if !self.is_healed.get() {
+            self.operator.transitions.borrow_mut().count(transition);
+            if self.one_in(self.operator.fault_one_in.get()) {
                 self.target_step(broker);
             }
         }

@@ -69,7 +69,9 @@ async fn listen() -> (TcpListener, Address) {
 async fn welcome_all(listener: TcpListener, encryption: Encryption) {
     loop {
         let (stream, peer) = listener.accept().await.expect("it listens");
-        let Ok(mut channel) = socket::accept(stream, peer, &encryption).await else {
+        let Ok(mut channel) =
+            socket::accept(crate::channel::Stream::Tcp(stream), peer, &encryption).await
+        else {
             continue;
         };
         // The other broker may have refused this one meanwhile.

@@ -1,0 +1,143 @@
+//! The broker on a [simulated machine](klamm_data_plane::simulation).
+//!
+//! It starts and serves with the same code as the process, from the sockets down to the disk. It has no
+//! admin port, console, TLS or archive, and ends only by being dropped.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_data_plane::background::Background;
+use klamm_data_plane::channel::Listener;
+use klamm_data_plane::clock::Clock;
+use klamm_data_plane::health::{self, Health};
+use klamm_data_plane::peer::Address;
+use klamm_data_plane::shard::Shard;
+use klamm_data_plane::tasks;
+use klamm_metadata::record::ListenerAddress;
+use klamm_model::Offset;
+use klamm_operations::{Response, Round, Snapshot};
+use klamm_settings::{BrokerConfig, logging};
+use klamm_storage::Disk;
+use serde_json::Value;
+use tokio::runtime::Handle;
+
+use super::listeners::{Bound, PeerPort};
+use super::start::{self, SharedWithAdmin};
+use super::{BACKGROUND_THREADS_MAX, Outside, ServeError, Threads, become_ready, begin_serving};
+use crate::broker::{Broker, follow};
+use crate::operations::commands;
+
+const NOTHING_OUTSIDE: Outside = Outside {
+    open_bucket: |_| Box::pin(std::future::pending()),
+    get: |_, _| Box::pin(std::future::pending()),
+    replay: |_, _| Err("a simulation starts no processes".to_owned()),
+};
+
+/// A running broker, as a simulation observes and operates it.
+#[derive(Clone)]
+pub struct SimulatedBroker(Rc<Broker>);
+
+impl SimulatedBroker {
+    /// Runs a broker of a cluster, with one listener and one log directory. `started` is called once
+    /// it has opened the metadata.
+    ///
+    /// # Errors
+    /// Always: the reason why the process would exit.
+    pub async fn run(
+        config: BrokerConfig,
+        disk: Arc<dyn Disk>,
+        (clients, peers): (Listener, Listener),
+        started: impl FnOnce(Self),
+    ) -> Result<(), ServeError> {
+        let clock = Clock::start();
+        let health = Arc::new(Health::new(clock.now()));
+        tasks::spawn(health::beat(health.clone(), clock));
+        let shared = SharedWithAdmin {
+            counters: Arc::default(),
+            health: health.clone(),
+            log: logging::prepare(&config.diagnostics).1,
+        };
+        let (bound, peers) = ports(&config, clients, peers);
+        let starting = start::start(
+            clock,
+            config,
+            threads(disk),
+            shared,
+            vec![bound],
+            Some(peers),
+        );
+        let starting = starting.await?;
+        let broker = starting.broker.clone();
+        started(Self(broker.clone()));
+        starting.join(&health).await?;
+        begin_serving(starting, [None].into_iter());
+        become_ready(&broker.shard, &health);
+        tokio::select! {
+            biased;
+            error = follow::follow(broker.clone()) => Err(error.into()),
+            reason = broker.shard.peers.removed() => Err(ServeError::Removed(reason)),
+        }
+    }
+
+    /// The broker's partitions, metadata and connections.
+    pub fn shard(&self) -> &Rc<Shard> {
+        &self.0.shard
+    }
+
+    /// The offset after the last record of the metadata that is in the image.
+    pub fn applied(&self) -> Offset {
+        self.0.controller.applied_offset()
+    }
+
+    /// Carries out a command of `klamm cluster`, as the admin port does.
+    pub async fn operate(&self, command: Value) -> Response {
+        commands::submit(&self.0.operations, command).await
+    }
+
+    /// What this broker knows about the cluster.
+    pub async fn snapshot(&self) -> Snapshot {
+        self.0.operations.snapshot().await
+    }
+
+    /// Calls `watch` with the input and the result of each of the planner's rounds.
+    pub fn watch_rounds(&self, watch: impl Fn(&Snapshot, &Round) + 'static) {
+        self.0.operations.watch_rounds(Box::new(watch));
+    }
+}
+
+/// None of these threads is ever started: the simulated machine runs their work.
+fn threads(disk: Arc<dyn Disk>) -> Threads {
+    let runtime = Handle::current();
+    let pool = |name, threads_max| Background::on(runtime.clone(), name, threads_max);
+    Threads {
+        background: pool("klamm-background", BACKGROUND_THREADS_MAX),
+        writers: vec![pool("klamm-writer", 1)],
+        cleaner: pool("klamm-cleaner", 1),
+        disk,
+        archive: (runtime.clone(), NOTHING_OUTSIDE),
+        handshakes: runtime.clone(),
+        peer_handshakes: runtime,
+    }
+}
+
+/// The listeners with the addresses in the settings.
+fn ports(config: &BrokerConfig, clients: Listener, peers: Listener) -> (Bound, PeerPort) {
+    let configured = &config.listeners[0];
+    let bound = Bound {
+        listener: clients,
+        address: SocketAddr::from((Ipv4Addr::UNSPECIFIED, configured.port)),
+        advertised: ListenerAddress {
+            name: configured.name.clone(),
+            host: configured.host.clone(),
+            port: configured.port,
+        },
+    };
+    let cluster = config.cluster.as_ref();
+    let (host, port) = cluster.expect("it has seed brokers").listener.clone();
+    let peers = PeerPort {
+        listener: peers,
+        advertised: Address { host, port },
+    };
+    (bound, peers)
+}

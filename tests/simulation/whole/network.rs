@@ -1,0 +1,282 @@
+//! TCP between the machines and their clients.
+//!
+//! Each direction of a connection delivers its bytes in order, after a random time. Across a cut it
+//! keeps trying, and is reset when that has lasted too long. Cuts affect only connections between
+//! brokers, so clients can still reach a leader that is isolated.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io::{self, IoSlice};
+use std::net::{Shutdown, SocketAddr};
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use klamm_data_plane::channel::{Listener, Stream};
+use klamm_data_plane::simulation::SimulatedSocket;
+use klamm_storage::Crash;
+use tokio::io::ReadBuf;
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::rules::address_of;
+use super::world::World;
+
+pub(super) const CLIENT_PORT: u16 = 9092;
+pub(super) const PEER_PORT: u16 = 9192;
+
+/// The time after which lost data is sent again.
+const RETRANSMISSION: Duration = Duration::from_millis(200);
+/// How long data may be undeliverable before the connection is reset, as brokers set it.
+const UNDELIVERED_MAX: Duration = Duration::from_secs(5);
+
+/// The connections that a listener has not accepted yet.
+type Backlog = mpsc::UnboundedSender<(Stream, SocketAddr)>;
+/// The bytes of one write, and when they were sent.
+type Sent = (Instant, Vec<u8>);
+
+/// The listeners, connections and cuts of a simulation.
+#[derive(Default)]
+pub(super) struct Network {
+    listeners: RefCell<BTreeMap<(usize, u16), Backlog>>,
+    connections: RefCell<Vec<Weak<[End; 2]>>>,
+    pub(super) isolated: Cell<Option<usize>>,
+    /// No data gets from the first to the second machine.
+    pub(super) one_way: Cell<Option<(usize, usize)>>,
+}
+
+/// The receiving side of one end of a connection.
+#[derive(Debug, Default)]
+struct End {
+    /// `None` for a client.
+    machine: Option<usize>,
+    arrived: RefCell<BytesMut>,
+    /// Whether the other end has closed its direction.
+    has_ended: Cell<bool>,
+    is_reset: Cell<bool>,
+    /// Whether the process at this end has closed the socket, or has been killed.
+    is_closed: Cell<bool>,
+    /// Whether the machine has lost power, so that the other end hears nothing at all.
+    has_vanished: Cell<bool>,
+    reader: RefCell<Option<Waker>>,
+}
+
+impl End {
+    fn wake(&self) {
+        if let Some(reader) = self.reader.take() {
+            reader.wake();
+        }
+    }
+}
+
+fn reset(ends: &[End; 2]) {
+    for end in ends {
+        end.is_reset.set(true);
+        end.wake();
+    }
+}
+
+/// One end of a connection.
+#[derive(Debug)]
+pub(super) struct Socket {
+    ends: Rc<[End; 2]>,
+    side: usize,
+    /// `None` once this direction is closed.
+    sent: RefCell<Option<mpsc::UnboundedSender<Sent>>>,
+}
+
+impl Network {
+    pub(super) fn listen(&self, place: usize, port: u16) -> Listener {
+        let (sender, connections) = mpsc::unbounded_channel();
+        self.listeners.borrow_mut().insert((place, port), sender);
+        Listener::Simulated(Mutex::new(connections))
+    }
+
+    pub(super) fn heal(&self) {
+        self.isolated.set(None);
+        self.one_way.set(None);
+    }
+
+    fn is_cut(&self, from: Option<usize>, to: Option<usize>) -> bool {
+        let Some((from, to)) = from.zip(to).filter(|(from, to)| from != to) else {
+            return false;
+        };
+        let is_isolated = |place| self.isolated.get() == Some(place);
+        is_isolated(from) || is_isolated(to) || self.one_way.get() == Some((from, to))
+    }
+
+    /// The connections of a machine that are not reset.
+    fn of(&self, place: usize) -> Vec<Rc<[End; 2]>> {
+        let mut all = self.connections.borrow_mut();
+        all.retain(|ends| ends.upgrade().is_some_and(|ends| !ends[0].is_reset.get()));
+        let all = all.iter().filter_map(Weak::upgrade);
+        all.filter(|ends| ends.iter().any(|end| end.machine == Some(place)))
+            .collect()
+    }
+}
+
+impl World {
+    /// Connects a broker to another. Never completes across a cut.
+    pub(super) async fn connect(
+        self: Rc<Self>,
+        from: usize,
+        to: usize,
+        port: u16,
+    ) -> io::Result<Rc<dyn SimulatedSocket>> {
+        sleep(2 * self.about(self.pace.message_ms)).await;
+        let network = &self.network;
+        while network.is_cut(Some(from), Some(to)) || network.is_cut(Some(to), Some(from)) {
+            sleep(RETRANSMISSION).await;
+        }
+        Ok(self.open(Some(from), to, port)?)
+    }
+
+    /// Opens a connection at once. `from` is `None` for a client.
+    pub(super) fn open(
+        self: &Rc<Self>,
+        from: Option<usize>,
+        to: usize,
+        port: u16,
+    ) -> io::Result<Rc<Socket>> {
+        let listener = self.network.listeners.borrow().get(&(to, port)).cloned();
+        let listener = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
+        let ends = Rc::new([from, Some(to)].map(|machine| End {
+            machine,
+            ..End::default()
+        }));
+        let connections = &self.network.connections;
+        connections.borrow_mut().push(Rc::downgrade(&ends));
+        let [own, other] = [0, 1].map(|side| {
+            let (sent, queue) = mpsc::unbounded_channel();
+            self.spawn(self.clone().deliver(ends.clone(), side, queue));
+            Rc::new(Socket {
+                ends: ends.clone(),
+                side,
+                sent: RefCell::new(Some(sent)),
+            })
+        });
+        let address = SocketAddr::new(address_of(from.unwrap_or(99)).into(), 1);
+        let accepted = listener.send((Stream::Simulated(other), address));
+        accepted.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+        Ok(own)
+    }
+
+    /// Carries the data that one side sends, and then the end of its direction.
+    async fn deliver(
+        self: Rc<Self>,
+        ends: Rc<[End; 2]>,
+        side: usize,
+        mut queue: mpsc::UnboundedReceiver<Sent>,
+    ) {
+        let (from, to) = (&ends[side], &ends[1 - side]);
+        while !to.has_ended.get() {
+            let next = queue.recv().await;
+            let sent_at = next.as_ref().map_or_else(Instant::now, |(at, _)| *at);
+            let is_lost = !self.is_healed.get() && self.one_in(self.pace.lost_one_in);
+            let time = self.about(self.pace.message_ms) + RETRANSMISSION * u32::from(is_lost);
+            sleep_until(sent_at + time).await;
+            while self.network.is_cut(from.machine, to.machine)
+                || from.has_vanished.get()
+                || to.has_vanished.get()
+            {
+                if sent_at.elapsed() > UNDELIVERED_MAX {
+                    return reset(&ends);
+                }
+                sleep(RETRANSMISSION).await;
+            }
+            match next {
+                _ if to.is_reset.get() => return,
+                // The sender learns of it, but what it was sent before can still be read.
+                Some(_) if to.is_closed.get() => from.is_closed.set(true),
+                Some((_, bytes)) => to.arrived.borrow_mut().extend_from_slice(&bytes),
+                None => to.has_ended.set(true),
+            }
+            to.wake();
+        }
+    }
+
+    /// Ends the listeners and connections of a process.
+    pub(super) fn disconnect(self: &Rc<Self>, place: usize, crash: Crash) {
+        let mut listeners = self.network.listeners.borrow_mut();
+        listeners.retain(|(at, _), _| *at != place);
+        for ends in self.network.of(place) {
+            for end in ends.iter().filter(|end| end.machine == Some(place)) {
+                end.is_closed.set(true);
+                end.has_vanished.set(crash == Crash::PowerLoss);
+            }
+            // The other end is told by the rebooted machine, or by its own timeout.
+            let time = match crash {
+                Crash::Kill => self.about(self.pace.message_ms) + RETRANSMISSION,
+                Crash::PowerLoss => self.millis(500, 5_000),
+            };
+            self.after(time, move |_| reset(&ends));
+        }
+    }
+
+    /// Resets about half of a machine's connections. Data that is under way is lost.
+    pub(super) fn reset_some_connections(&self, place: usize) {
+        let all = self.network.of(place).into_iter();
+        all.filter(|_| self.one_in(2)).for_each(|ends| reset(&ends));
+    }
+
+    /// Resets a machine's connections with other brokers.
+    pub(super) fn reset_peer_connections(&self, place: usize) {
+        let all = self.network.of(place).into_iter();
+        all.filter(|ends| ends[0].machine.is_some())
+            .for_each(|ends| reset(&ends));
+    }
+}
+
+impl SimulatedSocket for Socket {
+    fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+        let end = &self.ends[self.side];
+        if !end.arrived.borrow().is_empty() || end.has_ended.get() || end.is_reset.get() {
+            return Poll::Ready(());
+        }
+        end.reader.replace(Some(context.waker().clone()));
+        Poll::Pending
+    }
+
+    fn read(&self, out: &mut ReadBuf<'_>) -> io::Result<()> {
+        let end = &self.ends[self.side];
+        if end.is_reset.get() {
+            return Err(io::ErrorKind::ConnectionReset.into());
+        }
+        let mut arrived = end.arrived.borrow_mut();
+        let length = arrived.len().min(out.remaining());
+        out.put_slice(&arrived[..length]);
+        arrived.advance(length);
+        Ok(())
+    }
+
+    fn write(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        let end = &self.ends[self.side];
+        let mut bytes = Vec::new();
+        pieces
+            .iter()
+            .for_each(|piece| bytes.extend_from_slice(piece));
+        let length = bytes.len();
+        let sent = self.sent.borrow();
+        let sent = sent
+            .as_ref()
+            .filter(|_| !end.is_closed.get() && !end.is_reset.get());
+        match sent.map(|sent| sent.send((Instant::now(), bytes))) {
+            Some(Ok(())) => Ok(length),
+            _ => Err(io::ErrorKind::BrokenPipe.into()),
+        }
+    }
+
+    fn shut_down(&self, how: Shutdown) {
+        self.sent.take();
+        if how == Shutdown::Both {
+            self.ends[self.side].is_closed.set(true);
+        }
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.shut_down(Shutdown::Both);
+    }
+}

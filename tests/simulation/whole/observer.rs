@@ -1,0 +1,143 @@
+//! Looks into a broker after each poll of its tasks. Tells the [oracle](super::oracle) what the broker
+//! leads, shows and has applied, and starts the [faults](super::targeted) that aim at these moments.
+
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+
+use klamm_broker::server::SimulatedBroker;
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::peer::Group;
+use klamm_model::{LeaderEpoch, Offset, RecordBatch, Timestamp};
+use klamm_storage::{Log, ReadError};
+
+use super::operator::transitions::Transition;
+use super::rules::Sabotage;
+use super::world::World;
+
+/// What was last seen of one process.
+pub(super) struct Observer {
+    place: usize,
+    replicas: BTreeMap<Group, SeenReplica>,
+    applied: Offset,
+}
+
+struct SeenReplica {
+    /// A partition that leaves the broker and returns is another replica.
+    partition: Weak<Partition>,
+    leads: Option<LeaderEpoch>,
+    shown: Offset,
+    end: Offset,
+    is_joint: bool,
+}
+
+impl Observer {
+    pub(super) fn new(place: usize) -> Self {
+        Self {
+            place,
+            replicas: BTreeMap::new(),
+            applied: Offset::ZERO,
+        }
+    }
+
+    pub(super) fn observe(&mut self, world: &Rc<World>, broker: &SimulatedBroker) {
+        for partition in broker.shard().all_partitions() {
+            self.observe_replica(world, &partition);
+        }
+        let applied = broker.applied();
+        if std::mem::replace(&mut self.applied, applied) != applied {
+            let image = broker.shard().image();
+            let (mut oracle, metadata) = (world.oracle.borrow_mut(), broker.shard().metadata());
+            let is_visible = applied <= oracle.end_of(metadata.group());
+            let has_disk_fault = world.hosts[self.place].has_disk_fault.get();
+            assert!(
+                is_visible || has_disk_fault,
+                "metadata are applied before they are committed"
+            );
+            // Otherwise the image may contain the next changes already.
+            if applied == metadata.driver().high_watermark() {
+                oracle.applied(applied, Arc::clone(&image));
+            }
+            drop(oracle);
+            world.notice_transitions(self.place, applied, image);
+        }
+    }
+
+    fn observe_replica(&mut self, world: &Rc<World>, partition: &Rc<Partition>) {
+        let (place, group, id) = (self.place, partition.group(), partition.id());
+        let new = || SeenReplica {
+            partition: Rc::downgrade(partition),
+            leads: None,
+            shown: Offset::ZERO,
+            end: Offset::ZERO,
+            is_joint: false,
+        };
+        let seen = self.replicas.entry(group).or_insert_with(new);
+        if seen.partition.as_ptr() != Rc::as_ptr(partition) {
+            *seen = new();
+        }
+        let mut driver = partition.driver_mut();
+        if driver.offline().is_some() {
+            return;
+        }
+        let (visible, end) = (driver.high_watermark(), driver.log_end_offset());
+        assert!(
+            visible >= seen.shown,
+            "{}: {id} hides records again",
+            place + 1
+        );
+        let shown = visible.min(end);
+        if shown > seen.shown
+            && let Ok(batches) = batches(driver.log_mut(), seen.shown, shown)
+        {
+            world.oracle.borrow_mut().shows(group, &batches);
+            seen.shown = shown;
+        }
+        if std::mem::replace(&mut seen.end, end) > end {
+            world.note(format!("{}: truncates {id} to {end}", place + 1));
+            world.oracle.borrow_mut().corrections += 1;
+            world.target_truncated_log(place, group);
+        }
+        let leads = driver.is_leader().then(|| driver.leader_epoch());
+        match (std::mem::replace(&mut seen.leads, leads), leads) {
+            (before, Some(epoch)) if before != leads => {
+                world.note(format!("{}: leads {id} in epoch {}", place + 1, epoch.0));
+                let life = world.hosts[place].life.get();
+                world.oracle.borrow_mut().leads(group, epoch, (place, life));
+                world.target_new_leader(place);
+                if world.rules.sabotage == Some(Sabotage::ProducersAreForgotten) {
+                    driver.log_mut().expire_producers(Timestamp(i64::MAX));
+                }
+            }
+            (Some(_), None) => {
+                world.note(format!("{}: no longer leads {id}", place + 1));
+                world.target_deposed_leader(place);
+            }
+            _ => {}
+        }
+        let is_joint = leads.is_some() && driver.members().is_joint();
+        if !std::mem::replace(&mut seen.is_joint, is_joint) && is_joint {
+            world.passed(Transition::JointConfiguration, place);
+        }
+    }
+}
+
+/// The batches of a log between two offsets.
+pub(super) fn batches(
+    log: &mut Log,
+    from: Offset,
+    end: Offset,
+) -> Result<Vec<RecordBatch>, ReadError> {
+    let mut batches = Vec::new();
+    let mut next = from;
+    while next < end {
+        let read = log.read(next, end, 64 << 10, true)?;
+        let mut bytes = read.records;
+        assert!(!bytes.is_empty(), "nothing to read at {next} below {end}");
+        while !bytes.is_empty() {
+            batches.push(RecordBatch::parse(&mut bytes).expect("a whole batch"));
+        }
+        next = read.next_offset;
+    }
+    Ok(batches)
+}

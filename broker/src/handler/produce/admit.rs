@@ -68,10 +68,26 @@ pub(super) struct Admission {
 const NO_ROOM: &str =
     "the broker's disk is nearly full of records that are not archived yet: try again later";
 
-fn refused_at_staging(error: &StageError) -> PartitionReply {
+fn refused_at_staging(partition: &Partition, error: &StageError) -> PartitionReply {
+    refused_by_log(partition, errors::of_stage(error), error.to_string())
+}
+
+/// The reply for a batch that the partition does not take. As in Kafka, it has the log start offset,
+/// from which a producer can tell that its records were deleted, unless the error is about the broker
+/// or about the batch as a whole.
+fn refused_by_log(partition: &Partition, error: ErrorCode, message: String) -> PartitionReply {
+    let is_without_offset = matches!(
+        error,
+        ErrorCode::NotLeaderOrFollower
+            | ErrorCode::KafkaStorageError
+            | ErrorCode::MessageTooLarge
+            | ErrorCode::RecordListTooLarge
+            | ErrorCode::CorruptMessage
+    );
     PartitionReply {
-        message: Some(error.to_string()),
-        ..PartitionReply::error(errors::of_stage(error))
+        log_start_offset: (!is_without_offset).then(|| partition.driver().log_start_offset()),
+        message: Some(message),
+        ..PartitionReply::error(error)
     }
 }
 
@@ -173,7 +189,7 @@ impl Admission {
         // Before all other checks: a producer that has reached the wrong broker has to look for the
         // leader.
         let led = partition.driver().check_leadership(AppendOrigin::Client);
-        led.map_err(|error| refused_at_staging(&error))?;
+        led.map_err(|error| refused_at_staging(partition, &error))?;
         let config = partition.config();
         self.check_replicas(partition)?;
         self.check_room(partition, &config)?;
@@ -192,7 +208,7 @@ impl Admission {
             Some(transaction) => self.stage_in(transaction, staging),
             None => staging.stage(AppendOrigin::Client).map(Some),
         }
-        .map_err(|error| refused_at_staging(&error))
+        .map_err(|error| refused_at_staging(partition, &error))
     }
 
     /// Stages a batch of a transaction. The first one in a partition has to wait until the
@@ -229,7 +245,7 @@ impl Admission {
                 .and_then(|()| {
                     staging
                         .stage(origin)
-                        .map_err(|error| refused_at_staging(&error))
+                        .map_err(|error| refused_at_staging(&partition, &error))
                 });
             match staged {
                 Ok(reply) => pending.staged(part, reply),
@@ -327,14 +343,12 @@ impl Admission {
     fn refusal(&self, partition: &Partition, error: &ProduceError) -> PartitionReply {
         tracing::debug!(partition = %partition.id(), %error, "batch refused");
         PartitionReply {
-            log_start_offset: Some(partition.driver().log_start_offset()),
-            message: Some(error.message(partition.id())),
             record_errors: error
                 .record_faults()
                 .iter()
                 .map(|fault| (fault.index, fault.kind.to_string()))
                 .collect(),
-            ..PartitionReply::error(error.code())
+            ..refused_by_log(partition, error.code(), error.message(partition.id()))
         }
     }
 }

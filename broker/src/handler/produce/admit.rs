@@ -169,11 +169,84 @@ impl Admission {
         part: usize,
     ) -> Result<Option<PartitionReply>, PartitionReply> {
         let header = records.as_deref().map(BatchHeader::peek);
-        let admitted = self.try_admit(partition, records, pending, part);
-        if let (Err(reply), Some(Ok(header))) = (&admitted, header) {
-            note_refusal(partition, &header, reply.error, self.now);
+        let admitted = self.try_admit(partition, records, pending.clone(), part);
+        let (Err(reply), Some(Ok(header))) = (&admitted, header) else {
+            return admitted;
+        };
+        note_refusal(partition, &header, reply.error, self.now);
+        let Some(transaction) = self
+            .transaction
+            .as_ref()
+            .filter(|_| header.is_transactional())
+        else {
+            return admitted;
+        };
+        if reply.error == ErrorCode::InvalidProducerEpoch {
+            // Kafka checks the epoch of a transaction before it turns to the log.
+            return Err(PartitionReply {
+                log_start_offset: None,
+                ..reply.clone()
+            });
         }
-        admitted
+        if !self.is_enlisted_although_refused(transaction, partition, &header, reply.error) {
+            return admitted;
+        }
+        let reply = reply.clone();
+        self.enlist(transaction, partition, move |enlisted| {
+            pending.refuse_late(part, enlisted.err().unwrap_or(reply));
+        });
+        Ok(None)
+    }
+
+    /// Whether the coordinator has to be asked about a batch that was refused for its contents. Kafka
+    /// asks before it looks at the batch. So a transaction that has only refused batches can be
+    /// committed, and a fenced producer learns that first.
+    fn is_enlisted_although_refused(
+        &self,
+        transaction: &Transaction,
+        partition: &Partition,
+        header: &BatchHeader,
+        error: ErrorCode,
+    ) -> bool {
+        let is_of_contents = matches!(
+            error,
+            ErrorCode::MessageTooLarge
+                | ErrorCode::RecordListTooLarge
+                | ErrorCode::InvalidTimestamp
+                | ErrorCode::InvalidRecord
+                | ErrorCode::OutOfOrderSequenceNumber
+        );
+        let driver = partition.driver();
+        let known = driver.log().producers().get(header.producer_id());
+        let is_open = known.is_some_and(|known| {
+            known.epoch() == header.producer_epoch() && known.transaction_start().is_some()
+        });
+        is_of_contents && !is_open && self.asks_coordinator(transaction)
+    }
+
+    fn asks_coordinator(&self, transaction: &Transaction) -> bool {
+        let config = self.broker.shard.config();
+        transaction.client() == TransactionVersion::V2 || config.transactions.verifies_partitions
+    }
+
+    /// Asks the coordinator to add the partition to the transaction, or whether the client has done so.
+    /// The connection is held meanwhile: the next batch would be checked against a log that lacks this
+    /// one.
+    fn enlist(
+        &self,
+        transaction: &Transaction,
+        partition: &Partition,
+        then: impl FnOnce(Result<(), PartitionReply>) + 'static,
+    ) {
+        let (of, hold) = (transaction.clone(), self.connection.hold());
+        let resume = move |enlisted: Result<(), TransactionError>| {
+            then(enlisted.map_err(|error| PartitionReply::error(of.refusal(error))));
+            drop(hold);
+        };
+        let (coordinators, client) = (&self.broker.coordinators, transaction.client());
+        let producer = (&*transaction.transactional_id, transaction.producer);
+        let partition = partition.id().clone();
+        Enlisting::add(coordinators, &partition, producer, client, Box::new(resume));
     }
 
     fn try_admit(
@@ -212,8 +285,7 @@ impl Admission {
     }
 
     /// Stages a batch of a transaction. The first one in a partition has to wait until the
-    /// coordinator knows about the partition. The connection is held meanwhile: the next batch would
-    /// be checked against a log that lacks this one.
+    /// coordinator knows about the partition.
     fn stage_in(
         &self,
         transaction: &Transaction,
@@ -224,29 +296,23 @@ impl Admission {
             Err(StageError::NotEnlisted) => {}
             Err(error) => return Err(error),
         }
-        let (coordinators, client) = (&self.broker.coordinators, transaction.client());
-        let config = self.broker.shard.config();
-        if client == TransactionVersion::V1 && !config.transactions.verifies_partitions {
+        if !self.asks_coordinator(transaction) {
             return staging.stage(AppendOrigin::Verified).map(Some);
         }
-        let origin = match client {
+        let origin = match transaction.client() {
             TransactionVersion::V1 => AppendOrigin::Verified,
             TransactionVersion::V2 => AppendOrigin::Enlisted,
         };
-        let partition = staging.partition.id().clone();
-        let of = transaction.clone();
-        let (hold, now) = (self.connection.hold(), self.now);
-        let resume = move |enlisted: Result<(), TransactionError>| {
+        let (partition, now) = (staging.partition.clone(), self.now);
+        self.enlist(transaction, &partition, move |enlisted| {
             let (pending, part) = (staging.pending.clone(), staging.part);
             let (partition, header) =
                 (staging.partition.clone(), *staging.validated.batch.header());
-            let staged = enlisted
-                .map_err(|error| PartitionReply::error(of.refusal(error)))
-                .and_then(|()| {
-                    staging
-                        .stage(origin)
-                        .map_err(|error| refused_at_staging(&partition, &error))
-                });
+            let staged = enlisted.and_then(|()| {
+                staging
+                    .stage(origin)
+                    .map_err(|error| refused_at_staging(&partition, &error))
+            });
             match staged {
                 Ok(reply) => pending.staged(part, reply),
                 Err(reply) => {
@@ -254,10 +320,7 @@ impl Admission {
                     pending.refuse_late(part, reply);
                 }
             }
-            drop(hold);
-        };
-        let producer = (&*transaction.transactional_id, transaction.producer);
-        Enlisting::add(coordinators, &partition, producer, client, Box::new(resume));
+        });
         Ok(None)
     }
 

@@ -27,7 +27,7 @@ const RECORD_ERRORS_FROM: i16 = 8;
 const LEADER_HINTS_FROM: i16 = 10;
 
 /// The response for one partition.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct PartitionReply {
     pub(super) error: ErrorCode,
     pub(super) base_offset: Option<Offset>,

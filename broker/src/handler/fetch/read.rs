@@ -172,22 +172,22 @@ fn refused(index: i32, error: ErrorCode) -> FetchablePartition {
 /// The response for a partition without records and without an error.
 fn unread(planned: &PlannedPartition) -> FetchablePartition {
     match &planned.partition {
-        Ok(partition) => with_watermarks(planned, &partition.driver()),
+        Ok(partition) => with_watermarks(planned.index, planned.fetch_offset, &partition.driver()),
         Err(_) => refused(planned.index, ErrorCode::None),
     }
 }
 
-/// The response with the partition's offsets, but no records.
-fn with_watermarks(planned: &PlannedPartition, driver: &PartitionDriver) -> FetchablePartition {
+/// The response with the partition's offsets, but no records, for a consumer at `position`.
+fn with_watermarks(index: i32, position: i64, driver: &PartitionDriver) -> FetchablePartition {
     let is_behind = driver.is_leader() && driver.is_high_watermark_behind();
     let high_watermark = driver.high_watermark();
-    let is_known = is_told(high_watermark, planned.fetch_offset, is_behind);
+    let is_known = is_told(high_watermark, position, is_behind);
     let told = |offset: Offset| if is_known { offset.get() } else { -1 };
     FetchablePartition {
         high_watermark: told(high_watermark),
         last_stable_offset: told(driver.last_stable_offset()),
         log_start_offset: driver.earliest_offset().get(),
-        ..refused(planned.index, ErrorCode::None)
+        ..refused(index, ErrorCode::None)
     }
 }
 
@@ -215,13 +215,15 @@ fn read_from(
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
     leader_epoch::check(planned.current_leader_epoch, driver.leader_epoch())?;
-    let mut found = with_watermarks(planned, driver);
+    let mut found = with_watermarks(planned.index, planned.fetch_offset, driver);
     if let Some(nearby) = planned.nearby {
         found.preferred_read_replica = nearby.0;
         return Ok(found.into());
     }
     let from = Offset::checked(planned.fetch_offset).ok_or(ErrorCode::OffsetOutOfRange)?;
     if let Some(diverging) = diverging_epoch(planned, driver, from)? {
+        // The consumer goes back to where the logs diverge.
+        found = with_watermarks(planned.index, diverging.end_offset.min(from.get()), driver);
         found.diverging_epoch = Some(diverging);
         return Ok(found.into());
     }

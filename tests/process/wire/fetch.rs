@@ -156,16 +156,32 @@ fn quirk_43_a_fetch_returns_when_there_are_enough_bytes() {
 }
 
 #[test]
-fn quirk_43_a_fetch_returns_immediately_if_any_partition_has_an_error() {
+fn quirk_43_unknown_partitions_do_not_end_the_wait_for_the_others() {
     let world = World::with_topics(&["t"]);
-    let mut client = world.client();
-    let began = Instant::now();
+    let (began, wait) = (Instant::now(), Duration::from_millis(200));
     let fetch = Fetch::of("t").and("t", 9, 0).and("nowhere", 0, 0);
-    let answer = fetch.min_bytes(1).wait(LONG).ask(&mut client, 12);
+    let answer = fetch.min_bytes(1).wait(wait).ask(&mut world.client(), 12);
     let partitions = answer.responses.iter().flat_map(|t| &t.partitions);
     let codes: Vec<_> = partitions.map(|p| p.error_code).collect();
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
     assert_eq!(codes, [0, unknown, unknown]);
+    assert!(began.elapsed() >= wait);
+}
+
+#[test]
+fn quirk_43_a_fetch_returns_immediately_if_a_read_fails_or_no_partition_exists() {
+    let world = World::with_topics(&["t", "u"]);
+    let mut client = world.client();
+    let began = Instant::now();
+    let mut codes = |fetch: Fetch| -> Vec<_> {
+        let answer = fetch.min_bytes(1).wait(LONG).ask(&mut client, 12);
+        let partitions = answer.responses.iter().flat_map(|t| &t.partitions);
+        partitions.map(|p| p.error_code).collect()
+    };
+    let out_of_range = ErrorCode::OffsetOutOfRange.code();
+    assert_eq!(codes(Fetch::of("t").and("u", 0, 5)), [0, out_of_range]);
+    let unknown = ErrorCode::UnknownTopicOrPartition.code();
+    assert_eq!(codes(Fetch::of("nowhere").and("t", 9, 0)), [unknown; 2]);
     let answer = Fetch::none().min_bytes(1).wait(LONG).ask(&mut client, 12);
     assert!(answer.responses.is_empty(), "nothing to wait for");
     assert!(began.elapsed() < LONG / 2);

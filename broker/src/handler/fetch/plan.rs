@@ -162,7 +162,9 @@ impl Plan {
 
     /// Whether there is enough in `look` to respond without waiting.
     pub(super) fn is_satisfied(&self, look: &Look) -> bool {
-        look.available_bytes >= self.bytes_min || look.urgent || self.partitions.is_empty()
+        look.available_bytes >= self.bytes_min
+            || look.urgent
+            || self.partitions.iter().all(PlannedPartition::is_set_aside)
     }
 }
 
@@ -329,6 +331,18 @@ impl PlannedPartition {
             unreadable: Cell::new(false),
             archived: RefCell::default(),
         }
+    }
+
+    /// Whether the partition did not exist, or was forbidden, when the request arrived. As in Kafka,
+    /// its error does not end the wait for the others: a consumer that keeps asking for it would never
+    /// pause.
+    pub(super) fn is_set_aside(&self) -> bool {
+        matches!(
+            self.partition,
+            Err(ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::UnknownTopicId
+                | ErrorCode::TopicAuthorizationFailed)
+        )
     }
 
     /// Stores the result of loading records into memory: they are there now, or cannot be read.

@@ -113,7 +113,7 @@ pub(super) fn look(plan: &Plan, waits: bool) -> Look {
         look.bytes += found.bytes;
         look.available_bytes += found.available_bytes;
         let partition = &found.partition;
-        look.urgent |= partition.error_code != 0
+        look.urgent |= partition.error_code != 0 && !planned.is_set_aside()
             || partition.diverging_epoch.is_some()
             || partition.preferred_read_replica >= 0;
         if plan.has_changes(nth, partition) {

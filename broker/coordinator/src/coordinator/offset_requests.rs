@@ -6,7 +6,7 @@ use klamm_model::{Timestamp, TopicId};
 
 use super::GroupCoordinator;
 use crate::append::Purpose;
-use crate::offsets::{Change, Slot};
+use crate::offsets::{Change, Offsets, Slot};
 use crate::record::{CommittedOffset, STRING_LENGTH_MAX, offset_record};
 use crate::reply::TopicResult;
 use crate::request::{CommitPartition, OffsetCommit, OffsetDelete};
@@ -78,11 +78,17 @@ impl GroupCoordinator {
         {
             return Err(GroupError::UnknownServerError);
         }
+        let is_being_created = |offsets: &Offsets| {
+            let mut slots = offsets.slots(&commit.group_id);
+            slots.any(|(_, _, slot)| slot.will_exist())
+        };
         let mut turn = self.shared.turn(now, effects);
         match self.groups.get(commit.group_id.as_str()) {
             Some(group) if producer.is_some() => group.check_transactional_commit(commit),
             Some(group) => group.commit(&mut turn, commit),
             None if commit.generation < 0 => Ok(()),
+            // An earlier commit that is still being written creates the group, without members.
+            None if is_being_created(&self.offsets) => Err(GroupError::UnknownMemberId),
             None if commit.knows_group_id_not_found => Err(GroupError::GroupIdNotFound),
             None => Err(GroupError::IllegalGeneration),
         }

@@ -186,7 +186,8 @@ impl ClassicGroup {
             && self.creating.is_none()
     }
 
-    /// The answer to DescribeGroups. It includes details only if the group is stable.
+    /// The answer to DescribeGroups. It includes the protocol and the members' metadata only if the
+    /// group is stable. During a rebalance, the assignments are those of the last generation.
     pub(crate) fn describe(&self) -> DescribedGroup {
         let stable = self.state == GroupState::Stable;
         let protocol_name = self
@@ -204,11 +205,7 @@ impl ClassicGroup {
             } else {
                 Default::default()
             },
-            assignment: if stable {
-                member.assignment.clone()
-            } else {
-                Default::default()
-            },
+            assignment: member.assignment.clone(),
         });
         DescribedGroup {
             state: self.state,

@@ -155,6 +155,11 @@ impl Broker {
         variables
     }
 
+    /// The port of the first broker, without TLS and login.
+    pub(crate) fn plaintext_port(&self) -> u16 {
+        self.nodes[0].listeners.plaintext()
+    }
+
     pub(crate) fn target(&self) -> Target {
         self.target
     }

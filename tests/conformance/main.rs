@@ -20,6 +20,7 @@ mod broker;
 mod busy;
 mod certificates;
 mod client;
+mod comparison;
 mod dump;
 mod identity_provider;
 mod install;

@@ -4,11 +4,11 @@
 //! Every API that Klamm serves is compared. [`known`] lists what may differ.
 
 mod brokers;
-mod comparison;
-mod connection;
+pub(crate) mod comparison;
+pub(crate) mod connection;
 mod known;
 mod requests;
-mod schema;
+pub(crate) mod schema;
 mod session;
 mod users;
 

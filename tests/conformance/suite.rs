@@ -12,7 +12,7 @@ use crate::places::Places;
 use crate::process::Invocation;
 use crate::report::Report;
 use crate::security::Protocol;
-use crate::{busy, client, dump, permissions, secured, upstream};
+use crate::{busy, client, comparison, dump, permissions, secured, upstream};
 
 /// A client program, which gets a new broker.
 pub(crate) struct Group {
@@ -162,7 +162,13 @@ struct Own {
     run: fn(&Args, &Places, &mut Report),
 }
 
-const OWN: [Own; 2] = [
+const OWN: [Own; 3] = [
+    Own {
+        name: comparison::NAME,
+        about: comparison::ABOUT,
+        parts: &comparison::PARTS,
+        run: comparison::run,
+    },
     Own {
         name: secured::NAME,
         about: secured::ABOUT,

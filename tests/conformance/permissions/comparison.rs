@@ -14,11 +14,11 @@ use crate::report::Report;
 
 /// A field with different values.
 #[derive(Debug)]
-struct Difference {
+pub(crate) struct Difference {
     /// The names of the fields that lead to it. Elements of arrays have their keys in brackets.
-    path: String,
-    kafka: Value,
-    klamm: Value,
+    pub(crate) path: String,
+    pub(crate) kafka: Value,
+    pub(crate) klamm: Value,
 }
 
 /// Collects the unexpected differences, and the expected ones that have occurred.
@@ -110,7 +110,7 @@ fn text(value: &Value) -> String {
 }
 
 /// Removes the keys of elements from a path.
-fn without_keys(path: &str) -> String {
+pub(crate) fn without_keys(path: &str) -> String {
     let parts = path.split('[');
     parts
         .map(|part| part.split_once(']').map_or(part, |(_, rest)| rest))
@@ -163,7 +163,8 @@ fn without_epoch(records: &Value) -> Value {
     text.into()
 }
 
-fn differ(path: &str, kafka: &Value, klamm: &Value, found: &mut Vec<Difference>) {
+/// Adds the fields that differ to `found`. `path` leads to the two values.
+pub(crate) fn differ(path: &str, kafka: &Value, klamm: &Value, found: &mut Vec<Difference>) {
     match (kafka, klamm) {
         (Value::Object(theirs), Value::Object(ours)) => {
             let names: BTreeSet<_> = theirs.keys().chain(ours.keys()).collect();

@@ -11,6 +11,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
+pub(crate) use self::write::from_hexadecimal;
+
 /// The schema of a request or a response.
 pub(super) struct Schema {
     pub(super) name: String,
@@ -159,7 +161,7 @@ fn default(kind: &Kind, json: &Value) -> Value {
 }
 
 /// A UUID that consists of zeros.
-pub(super) const NO_ID: &str = "00000000000000000000000000000000";
+pub(crate) const NO_ID: &str = "00000000000000000000000000000000";
 
 /// Field names as Kafka's own JSON has them: the schemas capitalise them.
 fn lower_camel(name: &str) -> String {
@@ -168,6 +170,6 @@ fn lower_camel(name: &str) -> String {
     first.into_iter().chain(letters).collect()
 }
 
-pub(super) fn hexadecimal(bytes: &[u8]) -> String {
+pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -26,7 +26,8 @@ impl Seeds {
         number_from(self.one).is_some()
     }
 
-    fn asked(&self) -> Range<u64> {
+    /// The requested seeds.
+    pub fn asked(&self) -> Range<u64> {
         match number_from(self.one) {
             Some(seed) => seed..seed + 1,
             None => {

@@ -154,7 +154,7 @@ impl Writer<'_> {
     }
 }
 
-fn from_hexadecimal(text: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn from_hexadecimal(text: &str) -> Result<Vec<u8>, String> {
     let digits = |at| text.get(at..at + 2).ok_or("a digit is missing");
     (0..text.len())
         .step_by(2)

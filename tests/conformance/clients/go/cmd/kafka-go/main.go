@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/protocol"
 	"github.com/segmentio/kafka-go/sasl"
 	"github.com/segmentio/kafka-go/sasl/plain"
 	"github.com/segmentio/kafka-go/sasl/scram"
@@ -90,7 +91,7 @@ type sent struct {
 func (*client) Producer(o checks.ProducerOptions) checks.Producer {
 	acks := map[string]kafka.RequiredAcks{"0": kafka.RequireNone, "1": kafka.RequireOne, "all": kafka.RequireAll}
 	byKey := &kafka.Hash{}
-	return producer{&kafka.Writer{
+	p := producer{&kafka.Writer{
 		Addr: broker, Compression: codecs[o.Codec], RequiredAcks: acks[o.Acks], Async: true,
 		BatchTimeout: 5 * time.Millisecond, MaxAttempts: 1000, BatchBytes: 1 << 20,
 		WriteBackoffMin: 20 * time.Millisecond, WriteBackoffMax: 200 * time.Millisecond,
@@ -101,8 +102,20 @@ func (*client) Producer(o checks.ProducerOptions) checks.Producer {
 			}
 			return byKey.Balance(m, partitions...)
 		}),
-		Completion: completed,
 	}}
+	p.Completion = func(messages []kafka.Message, err error) {
+		if !errors.Is(err, protocol.ErrNoLeader) {
+			completed(messages, err)
+			return
+		}
+		// The library gives up if its metadata names no leader, as it may during a restart.
+		time.AfterFunc(p.WriteBackoffMax, func() {
+			if err := p.WriteMessages(ctx, messages...); err != nil {
+				completed(messages, err)
+			}
+		})
+	}
+	return p
 }
 
 func completed(messages []kafka.Message, err error) {

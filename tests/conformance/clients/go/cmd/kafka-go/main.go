@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -50,10 +51,15 @@ type client struct{ kafka.Client }
 // requests for these admin operations. There are no checks of transactions, because its reader returns
 // aborted records and markers even with ReadCommitted.
 func (*client) Lacks() []string {
-	return []string{
+	lacks := []string{
 		"idempotent", "restart/kill-idempotent", "group/static-membership",
 		"group/cooperative-sticky", "admin/delete-records", "admin/log-dirs",
 	}
+	// Its reader panics at two empty batches in a row, which only Apache Kafka sends.
+	if os.Getenv("KLAMM_TARGET") == "kafka" {
+		lacks = append(lacks, "busy/read-compacted")
+	}
+	return lacks
 }
 
 func (*client) Code(err error) int16 {

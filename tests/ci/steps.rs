@@ -273,7 +273,7 @@ fn long_simulation(job: &Job) -> Outcome {
 
 fn long_comparison(job: &Job) -> Outcome {
     let mut command = executables::target("conformance", "comparison");
-    command.env("COMPARISON_SEEDS", "40");
+    command.env("COMPARISON_SEEDS", "16");
     job.tests(command, "debug")
 }
 

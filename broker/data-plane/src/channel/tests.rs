@@ -143,7 +143,7 @@ fn damaged_data_is_an_error_and_not_an_end() {
         client
             .writer
             .socket
-            .try_write(&forged)
+            .try_write_vectored(&[IoSlice::new(&forged)])
             .expect("it is accepted");
         let error = server
             .reader

@@ -86,7 +86,13 @@ pub(super) fn compaction(s: &mut Session) -> Result {
         }
     }
     let times = [EARLIEST, LATEST, s.aliases.base_time + s.between(0..=1000)];
-    s.send(times.map(|time| topic.list_offsets(0, time)).to_vec())?;
+    let mut lookups = times.map(|time| topic.list_offsets(0, time)).to_vec();
+    // A lookup by time also finds markers. Which expired markers are left depends on how often the
+    // cleaner has run.
+    if !keeps_tombstones && producers.iter().any(|it| it.kind != Kind::Idempotent) {
+        lookups.pop();
+    }
+    s.send(lookups)?;
     // Producers continue although their records are gone.
     for producer in &mut producers {
         let write = producer.append(&topic, 0, &s.contents());

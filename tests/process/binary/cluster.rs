@@ -189,6 +189,10 @@ impl Cluster {
             ("default.replication.factor", "3"),
             ("klamm.admin.listener", "127.0.0.1:0"),
         ];
+        if slot.disk.is_none() {
+            // Replicas move even if other programs have used up most of this machine's disk.
+            all.push(("klamm.balance.disk.percent", "100"));
+        }
         all.extend(self.settings);
         all.extend(settings);
         (self.wrap)(match &slot.disk {

@@ -328,7 +328,7 @@ impl LogCopy {
         for row in rows {
             index.append(&*self.disk, row)?;
         }
-        Ok(index.take_unsynced())
+        index.take_unsynced(&*self.disk)
     }
 
     /// Removes the copy's files.

@@ -153,13 +153,25 @@ impl TransactionIndex {
         Ok(())
     }
 
+    /// Marks the file as unsynced, because an earlier process wrote it.
+    pub(crate) fn set_unsynced(&mut self) {
+        self.unsynced = self.exists;
+    }
+
     /// The file, if it has to be synced. It counts as synced from now on.
-    pub(crate) fn take_unsynced(&mut self) -> Option<Arc<dyn DiskFile>> {
-        if std::mem::take(&mut self.unsynced) {
-            self.file.clone()
-        } else {
-            None
+    pub(crate) fn take_unsynced(
+        &mut self,
+        disk: &dyn Disk,
+    ) -> Result<Option<Arc<dyn DiskFile>>, DiskError> {
+        if !self.unsynced {
+            return Ok(None);
         }
+        let file = match &self.file {
+            Some(file) => Arc::clone(file),
+            None => disk.open(&self.path, Open::Create)?,
+        };
+        self.unsynced = false;
+        Ok(Some(file))
     }
 }
 

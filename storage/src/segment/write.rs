@@ -125,6 +125,7 @@ impl Segment {
     /// process may not have synced them.
     pub(crate) fn set_all_unsynced(&mut self) {
         self.unsynced = true;
+        self.transactions.set_unsynced();
         self.offset_index.set_unsynced();
         self.time_index.set_unsynced();
         if !self.sparse {
@@ -144,7 +145,7 @@ impl Segment {
             files.push(self.file(disk)?);
             self.unsynced = false;
         }
-        files.extend(self.transactions.take_unsynced());
+        files.extend(self.transactions.take_unsynced(disk)?);
         if with_indexes {
             files.extend(self.offset_index.take_unsynced(disk)?);
             files.extend(self.time_index.take_unsynced(disk)?);

@@ -1,4 +1,4 @@
-//! Aborted transactions that are recorded while the disk is full.
+//! Aborted transactions stay known on a full disk and after crashes.
 
 use klamm_model::record_batch::{BatchBuilder, Marker};
 
@@ -17,10 +17,14 @@ fn aborted(log: &mut Log) -> Vec<i64> {
 /// A log with an open transaction, which begins at offset 1.
 fn begun() -> World {
     let mut world = World::new(small_config());
-    let data = BatchBuilder::new().producer(PRODUCER.0, PRODUCER.1, 0);
-    let data = fill(data.transactional(), 0, &["x"]);
-    append(&mut world.log, vec![batch(0, &["plain"]), data]).unwrap();
+    append(&mut world.log, vec![batch(0, &["plain"])]).unwrap();
+    begin(&mut world.log, 0);
     world
+}
+
+fn begin(log: &mut Log, sequence: i32) {
+    let data = BatchBuilder::new().producer(PRODUCER.0, PRODUCER.1, sequence);
+    append(log, vec![fill(data.transactional(), 0, &["x"])]).unwrap();
 }
 
 fn abort(log: &mut Log) -> Result<Appended, AppendError> {
@@ -71,5 +75,45 @@ fn an_aborted_transaction_is_known_after_a_crash_whenever_the_disk_was_full() {
         }
         let mut world = world.reopen_after(Crash::Kill);
         assert_eq!(aborted(&mut world.log), [1], "{nth}, {later}");
+    }
+}
+
+/// A segment with enough aborted transactions for several sectors of its index. Each has one record.
+fn with_aborts(seed: u64) -> World {
+    let config = LogConfig {
+        segment_bytes: 1 << 20,
+        ..small_config()
+    };
+    let mut world = World::open(MemDisk::new(seed), config);
+    lead(&mut world.log, 1).unwrap();
+    world.log.sync().unwrap();
+    for sequence in 0..40 {
+        begin(&mut world.log, sequence);
+        abort(&mut world.log).unwrap();
+    }
+    assert_eq!(world.log.segment_count(), 1);
+    world
+}
+
+/// Checks that the transactions of all surviving markers are known as aborted, and no others.
+fn check_after_power_loss(world: World, seed: u64) {
+    let mut world = world.reopen_after(Crash::PowerLoss);
+    let markers = world.log.log_end_offset().get() / 2;
+    let expected: Vec<_> = (0..markers).map(|nth| 2 * nth).collect();
+    assert_eq!(aborted(&mut world.log), expected, "seed {seed}");
+}
+
+#[test]
+fn a_start_after_a_kill_makes_aborted_transactions_durable() {
+    for seed in 0..60 {
+        let mut world = with_aborts(seed).reopen_after(Crash::Kill);
+        for sequence in 40..42 {
+            world.log.roll(NOW).unwrap();
+            begin(&mut world.log, sequence);
+            abort(&mut world.log).unwrap();
+        }
+        world.log.sync().unwrap();
+        world.write_checkpoints();
+        check_after_power_loss(world, seed);
     }
 }

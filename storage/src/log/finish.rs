@@ -40,6 +40,9 @@ impl Log {
         for snapshot in beyond.into_iter().filter(|snapshot| *snapshot > end) {
             self.remove_snapshot(snapshot)?;
         }
+        if boot == BootKind::Lossy {
+            self.restore_aborted(recovery_point)?;
+        }
         self.reload_producers()?;
         match super::write_epochs(&self.place, &self.epochs) {
             Ok(()) => {}

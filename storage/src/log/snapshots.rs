@@ -125,14 +125,9 @@ impl Log {
         self.producers = ProducerState::default();
         let mut from = self.segments[0].base_offset();
         while let Some(offset) = self.snapshots.last().copied() {
-            if offset <= self.log_end_offset() && offset >= from {
-                let path = self.snapshot_path(offset);
-                let bytes = disk::read_small(&*self.place.disk, &path, SNAPSHOT_BYTES_MAX)?;
-                if let Some(state) = producer_state::decode(&bytes) {
-                    self.producers = state;
-                    from = offset;
-                    break;
-                }
+            if offset <= self.log_end_offset() && offset >= from && self.load_snapshot(offset)? {
+                from = offset;
+                break;
             }
             self.remove_snapshot(offset)?;
         }
@@ -140,6 +135,36 @@ impl Log {
             self.prefill_producers(from)?;
         }
         self.replay_producers(from)
+    }
+
+    /// Restores the aborted transactions that a power loss has removed from the indexes. A snapshot
+    /// from the recovery point on can have reached the disk without them, so the batches are read
+    /// from an older one on.
+    pub(super) fn restore_aborted(&mut self, recovery_point: Offset) -> Result<(), DiskError> {
+        let mut from = self.segments[0].base_offset();
+        let doubtful = recovery_point.max(from.plus(1));
+        if self.snapshots.range(doubtful..).next().is_none() {
+            return Ok(());
+        }
+        let older: Vec<_> = self.snapshots.range(from..doubtful).copied().collect();
+        for offset in older.into_iter().rev() {
+            if self.load_snapshot(offset)? {
+                from = offset;
+                break;
+            }
+        }
+        self.replay_producers(from)
+    }
+
+    /// Takes the state of the producers from a snapshot. Returns `false` if the snapshot is torn.
+    fn load_snapshot(&mut self, offset: Offset) -> Result<bool, DiskError> {
+        let path = self.snapshot_path(offset);
+        let bytes = disk::read_small(&*self.place.disk, &path, SNAPSHOT_BYTES_MAX)?;
+        let Some(state) = producer_state::decode(&bytes) else {
+            return Ok(false);
+        };
+        self.producers = state;
+        Ok(true)
     }
 
     /// Reads the last batches before a snapshot, if necessary from older segments, because a
@@ -246,11 +271,6 @@ impl Log {
         };
         // The `.txnindex` may have lost rows whose batches still exist.
         let disk = self.disk();
-        let transactions = self.segments[at].transactions();
-        let known = transactions.entries(&*disk)?.last();
-        if known.is_none_or(|known| known.last_offset < aborted.last_offset) {
-            transactions.append(&*disk, aborted)?;
-        }
-        Ok(())
+        self.segments[at].transactions().restore(&*disk, aborted)
     }
 }

@@ -113,6 +113,28 @@ impl TransactionIndex {
         Ok(())
     }
 
+    /// Adds an entry to the file, unless it is there. A power failure can have emptied any sector,
+    /// and with it the beginning of an entry.
+    pub(crate) fn restore(
+        &mut self,
+        disk: &dyn Disk,
+        entry: AbortedTransaction,
+    ) -> Result<(), DiskError> {
+        let entries = self.entries(disk)?;
+        let at = entries.partition_point(|known| known.last_offset < entry.last_offset);
+        let known = entries.get(at);
+        let replaced = match known.filter(|known| known.last_offset == entry.last_offset) {
+            Some(known) if known.producer_id == entry.producer_id => return Ok(()),
+            Some(_) => at..at + 1,
+            None => at..at,
+        };
+        if let Some(entries) = &mut self.entries {
+            entries.splice(replaced, [entry]);
+        }
+        self.stored = self.stored.min(at);
+        self.flush(disk)
+    }
+
     /// Writes the entries that are only in memory.
     pub(crate) fn flush(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
         let entries = self.entries.as_deref().unwrap_or_default();

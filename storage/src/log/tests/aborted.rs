@@ -117,3 +117,16 @@ fn a_start_after_a_kill_makes_aborted_transactions_durable() {
         check_after_power_loss(world, seed);
     }
 }
+
+/// The records and the snapshot after them can reach the disk without the index.
+#[test]
+fn a_power_loss_before_the_sync_of_a_snapshot_hides_no_aborted_transaction() {
+    for seed in 0..300 {
+        let mut world = with_aborts(seed);
+        let path = world.log.segments[0].path();
+        let records = world.log.disk().open(&path, crate::disk::Open::Create);
+        records.unwrap().sync_data().unwrap();
+        world.log.roll(NOW).unwrap();
+        check_after_power_loss(world, seed);
+    }
+}

@@ -163,9 +163,15 @@ impl World {
                 let command = remove(place, !self.hosts[place].runs());
                 self.try_removal(place, async |world| world.command(command).await);
             }
-            Action::Unregister => {
-                self.try_removal(place, async move |world| world.unregister(place).await)
-            }
+            Action::Unregister => self.try_removal(place, async move |world| {
+                // While another broker is down, partitions may need this one.
+                let other = world.any_registered(|other| other != place);
+                if let Some(other) = other.filter(|_| world.one_in(2)) {
+                    world.kill(other);
+                    sleep(world.millis(0, 1_000)).await;
+                }
+                world.unregister(place).await
+            }),
         }
     }
 
@@ -272,10 +278,11 @@ impl World {
             place + 1,
             error.name()
         ));
-        if !error.is_none() && !error.is_retriable() {
+        let is_needed = error == ErrorCode::EligibleLeadersNotAvailable;
+        if is_needed {
             self.passed(Transition::RemovalRefused, asked);
         }
-        !error.is_retriable()
+        is_needed || !error.is_retriable()
     }
 
     // ---- Machines that are gone ----

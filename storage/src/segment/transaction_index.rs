@@ -175,6 +175,11 @@ impl TransactionIndex {
         Ok(())
     }
 
+    /// Closes the file; the next write or sync opens it again.
+    pub(crate) fn close(&mut self) {
+        self.file = None;
+    }
+
     /// Marks the file as unsynced, because an earlier process wrote it.
     pub(crate) fn set_unsynced(&mut self) {
         self.unsynced = self.exists;

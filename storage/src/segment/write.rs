@@ -196,6 +196,7 @@ impl Segment {
         self.offset_index.close();
         self.time_index.close();
         self.raft_index.close();
+        self.transactions.close();
     }
 
     /// Removes a batch that was written only partly. If this fails, the content of the file is

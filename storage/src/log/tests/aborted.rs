@@ -56,6 +56,21 @@ fn a_full_disk_does_not_refuse_the_end_of_a_transaction() {
     assert_eq!(aborted(&mut world.log), [1]);
 }
 
+#[test]
+fn closed_segments_with_aborted_transactions_keep_no_file_open() {
+    let mut world = begun();
+    let mut open_files = Vec::new();
+    for sequence in 1..5 {
+        abort(&mut world.log).unwrap();
+        world.log.roll(NOW).unwrap();
+        begin(&mut world.log, sequence);
+        world.log.sync().unwrap();
+        open_files.push(world.disk.open_files());
+    }
+    assert_eq!(open_files, [open_files[0]; 4]);
+    assert_eq!(aborted(&mut world.log), [1, 3, 5, 7]);
+}
+
 /// Recovery reads only the batches after the last snapshot, which is taken when a segment is
 /// closed.
 #[test]

@@ -28,19 +28,22 @@ const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 /// of each producer, but a producer with several batches in flight can send any of them again.
 const LOOK_BACK_BYTES: u64 = 1 << 20;
 
+fn path_of(place: &Place, offset: Offset) -> PathBuf {
+    place.directory.join(file_name(offset, "snapshot"))
+}
+
+fn read(place: &Place, offset: Offset) -> Result<Vec<u8>, DiskError> {
+    disk::read_small(&*place.disk, &path_of(place, offset), SNAPSHOT_BYTES_MAX)
+}
+
 /// Reads a snapshot; `None` if a power loss has torn it, which makes it useless.
 pub(super) fn read_whole(place: &Place, offset: Offset) -> Result<Option<Vec<u8>>, DiskError> {
-    let path = place.directory.join(file_name(offset, "snapshot"));
-    let bytes = disk::read_small(&*place.disk, &path, SNAPSHOT_BYTES_MAX)?;
+    let bytes = read(place, offset)?;
     let is_whole = producer_state::decode(&bytes).is_some();
     Ok(is_whole.then_some(bytes))
 }
 
 impl Log {
-    fn snapshot_path(&self, offset: Offset) -> PathBuf {
-        self.place.directory.join(file_name(offset, "snapshot"))
-    }
-
     pub(super) fn snapshot_if_due(&mut self) -> Result<(), DiskError> {
         if self.bytes_since_snapshot >= SNAPSHOT_EVERY_BYTES && !self.producers.is_empty() {
             self.take_snapshot()?;
@@ -60,7 +63,7 @@ impl Log {
             Err(error) if error.is_refusal() => return Ok(()),
             Err(error) => return Err(error),
         }
-        let path = self.snapshot_path(offset);
+        let path = path_of(&self.place, offset);
         let bytes = producer_state::encode(&self.producers);
         let written = self
             .place
@@ -113,7 +116,7 @@ impl Log {
 
     pub(super) fn remove_snapshot(&mut self, offset: Offset) -> Result<(), DiskError> {
         self.snapshots.remove(&offset);
-        match self.place.disk.remove_file(&self.snapshot_path(offset)) {
+        match self.place.disk.remove_file(&path_of(&self.place, offset)) {
             Ok(()) | Err(DiskError::NotFound { .. }) => Ok(()),
             Err(error) => Err(error),
         }
@@ -158,9 +161,7 @@ impl Log {
 
     /// Takes the state of the producers from a snapshot. Returns `false` if the snapshot is torn.
     fn load_snapshot(&mut self, offset: Offset) -> Result<bool, DiskError> {
-        let path = self.snapshot_path(offset);
-        let bytes = disk::read_small(&*self.place.disk, &path, SNAPSHOT_BYTES_MAX)?;
-        let Some(state) = producer_state::decode(&bytes) else {
+        let Some(state) = producer_state::decode(&read(&self.place, offset)?) else {
             return Ok(false);
         };
         self.producers = state;

@@ -72,7 +72,7 @@ pub(crate) fn handle(mut call: Call, request: ProduceRequest) {
             });
             let outcome = match (found, &admission) {
                 (Ok(found), Some(admission)) => {
-                    admission.admit(&found, partition.records, pending.clone(), part)
+                    admission.admit(&found, partition.records, &pending, part)
                 }
                 (Ok(_), None) => Err(PartitionReply::error(ErrorCode::InvalidRequiredAcks)),
                 (Err(error), _) => Err(PartitionReply::error(error)),

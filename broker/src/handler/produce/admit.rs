@@ -165,11 +165,11 @@ impl Admission {
         &self,
         partition: &Rc<Partition>,
         records: Option<Bytes>,
-        pending: Rc<PendingProduce>,
+        pending: &Rc<PendingProduce>,
         part: usize,
     ) -> Result<Option<PartitionReply>, PartitionReply> {
         let header = records.as_deref().map(BatchHeader::peek);
-        let admitted = self.try_admit(partition, records, pending.clone(), part);
+        let admitted = self.try_admit(partition, records, pending, part);
         let (Err(reply), Some(Ok(header))) = (&admitted, header) else {
             return admitted;
         };
@@ -191,7 +191,7 @@ impl Admission {
         if !self.is_enlisted_although_refused(transaction, partition, &header, reply.error) {
             return admitted;
         }
-        let reply = reply.clone();
+        let (reply, pending) = (reply.clone(), pending.clone());
         self.enlist(transaction, partition, move |enlisted| {
             pending.refuse_late(part, enlisted.err().unwrap_or(reply));
         });
@@ -253,7 +253,7 @@ impl Admission {
         &self,
         partition: &Rc<Partition>,
         records: Option<Bytes>,
-        pending: Rc<PendingProduce>,
+        pending: &Rc<PendingProduce>,
         part: usize,
     ) -> Result<Option<PartitionReply>, PartitionReply> {
         if partition.id().topic.is_internal() && !self.internal_topics_allowed {
@@ -274,7 +274,7 @@ impl Admission {
             partition: partition.clone(),
             validated,
             when: self.acks.when(),
-            pending,
+            pending: pending.clone(),
             part,
         };
         match &self.transaction {

@@ -22,6 +22,7 @@ use klamm_metadata::MetadataRecord;
 use klamm_model::{BrokerId, TopicId};
 
 use self::layout::Layout;
+pub(crate) use self::layout::MARGIN_PERCENT;
 use crate::cluster::{Cluster, Partition};
 
 /// Why a replica moves; the most urgent reason comes first.

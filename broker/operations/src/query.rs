@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use crate::cluster::{Broker, Cluster, Partition};
 use crate::command::{check_reports, find_broker};
 use crate::health;
-use crate::plan::{Scope, plan};
+use crate::plan::{MARGIN_PERCENT, Scope, plan};
 use crate::progress::Progress;
 use crate::reason::{Reason, Rejection, Response};
-use crate::report::{Condition, ReplicaReport};
+use crate::report::{Condition, ReplicaReport, Report};
 use crate::snapshot::Snapshot;
 
 /// A question that any broker can answer.
@@ -233,6 +233,20 @@ fn hints(cluster: &Cluster<'_>) -> Vec<String> {
     if !away.is_empty() {
         let brokers = crate::words::brokers(&away);
         hints.push(format!("balancing waits for {brokers} to be ready"));
+    }
+    let percent = cluster.rules().disk_percent - MARGIN_PERCENT;
+    let full = cluster.ids(|broker| {
+        let is_full = |report: &Report| {
+            let used = report.total_bytes.saturating_sub(report.free_bytes);
+            100 * used > report.total_bytes * u64::from(percent)
+        };
+        broker.has_share() && broker.report().is_some_and(is_full)
+    });
+    if !full.is_empty() {
+        let brokers = crate::words::brokers(&full);
+        hints.push(format!(
+            "balancing moves nothing to {brokers}, whose disks are more than {percent} % full"
+        ));
     }
     let racks = cluster.racks_of(sharing.iter().copied());
     let size = |rack: &Option<&str>| {

@@ -39,7 +39,7 @@ struct Disk {
 const REPAIR_PERCENT: u8 = 90;
 /// Moves that are not necessary keep disks this far below the limit, so that a little growth does
 /// not cause the next move.
-const MARGIN_PERCENT: u8 = 5;
+pub(crate) const MARGIN_PERCENT: u8 = 5;
 
 /// What one replica adds to its broker. Every replica writes what producers send.
 pub(super) fn amounts(partition: &Partition<'_>) -> Amounts {

@@ -245,6 +245,16 @@ fn imbalances_that_no_move_removes_are_explained() {
 }
 
 #[test]
+fn brokers_whose_disks_prevent_balancing_are_named() {
+    let mut world = World::of("aaaa");
+    for (broker, percent) in [(2, 74), (3, 76), (4, 79)] {
+        world.machine(broker).other_bytes = 10 * percent * GB;
+    }
+    let hint = "balancing moves nothing to brokers 3 and 4, whose disks are more than 75 % full";
+    assert_eq!(world.ask(Query::Balance).body["hints"][0], hint);
+}
+
+#[test]
 fn topics_with_two_replicas_are_a_note_and_no_problem() {
     let check = |racks, advice| {
         let mut world = World::of(racks);

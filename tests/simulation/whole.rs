@@ -24,6 +24,7 @@ mod beginning;
 mod broker_log;
 mod clients;
 mod faults;
+mod forwarding;
 mod full_disk;
 mod host;
 mod network;
@@ -39,6 +40,8 @@ mod standing;
 mod targeted;
 mod vote_bar;
 mod world;
+
+use std::rc::Rc;
 
 use faults::Pace;
 use klamm_simulation::{Random, Seeds, Tally, Trace, any_fails, lived_twice};
@@ -134,6 +137,15 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
         };
         assert!(never.len() <= allowed, "never: {never:?}");
     }
+}
+
+#[test]
+fn forwarded_requests_of_different_clients_do_not_wait_for_each_other() {
+    let (rules, mut pace, random) = draw(0, None);
+    (pace.message_ms, pace.lost_one_in) = (20, u64::MAX);
+    let run = async |world: Rc<World>| world.run_with_forwarded_requests(100).await;
+    let [one, hundred] = World::run((rules, pace, random), &Trace::default(), run);
+    assert!(hundred < 5 * one, "{hundred:?} instead of {one:?}");
 }
 
 #[test]

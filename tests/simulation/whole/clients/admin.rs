@@ -1,20 +1,24 @@
 //! A client that creates the topics, and then reassigns partitions to other brokers.
 
+use std::rc::Rc;
+use std::time::Duration;
+
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, FindCoordinatorRequest,
+    MetadataRequest,
 };
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_protocol::ErrorCode;
 use tokio::time::sleep;
 
-use super::super::rules::{DATA, PARTITIONS, broker_id};
+use super::super::rules::{DATA, PARTITIONS, broker_id, place_of};
 use super::super::world::World;
-use super::{Client, error, text, topic_name};
+use super::{CALL_TIMEOUT, Client, error, text, topic_name};
 
 /// A topic without records, which gives a planner more to choose from.
 const IDLE: (&str, i32) = ("idle", 3);
@@ -54,15 +58,38 @@ pub(in super::super) async fn run(mut client: Client) {
     }
 }
 
-/// Creates a topic with three replicas, as soon as there are three brokers.
-async fn create(client: &mut Client, (name, partitions): (&str, i32)) {
+/// Has `clients` ask one broker other than the controller whether a topic could be created, all at
+/// once. Returns the time until the last response.
+pub(in super::super) async fn validate_topics(world: &Rc<World>, clients: usize) -> Duration {
+    let mut clients: Vec<_> = (0..clients).map(|_| Client::new(world, "asker")).collect();
+    let metadata = clients[0].call_any(9, &MetadataRequest::default()).await;
+    let controller = metadata.expect("the broker runs").controller_id;
+    let place = (place_of(klamm_model::BrokerId(controller.0)) + 1) % 3;
+    let request = creation(("new", 1)).with_validate_only(true);
+    let begun = world.elapsed();
+    for client in &mut clients {
+        client.send(place, 5, &request);
+    }
+    for client in &mut clients {
+        let response = client.receive::<CreateTopicsRequest>(place, 5, CALL_TIMEOUT);
+        assert_eq!(response.await.expect("in time").topics[0].error_code, 0);
+    }
+    world.elapsed() - begun
+}
+
+fn creation((name, partitions): (&str, i32)) -> CreateTopicsRequest {
     let topic = CreatableTopic::default()
         .with_name(topic_name(name))
         .with_num_partitions(partitions)
         .with_replication_factor(3);
-    let request = CreateTopicsRequest::default()
+    CreateTopicsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(1_000);
+        .with_timeout_ms(1_000)
+}
+
+/// Creates a topic with three replicas, as soon as there are three brokers.
+async fn create(client: &mut Client, topic: (&str, i32)) {
+    let request = creation(topic);
     loop {
         let response = client.call_any(5, &request).await;
         match response.map(|response| error(response.topics[0].error_code)) {

@@ -3,8 +3,10 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
+import urllib.request
 
 from confluent_kafka.admin import AdminClient
 
@@ -60,6 +62,11 @@ class Broker:
 
     def kill(self):
         self.process.kill()
+
+    def metric(self, series):
+        """Returns the value of a series, which is named as on the page of metrics, with its labels."""
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.admin_port}/metrics") as answer:
+            return float(re.search(rf"^{re.escape(series)} (\S+)", answer.read().decode(), re.MULTILINE)[1])
 
 
 class Cluster:

@@ -1,6 +1,5 @@
 """Consumers of archived records wait while the store is unavailable, never see them as deleted, and then continue."""
 
-import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,6 +11,7 @@ LITTLE = {"queued.max.messages.kbytes": 100, "fetch.queue.backoff.ms": 10, "fetc
 # Limit for both consumers together. The broker delays empty responses, because consumers would otherwise repeat their
 # requests immediately.
 ASKED_PER_SECOND_MAX = 10
+FETCHES = 'klamm_requests_total{api="Fetch"}'
 
 
 def check(world):
@@ -27,15 +27,16 @@ def check(world):
     store.proxy.set_enabled(False)
     with ThreadPoolExecutor() as another:
         printed = another.submit(console, cluster, "orders", count)
+        fetches, begun = cluster.brokers[0].metric(FETCHES), time.monotonic()
         reader.read(count, away)
+        asked, waited = cluster.brokers[0].metric(FETCHES) - fetches, time.monotonic() - begun
         before = len(reader.offsets)
         store.proxy.set_enabled(True)
         reader.read(count, 120)
         printed = printed.result()
     assert before < count / 2, f"{before} records were read without a store"
     assert not reader.told & {"OFFSET_OUT_OF_RANGE", "_AUTO_OFFSET_RESET"}, reader.told
-    asked = max(map(int, re.findall(r"at the moment .* times=(\d+)", cluster.brokers[0].process.log.read_text())))
-    assert asked < away * ASKED_PER_SECOND_MAX, f"consumers asked {asked} times in vain within {away} s"
+    assert 0 < asked < waited * ASKED_PER_SECOND_MAX, f"consumers asked {asked:.0f} times in vain within {waited:.0f} s"
     assert reader.offsets == list(range(count)), f"{len(reader.offsets)} records, of {count}, or not in order"
     assert records.digest(printed) == records.digest(map(records.value, range(count))), "the console reads others"
     return (

@@ -1,8 +1,6 @@
 """The metric `klamm_table_freshness_seconds` agrees with the age of the newest row in DuckDB to within 2 seconds."""
 
-import re
 import time
-import urllib.request
 
 from bed.load import Load
 
@@ -55,5 +53,4 @@ def look(cluster, duckdb, table):
 
 
 def metric(cluster):
-    with urllib.request.urlopen(f"http://127.0.0.1:{cluster.brokers[0].admin_port}/metrics") as answer:
-        return float(re.search(r"^klamm_table_freshness_seconds (\S+)", answer.read().decode(), re.MULTILINE)[1])
+    return cluster.brokers[0].metric("klamm_table_freshness_seconds")

@@ -12,7 +12,8 @@ use crate::error::CliError;
 use crate::files;
 use crate::operate::waiting::{Step, Wait, Work};
 use crate::operate::{items, size};
-use crate::output::{Column, Printer};
+use crate::output::{Column, Printer, note};
+use crate::topic::TWO_REPLICAS;
 
 /// `klamm reassign`.
 #[derive(Debug, Args)]
@@ -31,7 +32,7 @@ pub struct Reassign {
     /// Give each partition this many replicas
     #[arg(long, value_name = "N", requires = "chosen", value_parser = clap::value_parser!(u16).range(1..))]
     factor: Option<u16>,
-    /// Instead of one topic, change all partitions that have this many replicas
+    /// Instead of one topic, add replicas to all partitions that have this many replicas
     #[arg(long, value_name = "N", requires = "factor", conflicts_with = "to", value_parser = clap::value_parser!(u16).range(1..))]
     from_factor: Option<u16>,
     /// A file in the JSON format of kafka-reassign-partitions.sh, or - for standard input
@@ -140,6 +141,9 @@ impl Reassign {
         let state = self
             .admin
             .operate(Method::POST, PATH, &request.to_string())?;
+        if self.factor == Some(2) {
+            note(TWO_REPLICAS);
+        }
         let named = items(&request["partitions"]).iter().chain([request]);
         let topics: BTreeSet<_> = named.filter_map(|one| one["topic"].as_str()).collect();
         let judge = |state: &Value| {
@@ -164,9 +168,14 @@ impl Reassign {
                 },
             })
         };
+        let done = match self.from_factor {
+            Some(1) => "no partition has 1 replica now".to_owned(),
+            Some(factor) => format!("no partition has {factor} replicas now"),
+            None => "the reassignment has ended".to_owned(),
+        };
         let work = Work {
             path: PATH.to_owned(),
-            done: "the reassignment has ended".to_owned(),
+            done,
             going_on: "the reassignment continues: `klamm reassign list` shows it, `klamm reassign cancel` cancels it".to_owned(),
         };
         self.wait.follow(&self.admin, printer, &work, state, judge)

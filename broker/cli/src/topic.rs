@@ -15,6 +15,10 @@ use crate::native::topics::{self, Answer, NewTopic, Refusal};
 use crate::output::{Column, Printer, note};
 use crate::properties;
 
+/// The warning for a command that gives partitions two replicas.
+pub(crate) const TWO_REPLICAS: &str =
+    "in Klamm, a partition with two replicas stops while either broker is down: use 3";
+
 /// `klamm topic`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -228,9 +232,7 @@ impl Create {
         });
         let answers = topics::create(cluster, &new.collect::<Vec<_>>())?;
         if self.replication == Some(2) && answers.iter().any(Result::is_ok) {
-            note(
-                "in Klamm, a partition with two replicas stops while either broker is down: use 3",
-            );
+            note(TWO_REPLICAS);
         }
         let forgive = self
             .if_not_exists

@@ -56,7 +56,7 @@ pub enum Command {
         /// The number of replicas; `None` keeps it.
         factor: Option<usize>,
     },
-    /// Changes the replication factor of all partitions that have a certain one.
+    /// Raises the replication factor of all partitions that have a certain one.
     Resize {
         /// Their number of replicas.
         from: usize,

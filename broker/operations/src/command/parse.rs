@@ -77,6 +77,12 @@ fn reassignment(fields: &mut Fields) -> Result<Command, String> {
     }
     if let Some(from) = fields.optional("from_factor", FACTOR)? {
         let to = fields.required("factor", FACTOR)?;
+        // Two swapped numbers must not remove replicas from the whole cluster.
+        if to <= from {
+            return Err(format!(
+                "`from_factor` only adds replicas, and {to} is not more than {from}: to remove replicas, name a topic"
+            ));
+        }
         return Ok(Command::Resize { from, to });
     }
     let topic = fields.required("topic", TEXT)?;

@@ -295,6 +295,10 @@ fn malformed_commands_name_the_field() {
         "`factor`",
     );
     check(
+        json!({"command": "reassign", "from_factor": 3, "factor": 2}),
+        "only adds replicas",
+    );
+    check(
         json!({"command": "reassign", "topic": "orders", "factor": 0}),
         "a number from 1",
     );

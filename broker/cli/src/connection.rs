@@ -124,20 +124,19 @@ impl Connection {
 
     fn file(&self) -> Result<Vec<(String, String)>, CliError> {
         match &self.client_config {
-            Some(path) => read(path),
+            Some(path) => parse(&files::read_text(path)?, path),
             None => Ok(Vec::new()),
         }
     }
 }
 
-/// Reads a file for librdkafka, or for Java, whose properties are converted.
-fn read(path: &Path) -> Result<Vec<(String, String)>, CliError> {
-    let text = files::read_text(path)?;
-    let pairs = properties::parse_java(&text);
+/// Parses a file for librdkafka, or for Java, whose properties are converted.
+pub(crate) fn parse(text: &str, path: &Path) -> Result<Vec<(String, String)>, CliError> {
+    let pairs = properties::parse_java(text);
     match java::is_java(&pairs) {
         true => java::convert(pairs)
             .map_err(|why| CliError::Usage(format!("{}: {why}", path.display()))),
-        false => properties::parse(&text, path),
+        false => properties::parse(text, path),
     }
 }
 

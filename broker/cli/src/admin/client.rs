@@ -1,6 +1,6 @@
 //! The HTTP client for the admin port and the HTTP API, with its options. Both take the same logins.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -8,10 +8,10 @@ use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use ureq::http::header::AUTHORIZATION;
 
 use super::login::Properties;
-use crate::connection::{duration, pair};
+use crate::connection::{self, duration, pair};
 use crate::error::CliError;
-use crate::output::Output;
-use crate::properties;
+use crate::output::{Output, note};
+use crate::{files, properties};
 
 /// The size of a connection's buffers, and so the limit for a line of the header.
 const BUFFER_BYTES: usize = 16 << 10;
@@ -22,7 +22,12 @@ const BUFFER_BYTES: usize = 16 << 10;
 pub(crate) struct HttpOptions {
     /// A file of client properties with user, password and certificates (sasl.username, sasl.password,
     /// ssl.ca.location), as for Kafka's protocol
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(
+        long,
+        visible_alias = "command-config",
+        global = true,
+        value_name = "FILE"
+    )]
     pub(super) client_config: Option<PathBuf>,
     /// A client property; repeatable, and overrides the file
     #[arg(short = 'X', global = true, value_name = "KEY=VALUE", value_parser = pair)]
@@ -42,6 +47,19 @@ pub(crate) struct Client {
     pub(super) properties: Properties,
 }
 
+/// Reads a file of client properties. A Java property without an equivalent is only a warning, because
+/// an admin port may need neither a login nor certificates.
+fn read(path: &Path) -> Result<Vec<(String, String)>, CliError> {
+    let text = files::read_text(path)?;
+    connection::parse(&text, path).or_else(|error| match properties::parse(&text, path) {
+        Ok(pairs) => {
+            note(&error.to_string());
+            Ok(pairs)
+        }
+        Err(_) => Err(error),
+    })
+}
+
 /// The response to a request, or why there is none.
 pub(crate) type Answer = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
 
@@ -52,7 +70,9 @@ impl Client {
         ports: &[String],
         timeout: Option<Duration>,
     ) -> Result<Self, CliError> {
-        let pairs = properties::with(options.client_config.as_deref(), &options.property)?;
+        let file = options.client_config.as_deref();
+        let mut pairs = file.map_or(Ok(Vec::new()), read)?;
+        pairs.extend_from_slice(&options.property);
         let properties = Properties(pairs);
         let mut config = ureq::Agent::config_builder()
             .http_status_as_error(false)

@@ -141,8 +141,8 @@ fn a_cluster_gets_its_first_users_even_if_its_founder_ends_before() {
 fn one_broker_can_be_secured_too() {
     let dir = TempDir::new();
     let mut ports = Ports::default();
-    let broker = format!("localhost:{}", ports.add_with(&DISTANCES));
-    let created = init(&dir, &broker, &[]);
+    let port = ports.add_with(&DISTANCES);
+    let created = init(&dir, &format!("localhost:{port}"), &[]);
     let [broker] = &start(&dir, &created.out)[..] else {
         panic!("{}{}", created.out, created.err);
     };
@@ -151,6 +151,20 @@ fn one_broker_can_be_secured_too() {
         &["topic", "list", "--client-config", "admin.librdkafka"],
     );
     assert_eq!(listed.code, 0, "{}", listed.err);
+
+    let admin = format!("127.0.0.1:{}", port + DISTANCES[1]);
+    let status = |file| {
+        let words = ["cluster", "status", "--admin", &admin];
+        run(&dir, &[&words[..], &["--command-config", file]].concat())
+    };
+    for file in ["admin.librdkafka", "admin.properties"] {
+        let told = status(file);
+        assert_eq!(told.code, 0, "{file}: {}", told.err);
+    }
+    let login = fs::read_to_string(dir.join("admin.librdkafka")).expect("it exists");
+    fs::write(dir.join("mixed"), login + "\nssl.truststore.location=lost").expect("it is written");
+    let told = status("mixed");
+    assert!(told.code == 0 && told.err.contains("lost"), "{}", told.err);
     broker.assert_no_errors();
 }
 

@@ -75,11 +75,12 @@ fn has_archive(partition: &Partition) -> bool {
     partition.config().remote.is_enabled || has(partition)
 }
 
-/// Notes whether records are waiting to be archived, and since when.
+/// Notes whether records are waiting to be archived, and since when. This includes those behind an open
+/// transaction, which cannot be archived yet: the loss of all disks would cost them, too.
 fn note_waiting(partition: &ArchivedPartition, now: Instant) {
     let driver = partition.driver();
     let end = driver.archive().map(|archive| archive.end());
-    let is_waiting = driver.decided_offset() > end.unwrap_or(driver.archivable_from());
+    let is_waiting = driver.committed_offset() > end.unwrap_or(driver.archivable_from());
     log(partition).note_waiting(now, is_waiting);
 }
 

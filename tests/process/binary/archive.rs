@@ -8,12 +8,15 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicName};
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{RecordBatch, Timestamp};
+use rdkafka::producer::Producer;
 
+use crate::binary::admin_port::{SOMEWHERE, port_of, scrape};
 use crate::broker::Broker;
 use crate::client::Client;
 use crate::requests::{OFFSET_OUT_OF_RANGE, Read, batch, text};
 use crate::s3_server::S3Server;
 use crate::support::{TempDir, eventually, files};
+use crate::transactional;
 
 const SOON: [(&str, &str); 4] = [
     ("log.retention.check.interval.ms", "50"),
@@ -86,6 +89,22 @@ fn check_all(read: &[Read], count: i64) {
         assert_eq!(read.key.as_deref(), Some(&second.to_be_bytes()[..]));
         assert!(read.value.starts_with(format!("{second} ").as_bytes()));
     }
+}
+
+#[test]
+fn records_behind_an_open_transaction_count_as_waiting() {
+    let dir = TempDir::new();
+    let broker = Broker::start(&dir, &[&SOON[..], &[SOMEWHERE]].concat());
+    for topic in transactional::TOPICS {
+        broker.client().create_topic(topic, &ARCHIVED);
+    }
+    let producer = transactional::producer(&[broker.port()], "slow");
+    transactional::send(&producer, "open").expect("it is written");
+    let seconds = || scrape(port_of(&broker.process))["klamm_archive_freshness_seconds"];
+    eventually("they wait", || (seconds() > 1.0).then_some(()));
+    let committed = producer.commit_transaction(transactional::LIMIT);
+    committed.expect("it is committed");
+    eventually("they are archived", || (seconds() <= 0.0).then_some(()));
 }
 
 #[test]

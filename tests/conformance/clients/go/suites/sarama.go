@@ -48,5 +48,7 @@ func saramaVariables() []string {
 		"KLAMM_PROXIES=" + os.Getenv("KLAMM_PROXIES"),
 		// The newest version that Sarama's own tests use. It selects the tests and the request versions.
 		"KAFKA_VERSION=4.3.1",
+		// Failed tests seldom name the broker's error. The client's log does.
+		"DEBUG=true",
 	}
 }

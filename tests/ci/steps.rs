@@ -261,7 +261,10 @@ fn install(job: &Job, groups: &str) -> Outcome {
 }
 
 fn long_simulation(job: &Job) -> Outcome {
-    let mut command = executables::target("simulation", "whole::");
+    // The other tests of whole clusters have fixed seeds, and run in `simulation`.
+    let tests =
+        "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join";
+    let mut command = executables::target("simulation", tests);
     command.envs([
         ("KLAMM_WHOLE_SEEDS", "200"),
         ("KLAMM_POWER_SEEDS", "100"),

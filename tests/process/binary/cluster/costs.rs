@@ -1,9 +1,9 @@
 //! Measures what one message costs the brokers, in counts that hardly depend on the machine.
 //!
 //! The producer sends the next record when the consumer has received the last one, so nothing is
-//! batched: a message cannot cost more than this. The limits are slightly above the counts of a
-//! development build. A change that exceeds a limit is either a regression, or has a good reason
-//! and raises the limit.
+//! batched: a message cannot cost more than this. The limits are for the release build, and leave
+//! room for the variation between measurements. A change that exceeds a limit is either a regression,
+//! or has a good reason and raises the limit.
 //!
 //! `cargo ci costs` runs these tests on the release build, and prints the counts.
 
@@ -45,7 +45,7 @@ struct Cost {
 #[test]
 fn the_cost_of_a_message_with_one_broker_has_not_grown() {
     let most = Cost {
-        instructions: 230_000.0,
+        instructions: 70_000.0,
         system_calls: 14.0,
         context_switches: 5.0,
         page_faults: 0.3,
@@ -56,7 +56,7 @@ fn the_cost_of_a_message_with_one_broker_has_not_grown() {
 #[test]
 fn the_cost_of_a_message_with_three_brokers_has_not_grown() {
     let most = Cost {
-        instructions: 530_000.0,
+        instructions: 190_000.0,
         system_calls: 45.0,
         context_switches: 15.0,
         page_faults: 3.0,

@@ -184,19 +184,24 @@ fn a_throttled_move_is_shown_can_be_cancelled_and_continues_after_a_restart() {
         current: Some(current.clone()),
         future: Some(to.clone()),
     };
+    let await_copy = || {
+        eventually("the copy has begun", || {
+            let copies = files(&to, "-copy");
+            let copy = copies.first().map(|copy| to.join(copy));
+            copy.filter(|copy| copy.join("klamm.moved").exists())
+        })
+    };
     assert_eq!(alter(&mut client, ("t", 0), &to), 0);
     assert_eq!(place(&mut client, ("t", 0)), under_way);
+    // Otherwise this copy could appear later, and be taken for that of the second move.
+    await_copy();
     assert_eq!(alter(&mut client, ("t", 0), &current), 0);
     arrives(&mut client, ("t", 0), &current);
     eventually("the unfinished copy is deleted", || {
         files(&to, "-copy").is_empty().then_some(())
     });
     assert_eq!(alter(&mut client, ("t", 0), &to), 0);
-    eventually("the copy has begun", || {
-        let copies = files(&to, "-copy");
-        let copy = copies.first().map(|copy| to.join(copy));
-        copy.filter(|copy| copy.join("klamm.moved").exists())
-    });
+    await_copy();
     assert_eq!(place(&mut client, ("t", 0)), under_way);
     broker.assert_no_errors();
     broker.kill();

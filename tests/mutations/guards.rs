@@ -119,7 +119,7 @@ pub(crate) const GUARDS: &[Guard] = &[
         file: "broker/replication/src/write_queue.rs",
         guard: "        if self.in_journal.is_some() {\n            return;\n        }\n        let batches",
         without: "        let batches",
-        noticed_by: Simulation::Whole,
+        noticed_by: Simulation::Scripts,
     },
     Guard {
         name: "commit-clamped-at-start",
@@ -495,7 +495,7 @@ pub(crate) const GUARDS: &[Guard] = &[
         file: "broker/coordinator/src/transactions/markers.rs",
         guard: "if unmarked.is_empty() {",
         without: "if unmarked.len() < usize::MAX {",
-        noticed_by: Simulation::Whole,
+        noticed_by: Simulation::Coordinator,
     },
     Guard {
         name: "markers-after-failover",

@@ -127,6 +127,11 @@ pub(crate) fn live(tree: &Tree, simulation: Simulation, worlds: u64) -> Verdict 
         let first = errors.lines().find(|line| line.starts_with("error"));
         return Verdict::NotBuilt(first.unwrap_or("for no reason given").to_owned());
     }
+    // Their seeds take five times as long, and a run that reaches the time limit counts as noticed.
+    let worlds = match simulation {
+        Simulation::Operated => worlds / 5,
+        _ => worlds,
+    };
     let mut verdicts = simulation.tests().iter().map(|test| {
         let mut command = cargo(tree, target);
         command.args(["--", test]);

@@ -132,6 +132,10 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::Report
         | Request::Admin(_)
         | Request::Operate(_)
+        | Request::ReadClock
+        | Request::FindToken(_)
+        | Request::MetadataStart
+        | Request::ContinueAlone(_)
         | Request::AwaitKnown { .. } => Ok(Answer::Refused {
             code: ErrorCode::InvalidRequest.code(),
             reason: "the controller does not handle this request".to_owned(),

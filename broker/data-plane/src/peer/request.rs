@@ -85,6 +85,15 @@ pub enum Request {
     Operate(Bytes),
     /// A request for the other broker's admin port.
     Admin(Box<AdminRequest>),
+    /// Asks for the reading of the other broker's wall clock.
+    ReadClock,
+    /// Asks whether the other broker finds this token in its archive, where the sender has put it.
+    FindToken(TopicId),
+    /// Asks for the manifest of the start of the other broker's metadata log.
+    MetadataStart,
+    /// Orders the other broker to continue alone with its metadata log. These brokers follow it, and
+    /// all others are removed.
+    ContinueAlone(Vec<BrokerId>),
 }
 
 /// The answer to a [`Request`].
@@ -122,8 +131,7 @@ pub enum Answer {
     },
     /// The report on a replica, in answer to [`Request::ReportLog`].
     LogReport(Box<Holding>),
-    /// The answer to [`Request::Report`] or [`Request::Operate`], in the encoding of the crate
-    /// `klamm-operations`.
+    /// An answer whose encoding depends on the request, such as a report.
     Document(Bytes),
     /// The answer to [`Request::Admin`].
     Admin(AdminResponse),
@@ -148,6 +156,10 @@ mod kind {
     pub(super) const REPORT: u8 = 16;
     pub(super) const OPERATE: u8 = 17;
     pub(super) const ADMIN_REQUEST: u8 = 18;
+    pub(super) const READ_CLOCK: u8 = 19;
+    pub(super) const FIND_TOKEN: u8 = 20;
+    pub(super) const METADATA_START: u8 = 21;
+    pub(super) const CONTINUE_ALONE: u8 = 22;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -168,6 +180,9 @@ impl Request {
             Self::Enlist(_) | Self::Mark(_) | Self::Settle(_) => Levels::TRANSACTIONS,
             Self::Report | Self::Operate(_) => Levels::OPERATIONS,
             Self::Admin(_) => Levels::ADMIN_REQUESTS,
+            Self::ReadClock | Self::FindToken(_) | Self::MetadataStart | Self::ContinueAlone(_) => {
+                Levels::CROSS_CHECKS
+            }
             _ => Levels::FIRST,
         }
     }
@@ -245,6 +260,18 @@ impl Request {
                 out.put_u8(kind::ADMIN_REQUEST);
                 request.put(&mut out);
             }
+            Self::ReadClock => out.put_u8(kind::READ_CLOCK),
+            Self::FindToken(token) => {
+                out.put_u8(kind::FIND_TOKEN);
+                out.put_slice(token.as_bytes());
+            }
+            Self::MetadataStart => out.put_u8(kind::METADATA_START),
+            Self::ContinueAlone(followers) => {
+                out.put_u8(kind::CONTINUE_ALONE);
+                followers
+                    .iter()
+                    .for_each(|id| put_broker(&mut out, Some(*id)));
+            }
         }
         out.freeze()
     }
@@ -302,6 +329,16 @@ impl Request {
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(take_document(bytes)?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
+            kind::READ_CLOCK => Self::ReadClock,
+            kind::FIND_TOKEN => Self::FindToken(take_id(bytes)?),
+            kind::METADATA_START => Self::MetadataStart,
+            kind::CONTINUE_ALONE => {
+                let mut followers = Vec::new();
+                while !bytes.is_empty() {
+                    followers.push(take_broker(bytes)?.ok_or(WireError::Truncated)?);
+                }
+                Self::ContinueAlone(followers)
+            }
             other => return Err(WireError::Kind(other)),
         };
         end(bytes).map(|()| request)
@@ -507,6 +544,10 @@ mod tests {
             Request::ElectUncleanly(group),
             Request::ReportLog(group),
             Request::Report,
+            Request::ReadClock,
+            Request::FindToken(TopicId::from_bytes([5; 16])),
+            Request::MetadataStart,
+            Request::ContinueAlone(vec![BrokerId(4), BrokerId(5)]),
             Request::Operate(Bytes::from_static(b"{}")),
             Request::Admin(Box::new(AdminRequest {
                 client: ForwardedClient {

@@ -31,6 +31,7 @@ const REMOVAL: u8 = 2;
 /// 3 adds the state of the archive ([`Format::Three`]). On level 4, brokers report which of their
 /// replicas should not lead. On level 5, forwarded requests name their client. Level 6 adds
 /// transactions, level 7 reports and operators' commands, and level 8 requests for the admin port.
+/// On level 9, brokers compare their clocks and archives, and repair each other's metadata logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Levels {
     pub(crate) oldest: u8,
@@ -41,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 8,
+        newest: 9,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -58,6 +59,8 @@ impl Levels {
     pub(crate) const OPERATIONS: u8 = 7;
     /// The first level on which brokers pass on requests for the admin port.
     pub(crate) const ADMIN_REQUESTS: u8 = 8;
+    /// The first level on which brokers compare clocks and archives, and repair metadata logs.
+    pub(crate) const CROSS_CHECKS: u8 = 9;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {
@@ -419,9 +422,9 @@ mod tests {
         let error = Greeting::decode(newer.into()).unwrap_err();
         assert_eq!(error, WireError::Format(9));
         let mut newer = payload(&greeting().encode()).to_vec();
-        newer[MAGIC.len() + 1..][..2].copy_from_slice(&[9, 10]);
+        newer[MAGIC.len() + 1..][..2].copy_from_slice(&[19, 20]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 9 to 10, this one 1 to 8";
+        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 9";
         assert!(error.to_string().starts_with(said), "{error}");
     }
 }

@@ -161,7 +161,7 @@ fn cleanable(cleaner: &Cleaner, partition: &Partition, rule: &CompactionRule) ->
     let mut driver = partition.driver_mut();
     let bound = driver.decided_offset();
     // An offline log has already been reported.
-    let now = cleaner.shard.clock.wall();
+    let now = cleaner.shard.checked_wall();
     driver.log_mut().cleanable(rule, now, bound).ok()?
 }
 
@@ -208,7 +208,7 @@ fn begin(
         io_buffer_bytes: settings.io_buffer_bytes / settings.threads.max(1),
         hash_seed: cleaner.hash_seed,
     };
-    let now = cleaner.shard.clock.wall();
+    let now = cleaner.shard.checked_wall();
     let mut driver = partition.driver_mut();
     let compaction = driver
         .log_mut()

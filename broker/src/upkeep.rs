@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use klamm_archive::worker;
 use klamm_data_plane::counters::history;
-use klamm_data_plane::shard::{Shard, disks, hosting, in_sync, log_starts};
+use klamm_data_plane::shard::{Shard, clocks, disks, hosting, in_sync, log_starts};
 use klamm_data_plane::tasks;
 use klamm_metadata::Decision;
 
@@ -50,6 +50,9 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         every(IN_SYNC_INTERVAL, shard, in_sync::review);
         every(BALANCE_INTERVAL, shard, replicas::restore_preferred_leaders);
         every(LOG_START_INTERVAL, shard, log_starts::tell_all);
+        every(clocks::INTERVAL, shard, |shard| {
+            tasks::spawn(clocks::compare(shard.clone()));
+        });
         tasks::spawn(rounds::run(broker.operations.clone()));
         tasks::spawn(outages::watch(broker.operations.clone()));
     }
@@ -114,7 +117,7 @@ async fn repeat<T>(subject: Rc<T>, first_after: Duration, interval: Duration, wo
 /// Removes expired delegation tokens, on the controller.
 fn remove_expired_tokens(controller: &Rc<Controller>) {
     let shard = &controller.shard;
-    let now = shard.clock.wall();
+    let now = shard.checked_wall();
     let image = shard.image();
     let mut tokens = image.delegation_tokens();
     if !shard.is_controller() || !tokens.any(|(_, token)| token.is_expired(now)) {
@@ -176,7 +179,7 @@ fn note_recovered(shard: &Rc<Shard>) {
 /// Drops segments that exceed the retention time or size. Their files are deleted in the
 /// background.
 fn apply_retention(shard: &Rc<Shard>) {
-    let now = shard.clock.wall();
+    let now = shard.checked_wall();
     for partition in shard.partitions() {
         let dropped = {
             let mut driver = partition.driver_mut();
@@ -200,7 +203,7 @@ fn apply_retention(shard: &Rc<Shard>) {
 }
 
 fn expire_producers(shard: &Rc<Shard>) {
-    let now = shard.clock.wall();
+    let now = shard.checked_wall();
     for partition in shard.partitions() {
         partition.driver_mut().log_mut().expire_producers(now);
     }

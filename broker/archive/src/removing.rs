@@ -43,7 +43,7 @@ pub(super) async fn review(
     };
     let objects = partition.archived_objects(archive, state.end()).await?;
     let beyond = partition.driver().log().size_bytes_from(state.end());
-    let limits = limits(&partition.config(), archiver.shard.clock.wall(), beyond);
+    let limits = limits(&partition.config(), archiver.shard.checked_wall(), beyond);
     let asked = objects.clone();
     let expired = archive
         .run(async move { asked.expired(limits).await })

@@ -55,7 +55,7 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
         let partition = archiver.partition(&partition);
         table::tend_when_due(archiver, &archive, &partition);
         note_waiting(&partition, now);
-        note_end(&partition, archiver.shard.clock.wall());
+        note_end(&partition, archiver.shard.checked_wall());
         if log(&partition).is_put_off(now) || is_idle(archiver, &partition) {
             continue;
         }

@@ -11,6 +11,7 @@
 //! write. Then consumers are answered before producers, with one write per socket. No timer is
 //! involved.
 
+pub mod clocks;
 mod copy_throttles;
 pub mod disks;
 pub mod events;
@@ -41,6 +42,7 @@ use klamm_storage::log_dir::DeleteLogTicket;
 use klamm_storage::{AppendDone, AppendError, DeleteTicket};
 use tokio::sync::{Mutex, Notify, oneshot};
 
+use self::clocks::Clocks;
 use self::copy_throttles::CopyThrottles;
 use self::disks::Disks;
 use self::events::{Events, PartitionEvent};
@@ -95,6 +97,7 @@ pub struct Shard {
     pub background: Background,
     /// The rate limits for copies of logs.
     pub copy_throttles: CopyThrottles,
+    clocks: Clocks,
     events: Events,
     listeners: Vec<ListenerAddress>,
     internal_listener: ListenerAddress,
@@ -153,6 +156,7 @@ impl Shard {
             disks: parts.disks,
             background: parts.background,
             copy_throttles: CopyThrottles::new(parts.clock),
+            clocks: Clocks::default(),
             events: Events::default(),
             listeners: parts.listeners,
             internal_listener: parts.internal_listener,

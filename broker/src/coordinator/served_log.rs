@@ -472,6 +472,6 @@ fn refusal(error: &StageError) -> AppendError {
 pub(super) fn now(shard: &Shard) -> Now {
     Now {
         instant: shard.clock.now(),
-        wall: shard.clock.wall(),
+        wall: shard.checked_wall(),
     }
 }

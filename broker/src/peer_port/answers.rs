@@ -2,7 +2,7 @@
 
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request};
-use klamm_data_plane::shard::log_starts;
+use klamm_data_plane::shard::{clocks, log_starts};
 use klamm_protocol::ErrorCode;
 
 use crate::broker::Broker;
@@ -30,6 +30,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if let Request::ReportLog(group) = request {
         return controller::holding(controller, group);
+    }
+    if request == Request::ReadClock {
+        return clocks::answer(shard);
     }
     if request == Request::Report {
         return Answer::Document(reports::own(&broker.operations).await.encode());

@@ -158,7 +158,7 @@ async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(
     if recovery.controller.lag() > 0 {
         return Ok(());
     }
-    let now = recovery.shard.clock.wall();
+    let now = recovery.shard.checked_wall();
     if snapshots.topics.borrow().is_null() {
         let written = written_before(archive).await?;
         snapshots.topics.replace(written);
@@ -253,7 +253,7 @@ async fn write_groups(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(
     }
     let groups = json!({ "groups": groups });
     let key = layout::groups_key(recovery.shard.node_id);
-    replace(archive, key, groups, last, recovery.shard.clock.wall()).await
+    replace(archive, key, groups, last, recovery.shard.checked_wall()).await
 }
 
 /// Writes the time up to which each partition led here is archived. Writes even if nothing has
@@ -282,7 +282,7 @@ async fn write_progress(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result
     let key = layout::progress_key(recovery.shard.node_id);
     let progress = json!({ "partitions": progress });
     let last = RefCell::default();
-    replace(archive, key, progress, &last, recovery.shard.clock.wall()).await
+    replace(archive, key, progress, &last, recovery.shard.checked_wall()).await
 }
 
 /// Each topic with its settings, except those that brokers create for themselves.
@@ -311,7 +311,7 @@ pub(crate) fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: 
         || archive.place.is_some() && is_archived(recovery, before, topic);
     if recovery.shard.is_controller() && is_known {
         let mut written = written(before, topic);
-        written["deleted"] = recovery.shard.clock.wall().millis().into();
+        written["deleted"] = recovery.shard.checked_wall().millis().into();
         recovery.snapshots.deleted.borrow_mut().push(written);
     }
 }

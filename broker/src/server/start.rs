@@ -26,7 +26,7 @@ use klamm_data_plane::peer::encryption::Encryption;
 use klamm_data_plane::peer::{Address, Introduction, Peers, Request};
 use klamm_data_plane::shard::disks::Disks;
 use klamm_data_plane::shard::lost_cluster::Obstacle;
-use klamm_data_plane::shard::{Shard, ShardParts, hosting};
+use klamm_data_plane::shard::{Shard, ShardParts, clocks, hosting};
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::Writer;
 use klamm_identity::cluster::ClusterSecrets;
@@ -221,6 +221,7 @@ impl Started {
         let broker = &self.broker;
         join_cluster(broker, &self.owner).await?;
         health.enter(Phase::Starting);
+        clocks::compare(broker.shard.clone()).await;
         open_partitions(&broker.shard).await;
         broker.handle_events(&mut Vec::new());
         broker.mover.resume();

@@ -116,7 +116,12 @@ impl Broker {
             admin: OnceCell::new(),
             refused_logins: LogLimit::default(),
             audit_log: Rc::new(AuditLog::new(&shard)),
-            operations: Rc::new(Operations::new(controller.clone(), copies.clone(), health)),
+            operations: Rc::new(Operations::new(
+                controller.clone(),
+                archiver.clone(),
+                copies.clone(),
+                health,
+            )),
             copies,
             mover: Rc::new(Mover::new(shard.clone(), cleaner.clone())),
             shard,

@@ -5,6 +5,7 @@
 //! ([`snapshot`]), runs them on background threads, and writes their records. Questions are answered
 //! where they arrive, so they need no controller.
 
+mod alarms;
 pub(crate) mod commands;
 pub(crate) mod lag;
 pub(crate) mod outages;
@@ -17,6 +18,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_archive::Archiver;
 use klamm_data_plane::health::Health;
 use klamm_data_plane::shard::Shard;
 use klamm_model::Instant;
@@ -31,6 +33,7 @@ use crate::copies::Copies;
 pub(crate) struct Operations {
     shard: Rc<Shard>,
     controller: Rc<Controller>,
+    archiver: Rc<Archiver>,
     copies: Rc<Copies>,
     health: Arc<Health>,
     /// Held while a command or a round is decided and carried out, so that each sees the results of
@@ -50,10 +53,16 @@ pub(crate) struct Operations {
 type RoundWatcher = Box<dyn Fn(&Snapshot, &Round)>;
 
 impl Operations {
-    pub(crate) fn new(controller: Rc<Controller>, copies: Rc<Copies>, health: Arc<Health>) -> Self {
+    pub(crate) fn new(
+        controller: Rc<Controller>,
+        archiver: Rc<Archiver>,
+        copies: Rc<Copies>,
+        health: Arc<Health>,
+    ) -> Self {
         Self {
             shard: controller.shard.clone(),
             controller,
+            archiver,
             copies,
             health,
             supervisor: Mutex::default(),

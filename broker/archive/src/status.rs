@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::counters::store_requests::Verb;
-use klamm_model::Offset;
+use klamm_model::{Offset, TopicPartition};
 use serde_json::{Value, json};
 
 use super::opening::described;
@@ -51,6 +51,14 @@ pub async fn take(archiver: &Rc<Archiver>) -> Value {
         "topics": topics.collect::<Vec<_>>(),
         "partitions": found,
     })
+}
+
+/// The partitions led here whose last attempt to archive records has failed, with the reasons.
+pub fn failing(archiver: &Archiver) -> Vec<(TopicPartition, String)> {
+    let partitions = archiver.partitions.borrow();
+    let led = partitions.values().filter(|one| one.driver().is_leader());
+    led.filter_map(|one| Some((one.id().clone(), one.local().log.trouble()?)))
+        .collect()
 }
 
 /// Requests of this broker to the store.

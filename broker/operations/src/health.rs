@@ -9,7 +9,7 @@ use klamm_model::BrokerId;
 use crate::cluster::{Broker, Cluster, Partition};
 use crate::progress::Progress;
 use crate::reason::{Code, Reason};
-use crate::report::Condition;
+use crate::report::{Alarm, Condition};
 use crate::snapshot::{Presence, Snapshot};
 use crate::words::{self, by_number, count, list};
 
@@ -18,7 +18,9 @@ pub(crate) fn problems(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Re
     let brokers = || cluster.brokers.values();
     let mut reasons = outages_of(cluster);
     reasons.extend(brokers().filter_map(|broker| away(cluster, broker)));
-    reasons.extend(brokers().filter_map(not_ready));
+    reasons.extend(alarms(cluster, true));
+    let unexplained = brokers().filter(|broker| !awaits_recovery(broker));
+    reasons.extend(unexplained.filter_map(not_ready));
     reasons.extend(brokers().filter_map(|broker| bad_disk(cluster, broker)));
     reasons.extend(under_replicated(cluster));
     reasons.extend(waiting_moves(cluster, progress));
@@ -65,7 +67,32 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
         Reason::new(Code::VoteNeeded, text)
     });
     let notes = outdated.into_iter().chain(pending).chain(votes);
-    notes.chain(two_replicas(cluster)).collect()
+    let notes = notes.chain(two_replicas(cluster));
+    notes.chain(alarms(cluster, false)).collect()
+}
+
+/// The problems or the notes that brokers report about themselves.
+fn alarms(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
+    let mut merged: Vec<(&Alarm, Vec<BrokerId>)> = Vec::new();
+    for broker in cluster.brokers.values() {
+        let alarms = broker.report().into_iter().flat_map(|one| &one.alarms);
+        for alarm in alarms.filter(|alarm| alarm.is_problem == are_problems) {
+            match merged.iter_mut().find(|(known, _)| *known == alarm) {
+                Some((_, ids)) => ids.push(broker.id),
+                None => merged.push((alarm, vec![broker.id])),
+            }
+        }
+    }
+    let reason = |(alarm, ids): (&Alarm, Vec<_>)| {
+        let text = format!("{}: {}", words::brokers(&ids), alarm.text);
+        Reason::new(alarm.code, text)
+    };
+    merged.into_iter().map(reason).collect()
+}
+
+fn awaits_recovery(broker: &Broker<'_>) -> bool {
+    let mut alarms = broker.report().into_iter().flat_map(|one| &one.alarms);
+    alarms.any(|alarm| alarm.code == Code::Recovery)
 }
 
 /// A majority of two is both, so these partitions are down twice as often as those with one replica.
@@ -187,8 +214,7 @@ const NEARLY_FULL_PERCENT: u64 = 90;
 
 fn bad_disk(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
     let (report, id) = (broker.report()?, broker.id.0);
-    let used = report.total_bytes.saturating_sub(report.free_bytes);
-    let percent = 100 * used / report.total_bytes.max(1);
+    let percent = 100 * report.used_bytes() / report.total_bytes.max(1);
     let limit = NEARLY_FULL_PERCENT.max(cluster.rules().disk_percent.into());
     let advice = "grow it, add a broker, or shorten the retention";
     let text = match report.condition {

@@ -35,6 +35,6 @@ pub use health::outages;
 pub use plan::Goal;
 pub use query::{Query, removed_broker};
 pub use reason::{Code, Reason, Rejection, Response, Verdict};
-pub use report::{Condition, ReplicaReport, Report};
+pub use report::{Alarm, Condition, ReplicaReport, Report};
 pub use snapshot::{Leadership, PartitionKey, Presence, Rules, Snapshot};
 pub use supervisor::{MoveCounts, Round, Supervisor};

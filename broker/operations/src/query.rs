@@ -236,10 +236,8 @@ fn hints(cluster: &Cluster<'_>) -> Vec<String> {
     }
     let percent = cluster.rules().disk_percent - MARGIN_PERCENT;
     let full = cluster.ids(|broker| {
-        let is_full = |report: &Report| {
-            let used = report.total_bytes.saturating_sub(report.free_bytes);
-            100 * used > report.total_bytes * u64::from(percent)
-        };
+        let is_full =
+            |report: &Report| 100 * report.used_bytes() > report.total_bytes * u64::from(percent);
         broker.has_share() && broker.report().is_some_and(is_full)
     });
     if !full.is_empty() {

@@ -77,6 +77,12 @@ codes! {
     InvalidAssignment = "invalid_assignment",
     /// Partitions have two replicas, so they stop while either broker is down.
     TwoReplicas = "two_replicas",
+    /// A broker cannot use the archive, or partitions cannot be archived.
+    Archive = "archive",
+    /// Clients wait for `klamm recover`.
+    Recovery = "recovery",
+    /// A broker's clock differs from the others.
+    Clock = "clock",
 }
 
 /// One problem, with what to do about it.

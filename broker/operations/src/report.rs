@@ -2,14 +2,16 @@
 //!
 //! ```text
 //! report   condition u8, total u64, free u64, deleted u64, moved u64, version: length u8, text,
-//!          count u32, count x replica
+//!          count u32, count x replica, and if there are alarms: count u8, count x alarm
 //! replica  topic id 16 bytes, partition i32, size u64, in u64, out u64, end offset i64 (-1: none)
+//! alarm    problem u8, code: length u16, name, text: length u16, text
 //! ```
 //! Numbers are big-endian. Later versions may add bytes at the end.
 
 use bytes::{Buf, BufMut, Bytes};
 use klamm_model::{Offset, PartitionIndex, TopicId};
 
+use crate::reason::Code;
 use crate::snapshot::PartitionKey;
 
 /// The state of one broker.
@@ -29,6 +31,19 @@ pub struct Report {
     pub moved_bytes: u64,
     /// The open replicas.
     pub replicas: Vec<ReplicaReport>,
+    /// What the broker knows to be wrong.
+    pub alarms: Vec<Alarm>,
+}
+
+/// A fault that only the broker itself can notice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alarm {
+    /// The kind of fault.
+    pub code: Code,
+    /// Whether the cluster is unhealthy because of it. Otherwise it is a note.
+    pub is_problem: bool,
+    /// The fault and what to do, without the broker's id: equal alarms of several brokers are merged.
+    pub text: String,
 }
 
 /// The state of one replica.
@@ -77,7 +92,15 @@ impl Condition {
 
 const REPLICA_BYTES: usize = 52;
 
+/// Longer texts of alarms are cut. They can quote the errors of other programs.
+const TEXT_BYTES_MAX: usize = 2_000;
+
 impl Report {
+    /// The used space on the disks of all log directories.
+    pub fn used_bytes(&self) -> u64 {
+        self.total_bytes.saturating_sub(self.free_bytes)
+    }
+
     /// Encodes the report for another broker.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(64 + REPLICA_BYTES * self.replicas.len());
@@ -98,6 +121,17 @@ impl Report {
             out.put_u64(replica.out_rate);
             out.put_i64(replica.end_offset.map_or(-1, Offset::get));
         }
+        if !self.alarms.is_empty() {
+            out.put_u8(u8::try_from(self.alarms.len()).unwrap_or(u8::MAX));
+        }
+        for alarm in self.alarms.iter().take(u8::MAX.into()) {
+            out.put_u8(alarm.is_problem.into());
+            for text in [alarm.code.name(), &alarm.text] {
+                let text = &text[..text.floor_char_boundary(TEXT_BYTES_MAX)];
+                out.put_u16(text.len() as u16);
+                out.put_slice(text.as_bytes());
+            }
+        }
         out.into()
     }
 
@@ -112,7 +146,10 @@ impl Report {
         let count = bytes.try_get_u32().ok()?;
         // This ends with the bytes at the latest, whatever the count says.
         let replicas = (0..count).map(|_| replica(bytes)).collect::<Option<_>>()?;
+        let count = bytes.try_get_u8().unwrap_or(0);
+        let alarms = (0..count).map(|_| alarm(bytes)).collect::<Option<_>>()?;
         Some(Self {
+            alarms,
             condition,
             version,
             total_bytes,
@@ -135,6 +172,22 @@ fn replica(bytes: &mut &[u8]) -> Option<ReplicaReport> {
     })
 }
 
+fn alarm(bytes: &mut &[u8]) -> Option<Alarm> {
+    let is_problem = bytes.try_get_u8().ok()? != 0;
+    let mut text = || {
+        let length = usize::from(bytes.try_get_u16().ok()?);
+        String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
+    };
+    let (name, text) = (text()?, text()?);
+    // A later version may have more codes.
+    let code = Code::ALL.iter().find(|code| code.name() == name);
+    Some(Alarm {
+        code: code.copied().unwrap_or(Code::BrokerNotReady),
+        is_problem,
+        text,
+    })
+}
+
 /// A number of bytes. Some network file systems claim 8 EiB; it is capped at 1 PiB, so that sums
 /// do not overflow.
 fn amount(bytes: &mut &[u8]) -> Option<u64> {
@@ -154,7 +207,7 @@ mod tests {
             out_rate: 7,
             end_offset,
         };
-        let report = Report {
+        let mut report = Report {
             condition: Condition::DiskFailed,
             version: "0.1.0".to_owned(),
             total_bytes: 1,
@@ -162,13 +215,19 @@ mod tests {
             deleted_bytes: 3,
             moved_bytes: 4,
             replicas: vec![replica(0, None), replica(1, Some(Offset::new(8)))],
+            alarms: Vec::new(),
         };
         let bytes = report.encode();
         for length in 0..bytes.len() {
             assert_eq!(Report::decode(&bytes[..length]), None, "{length}");
         }
         assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
-        let of_later_version = [&bytes[..], &[1, 2, 3]].concat();
+        report.alarms.push(Alarm {
+            code: Code::Clock,
+            is_problem: true,
+            text: "Zürich".to_owned(),
+        });
+        let of_later_version = [&report.encode()[..], &[1, 2, 3]].concat();
         assert_eq!(Report::decode(&of_later_version), Some(report));
     }
 }

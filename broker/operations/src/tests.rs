@@ -44,6 +44,7 @@ struct Machine {
     other_bytes: u64,
     moved_bytes: u64,
     started: Instant,
+    alarms: Vec<Alarm>,
 }
 
 fn ids(numbers: &[i32]) -> Vec<BrokerId> {
@@ -110,6 +111,7 @@ impl World {
             other_bytes: 0,
             moved_bytes: 0,
             started: Instant::START,
+            alarms: Vec::new(),
         };
         self.machines.insert(id, machine);
         id
@@ -211,6 +213,7 @@ impl World {
             free_bytes: machine.total_bytes.saturating_sub(used),
             deleted_bytes: 0,
             moved_bytes: machine.moved_bytes,
+            alarms: machine.alarms.clone(),
             replicas,
         })
     }

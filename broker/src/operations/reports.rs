@@ -15,7 +15,7 @@ use klamm_model::{BrokerId, Instant};
 use klamm_operations::{Condition, ReplicaReport, Report};
 use tokio::task::JoinSet;
 
-use super::Operations;
+use super::{Operations, alarms};
 
 /// How long a broker may take to report. One that hangs must not delay the answer to `status`.
 pub(super) const TIMEOUT: Duration = Duration::from_millis(800);
@@ -79,6 +79,7 @@ pub(crate) async fn own(operations: &Operations) -> Report {
         deleted_bytes: shard.disks.deleted_bytes(now),
         moved_bytes: shard.counters().moved_bytes.load(Ordering::Relaxed),
         replicas,
+        alarms: alarms::all(operations),
     }
 }
 

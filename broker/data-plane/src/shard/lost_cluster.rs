@@ -48,6 +48,16 @@ pub struct Found {
 }
 
 impl Obstacle {
+    /// What an operator can do.
+    pub fn advice(&self) -> &'static str {
+        match self {
+            Self::Found(_) => {
+                "`klamm recover` restores the topics, `klamm recover --start-fresh` starts without them"
+            }
+            Self::Unknown(_) => "`klamm recover --start-fresh` starts without the archive",
+        }
+    }
+
     /// The phase that the broker reports while this obstacle exists.
     pub fn phase(&self) -> Phase {
         match self {

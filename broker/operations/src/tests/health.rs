@@ -274,3 +274,22 @@ fn topics_with_two_replicas_are_a_note_and_no_problem() {
     check("---", "run");
     check("--", "add a third broker, then run");
 }
+
+#[test]
+fn equal_alarms_of_brokers_are_merged_and_replace_the_advice_to_wait() {
+    let mut world = World::of("---");
+    let alarm = |code, is_problem, text: &str| Alarm {
+        code,
+        is_problem,
+        text: text.to_owned(),
+    };
+    for id in [1, 3] {
+        world.machine(id).condition = Some(Condition::Starting);
+        world.machine(id).alarms = vec![alarm(Code::Recovery, true, "clients wait")];
+    }
+    world.machine(2).alarms = vec![alarm(Code::Clock, false, "ahead")];
+    let problem = ("recovery", "brokers 1 and 3: clients wait");
+    check(&world, Query::Health, 409, &[problem]);
+    let note = json!({"code": "clock", "text": "broker 2: ahead", "since": null});
+    assert_eq!(world.ask(Query::Status).body["notes"], json!([note]));
+}

@@ -1,0 +1,60 @@
+//! The faults that only this broker can notice, for `klamm cluster status`.
+
+use std::time::Duration;
+
+use klamm_archive::status;
+use klamm_data_plane::shard::{Shard, lost_cluster};
+use klamm_operations::{Alarm, Code, words};
+
+use super::Operations;
+
+/// All current alarms of this broker.
+pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
+    let shard = &operations.shard;
+    let alarms = [recovery(shard), archive(operations), clock(shard)];
+    alarms.into_iter().flatten().collect()
+}
+
+fn problem(code: Code, text: String) -> Alarm {
+    Alarm {
+        code,
+        is_problem: true,
+        text,
+    }
+}
+
+fn recovery(shard: &Shard) -> Option<Alarm> {
+    let obstacle = lost_cluster::obstacle(shard)?;
+    let text = format!("clients wait, because {obstacle}: {}", obstacle.advice());
+    Some(problem(Code::Recovery, text))
+}
+
+fn archive(operations: &Operations) -> Option<Alarm> {
+    let archiver = &operations.archiver;
+    if let Some(trouble) = &*archiver.trouble.borrow() {
+        let text = format!("the archive cannot be used, so records stay on the disks: {trouble}");
+        return Some(problem(Code::Archive, text));
+    }
+    let failing = status::failing(archiver);
+    let text = format!(
+        "{} cannot be archived ({}): {}",
+        words::count(failing.len(), "partition"),
+        words::list(failing.iter().map(|(partition, _)| partition)),
+        failing.first()?.1,
+    );
+    Some(problem(Code::Archive, text))
+}
+
+/// A note, because nothing expires early and clients are served.
+fn clock(shard: &Shard) -> Option<Alarm> {
+    let lead_ms = shard.clock_lead_ms()?;
+    let text = format!(
+        "the clock is {} {} those of the other brokers: synchronize the clocks, for example with NTP",
+        words::time(Duration::from_millis(lead_ms.unsigned_abs())),
+        if lead_ms > 0 { "ahead of" } else { "behind" },
+    );
+    Some(Alarm {
+        is_problem: false,
+        ..problem(Code::Clock, text)
+    })
+}

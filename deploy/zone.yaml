@@ -146,11 +146,12 @@ Resources:
           LifecycleTransition: autoscaling:EC2_INSTANCE_LAUNCHING
           HeartbeatTimeout: 600
           DefaultResult: ABANDON
-        # A hook ends after 100 timeouts or 48 hours. This timeout gives a drain all 48.
+        # An instance that hangs or has stopped cannot answer. It has to go, because its replacement waits for the
+        # volume. A hook also ends after 100 timeouts, so klamm-host abandons it before that if a drain takes so long.
         - LifecycleHookName: gone
           LifecycleTransition: autoscaling:EC2_INSTANCE_TERMINATING
-          HeartbeatTimeout: 1800
-          DefaultResult: ABANDON
+          HeartbeatTimeout: 600
+          DefaultResult: CONTINUE
       MetricsCollection:
         - Granularity: 1Minute
       Tags:

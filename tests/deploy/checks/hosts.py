@@ -1,5 +1,8 @@
 """The host script on EC2: launches, terminations, and what becomes of the volumes."""
 
+import os
+import time
+
 from world import CLUSTER, World, broker_on, is_ready
 
 
@@ -111,6 +114,38 @@ def a_drain_that_cannot_finish_keeps_its_instance():
         world.wait_until("the retained instance is empty", lambda: "can be terminated" in a.log())
         assert volume.id not in world.cloud.volumes
         world.check_cluster(new, b, c)
+
+
+def instances_that_cannot_answer_their_hooks_are_terminated():
+    with World() as world:
+        hung, b, c = world.start_cluster()
+        volume = hung.volume()
+        hung.power_off()
+        hung.terminate()
+        world.cloud.failures.append(("ssm", "GetParameter"))
+        broken = world.launch("a")
+        world.wait_until("its user data has failed", broken.user_data.poll)
+        for machine in [broken, broken, hung]:
+            machine.time_out()
+        assert "Terminating:Retained" not in {broken.state, hung.state}
+
+        new = world.launch("a")
+        world.wait_for_state("InService", new)
+        assert new.volume() is volume and len(world.cloud.volumes) == 3
+        world.check_cluster(new, b, c)
+
+
+def a_long_drain_abandons_its_hook_before_the_hook_ends():
+    with World() as world:
+        a, _, _ = world.start_cluster()
+        world.scale_in(a)
+        world.wait_until("it drains", lambda: "drain: " in a.log())
+        # Ten minutes before Auto Scaling stops accepting heartbeats.
+        elapsed = 100 * a.group.hook("TERMINATING")["HeartbeatTimeout"] - 600
+        os.utime(a.root / "var/lib/klamm-host/terminating", (0, time.time() - elapsed))
+        a.restart_script()
+        world.wait_for_state("Terminating:Retained", a)
+        assert "the drain has not ended" in a.log() and is_ready(a)
 
 
 def a_rejected_volume_is_kept_but_not_used_again():

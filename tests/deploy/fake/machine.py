@@ -119,6 +119,22 @@ class Machine:
     def terminate(self):
         self.state = "Terminating"
 
+    def end_hook(self, result):
+        self.state = {
+            ("Pending:Wait", "CONTINUE"): "InService",
+            ("Pending:Wait", "ABANDON"): "Terminating:Wait",
+            ("Terminating:Wait", "CONTINUE"): "Terminating:Proceed",
+            ("Terminating:Wait", "ABANDON"): "Terminating:Retained",
+        }[self.state, result]
+
+    def time_out(self):
+        """Ends the current hook with its default result, as Auto Scaling does after its timeout."""
+        with self.world.cloud.lock:
+            if self.state == "Terminating":
+                self.state = "Terminating:Wait"
+            transition = "LAUNCHING" if self.state == "Pending:Wait" else "TERMINATING"
+            self.end_hook(self.group.hook(transition)["DefaultResult"])
+
     def power_off(self):
         with self.world.cloud.lock:
             self.script.kill()

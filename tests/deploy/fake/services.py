@@ -42,7 +42,7 @@ class Group:
 
     def hook(self, transition):
         hooks = self.properties["LifecycleHookSpecificationList"]
-        return next(hook["LifecycleHookName"] for hook in hooks if hook["LifecycleTransition"].endswith(transition))
+        return next(hook for hook in hooks if hook["LifecycleTransition"].endswith(transition))
 
 
 class Cloud:
@@ -276,23 +276,16 @@ class Cloud:
     def autoscaling_complete_lifecycle_action(self, need, request):
         machine = self._waiting(need, request)
         machine.results.append(request["LifecycleActionResult"])
-        match machine.state, request["LifecycleActionResult"]:
-            case "Pending:Wait", "CONTINUE":
-                machine.state = "InService"
-            case "Pending:Wait", "ABANDON":
-                machine.state = "Terminating:Wait"
-            case "Terminating:Wait", "ABANDON":
-                machine.state = "Terminating:Retained"
-            case _:
-                assert not machine.volume(), "an instance lets itself be terminated with its volume"
-                machine.state = "Terminating:Proceed"
+        if (machine.state, request["LifecycleActionResult"]) == ("Terminating:Wait", "CONTINUE"):
+            assert not machine.volume(), "an instance lets itself be terminated with its volume"
+        machine.end_hook(request["LifecycleActionResult"])
 
     def _waiting(self, need, request):
         machine, name = self.machines[request["InstanceId"]], request["AutoScalingGroupName"]
         need(arn("autoscaling", f"autoScalingGroup:1:autoScalingGroupName/{name}"))
         assert name == machine.group.name, name
         transition = {"Pending:Wait": "LAUNCHING", "Terminating:Wait": "TERMINATING"}.get(machine.state)
-        if not transition or machine.group.hook(transition) != request["LifecycleHookName"]:
+        if not transition or machine.group.hook(transition)["LifecycleHookName"] != request["LifecycleHookName"]:
             raise Refused("ValidationError", f"No active Lifecycle Action found with instance ID {machine.id}")
         return machine
 

@@ -18,7 +18,7 @@ from collections.abc import Callable
 
 import tools
 
-MODULES = ["contents", "service", "alarms"]
+MODULES = ["contents", "lookups", "service", "alarms"]
 
 
 def main() -> None:

@@ -57,6 +57,8 @@ use clap::Subcommand;
 use clap_complete::Shell;
 
 use crate::error::CliError;
+#[cfg(target_env = "gnu")]
+pub use crate::native::name_service::use_builtin_name_services;
 pub use crate::replay::replay_arguments;
 
 /// The commands that work on a cluster.

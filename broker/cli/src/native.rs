@@ -4,13 +4,16 @@
 //! `rdkafka` cannot change single settings ([`settings`]), ACLs ([`acls`]) and users ([`users`]). For
 //! refused topics it keeps only the error code, and would lose the broker's explanation of what is
 //! wrong ([`topics`]). For refused records only the code can be shown: librdkafka frees the
-//! explanation before it reports the record. Only this module and its children have `unsafe` code.
+//! explanation before it reports the record. Only this module and its children have `unsafe` code,
+//! so the one call of glibc, in `name_service`, is here too.
 #![expect(
     unsafe_code,
     reason = "calls of librdkafka that the crate rdkafka has no safe form of"
 )]
 
 pub(crate) mod acls;
+#[cfg(target_env = "gnu")]
+pub(crate) mod name_service;
 pub(crate) mod settings;
 pub(crate) mod topics;
 pub(crate) mod users;

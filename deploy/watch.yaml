@@ -103,9 +103,12 @@ Resources:
                   klamm_move_stuck_seconds|\
                   klamm_moved_bytes_total|\
                   klamm_moves|\
+                  klamm_not_ready_seconds|\
                   klamm_partitions|\
+                  klamm_peer_down_seconds|\
                   klamm_peer_up|\
                   klamm_ready|\
+                  klamm_recent_loss|\
                   klamm_unclean_elections_total|\
                   klamm_under_replicated_partitions|\
                   klamm_version_pending_seconds"
@@ -168,6 +171,9 @@ Resources:
       OKActions: [!Ref Topic]
 
   # The agent does not report failed scrapes, so the other brokers have to miss a broker that is down.
+  #
+  # During a roll, some broker is not ready in every minute. The durations show whether it is the same one: they stay
+  # below 90 s for the first two scrapes of each. Hosts that do not report them yet count as above.
   BrokerNotReady:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -177,7 +183,25 @@ Resources:
         --self` on its machine, and read its log.
       Metrics:
         - Id: result
-          Expression: ready * FILL(reached, 1)
+          Expression: IF(ready * FILL(reached, 1) < 1 AND (FILL(unready, 120) > 90 OR FILL(down, 0) > 90), 0, 1)
+        - Id: unready
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_not_ready_seconds
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
+        - Id: down
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_peer_down_seconds
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
         - Id: ready
           ReturnData: false
           MetricStat:
@@ -264,11 +288,27 @@ Resources:
       AlarmDescription: >-
         ticket: Other brokers cannot reach a broker. Start it. If it is lost for good, run `klamm cluster remove ID
         --dead`.
-      Namespace: Klamm
-      MetricName: klamm_peer_up
-      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
-      Statistic: Minimum
-      Period: 60
+      Metrics:
+        - Id: result
+          Expression: IF(FILL(reached, 1) < 1 AND FILL(down, 120) > 90, 0, 1)
+        - Id: down
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_peer_down_seconds
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
+        - Id: reached
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_peer_up
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Minimum
+            Period: 60
       ComparisonOperator: LessThanThreshold
       Threshold: 1
       EvaluationPeriods: 30
@@ -313,7 +353,8 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
-  # The agent forwards the increase of a counter. No message follows when the alarm ends: the records stay lost.
+  # The agent forwards the increase of a counter, and so misses losses before its first scrape. The gauge has them, and
+  # the counters are for hosts that do not report it yet. No message follows when the alarm ends: the records stay lost.
   RecordsLost:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -323,7 +364,16 @@ Resources:
         the owners of their topics.
       Metrics:
         - Id: result
-          Expression: losses + elections
+          Expression: FILL(recent, 0) + FILL(losses, 0) + FILL(elections, 0)
+        - Id: recent
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_recent_loss
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
         - Id: losses
           ReturnData: false
           MetricStat:

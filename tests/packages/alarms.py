@@ -1,6 +1,7 @@
 """The alert rules for Prometheus, and the same alarms for CloudWatch."""
 
 import json
+import operator
 import re
 
 import yaml
@@ -10,7 +11,9 @@ from tools import ROOT, promtool, run, scratch, wait_until
 DEPLOY = ROOT / "deploy"
 SERIES = re.compile(r"\b(?:klamm|process)_\w+")
 # A single broker has no other brokers.
-ONLY_IN_CLUSTERS = {"klamm_peer_up"}
+ONLY_IN_CLUSTERS = {"klamm_peer_up", "klamm_peer_down_seconds"}
+# Prometheus derives these from the history of each broker's series.
+ONLY_IN_CLOUDWATCH = {"klamm_not_ready_seconds", "klamm_peer_down_seconds", "klamm_recent_loss"}
 
 
 def test_the_rules_pass_their_tests_and_each_alert_has_one():
@@ -31,7 +34,8 @@ def test_cloudwatch_has_the_same_alarms():
     found = [(f"Klamm{name}", alarm["AlarmDescription"].split(":")[0]) for name, alarm in alarms.items()]
     assert_same(found, severities())
     # Prometheus needs the start time to recognise a counter that begins above 0.
-    assert_same(SERIES.findall(json.dumps(alarms)), series_of_rules() - {"process_start_time_seconds"})
+    expected = series_of_rules() - {"process_start_time_seconds"} | ONLY_IN_CLOUDWATCH
+    assert_same(SERIES.findall(json.dumps(alarms)), expected)
     for name, alarm in alarms.items():
         assert alarm["AlarmActions"] == ["Topic"], name
 
@@ -55,6 +59,35 @@ def test_the_cloudwatch_agent_forwards_exactly_the_series_that_are_used():
     namespaces = re.findall(r'"Namespace": "(\w+)"', json.dumps(resources("AWS::CloudWatch::Alarm")))
     namespaces += [line[0] for line in dashboard_lines()]
     assert_same(namespaces, [processor["metric_namespace"]])
+
+
+def test_cloudwatch_tells_a_roll_from_a_broker_that_stays_away():
+    def minutes(state, lengths, has_durations=True):
+        """One broker after the other is `down` or `unready`, each for a number of minutes."""
+        for seconds in (60 * minute for length in lengths for minute in range(length)):
+            values = {"klamm_ready": int(state != "unready"), "klamm_peer_up": int(state != "down")}
+            if has_durations:
+                values["klamm_not_ready_seconds"] = seconds * (state == "unready")
+                values["klamm_peer_down_seconds"] = seconds * (state == "down")
+            yield values
+
+    for alarm, state, limit in [
+        ("BrokerNotReady", "unready", 7),
+        ("BrokerNotReady", "down", 7),
+        ("BrokerAway", "down", 32),
+    ]:
+        for each in [1, 2, 4]:
+            assert not fires(alarm, minutes(state, [each] * 18)), (alarm, state, each)
+        assert fires(alarm, minutes(state, [limit])), (alarm, state)
+        assert fires(alarm, minutes(state, [limit - 2], has_durations=False)), (alarm, state)
+
+
+def test_cloudwatch_reports_a_loss_before_the_first_scrape():
+    counters = {"klamm_acknowledged_losses_total": 0, "klamm_unclean_elections_total": 0}
+    # The agent drops the first value of a counter, and then sends its increase.
+    assert fires("RecordsLost", [{"klamm_recent_loss": 1}, counters | {"klamm_recent_loss": 1}])
+    assert not fires("RecordsLost", [{"klamm_recent_loss": 0}, counters | {"klamm_recent_loss": 0}])
+    assert fires("RecordsLost", [counters | {"klamm_acknowledged_losses_total": 1}]), "on a host without the gauge"
 
 
 def test_all_series_are_documented():
@@ -90,6 +123,20 @@ def test_a_real_broker_has_all_series_and_causes_no_alert():
     file = scratch() / "healthy.yml"
     file.write_text(yaml.safe_dump({"rule_files": [str(DEPLOY / "alarms.yml")], "tests": [test]}))
     run(promtool(), "test", "rules", file)
+
+
+def fires(name, minutes):
+    """Evaluates an alarm with an expression. A minute maps series to their values over all brokers."""
+    alarm = resources("AWS::CloudWatch::Alarm")[name]
+    result, *inputs = alarm["Metrics"]
+    expression = result["Expression"].replace(" AND ", " and ").replace(" OR ", " or ")
+    compare = {"LessThanThreshold": operator.lt, "GreaterThanThreshold": operator.gt}[alarm["ComparisonOperator"]]
+    functions = {"IF": lambda test, yes, no: yes if test else no, "FILL": lambda at, gap: gap if at is None else at}
+    breaches = ""
+    for minute in minutes:
+        values = {each["Id"]: minute.get(each["MetricStat"]["Metric"]["MetricName"]) for each in inputs}
+        breaches += "x" if compare(eval(expression, functions | values), float(alarm["Threshold"])) else "."
+    return "x" * int(alarm["EvaluationPeriods"]) in breaches
 
 
 def assert_same(left, right):

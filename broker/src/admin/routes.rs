@@ -16,6 +16,7 @@ use super::entrance::{Client, Entrance};
 use super::route::{NoRoute, Route};
 use super::{Subject, acls, archive, cluster, latency, replays};
 use crate::metrics::exposition::{self, Sources};
+use crate::metrics::history::History;
 use crate::metrics::survey::{self, Survey};
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -63,6 +64,7 @@ pub(super) struct Routes {
     guard: WebGuard,
     entrance: Entrance,
     survey: RefCell<Survey>,
+    history: RefCell<History>,
 }
 
 /// The body of a request that has arrived at the port, or of one that was relayed.
@@ -76,6 +78,7 @@ impl Routes {
             guard,
             entrance,
             survey: RefCell::default(),
+            history: RefCell::default(),
         }
     }
 
@@ -148,11 +151,18 @@ impl Routes {
             ..
         } = &self.subject;
         let now = clock.now();
+        let is_ready = health.ready(now).is_ok();
+        let peers = survey.cluster.peers.iter();
+        let down = peers.filter_map(|(broker, peer)| (!peer.link.is_up).then_some(*broker));
+        let losses = counters.acknowledged_losses.get() + counters.unclean_elections.get();
+        let mut history = self.history.borrow_mut();
+        history.record(now, is_ready, down, losses);
         let sources = Sources {
             counters: counters.clone(),
             survey,
+            history: history.clone(),
             process: ProcessStats::read(),
-            is_ready: health.ready(now).is_ok(),
+            is_ready,
             heartbeat_age: health.heartbeat_age(now),
             started_at_seconds: started_at.millis() as f64 / 1_000.0,
         };

@@ -12,6 +12,7 @@ use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, 
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
+use super::history::History;
 use super::survey::Survey;
 use super::table::{Kind, Metric, Unit, metrics};
 
@@ -24,6 +25,7 @@ pub(crate) struct Sources {
     pub(crate) counters: Arc<Counters>,
     /// The last survey of the data plane.
     pub(crate) survey: Survey,
+    pub(crate) history: History,
     pub(crate) process: ProcessStats,
     pub(crate) is_ready: bool,
     pub(crate) heartbeat_age: Duration,
@@ -150,6 +152,7 @@ mod tests {
             ..LogDirSurvey::default()
         });
         Sources {
+            history: History::default(),
             counters: Arc::default(),
             survey,
             process: ProcessStats::read(),

@@ -48,6 +48,10 @@ pub(super) const ROWS: &[Metric] = &[
         to.add(&[], from.counters.acknowledged_losses.get());
     })
     .says("Times that a log on this broker lost records that had been visible to consumers, or was given up after an unclean election with records that the survivor may lack. Should be 0."),
+    gauge("klamm_recent_loss", |from, to| {
+        to.add(&[], u64::from(from.history.has_recent_loss()));
+    })
+    .says("1 for 15 minutes after a scrape has found new acknowledged losses or unclean elections, including those from before the first scrape."),
     gauge("klamm_controller", |from, to| {
         to.add(&[], u64::from(from.survey.cluster.is_controller));
     })
@@ -97,6 +101,19 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .labels(&["broker"])
     .says("1 if this broker is connected to the other one, 0 if it is trying to connect."),
+    gauge("klamm_peer_down_seconds", |from, to| {
+        for broker in from.survey.cluster.peers.keys() {
+            to.add_real(&[&broker.0.to_string()], from.history.down_for(*broker).as_secs_f64());
+        }
+    })
+    .unit(Unit::Seconds)
+    .labels(&["broker"])
+    .says("For how long every scrape has found `klamm_peer_up` to be 0."),
+    gauge("klamm_not_ready_seconds", |from, to| {
+        to.add_real(&[], from.history.not_ready_for().as_secs_f64());
+    })
+    .unit(Unit::Seconds)
+    .says("For how long every scrape has found `klamm_ready` to be 0."),
     counter("klamm_peer_connections_total", |from, to| {
         for (broker, peer) in &from.survey.cluster.peers {
             to.add(&[&broker.0.to_string()], peer.link.connections);

@@ -18,14 +18,14 @@ fn sum(cluster: &Cluster, metric: &str) -> u64 {
     running.map(|at| of_one(cluster, at, metric)).sum()
 }
 
-/// The sum of a metric over all labels of one broker.
+/// The sum of a metric over all labels of one broker, with fractions rounded up.
 pub(super) fn of_one(cluster: &Cluster, at: usize, metric: &str) -> u64 {
     let answer = ask(cluster.admin_port(at), "GET", "/metrics", "").expect("an answer");
     let lines = answer.body.lines();
     let samples = lines.filter_map(|line| {
         let (name, value) = line.rsplit_once(' ')?;
         let name = name.split('{').next()?;
-        (name == metric).then(|| value.parse::<u64>().expect("a number"))
+        (name == metric).then(|| value.parse::<f64>().expect("a number").ceil() as u64)
     });
     samples.sum()
 }
@@ -61,6 +61,9 @@ fn metrics_show_a_lost_broker_which_is_ready_again_when_it_has_caught_up() {
     becomes(&cluster, "klamm_under_replicated_partitions", 3);
     becomes(&cluster, "klamm_under_min_isr_partitions", 3);
     becomes(&cluster, "klamm_peer_up", 2);
+    eventually("the absence is timed", || {
+        (sum(&cluster, "klamm_peer_down_seconds") >= 2).then_some(())
+    });
     assert!(sum(&cluster, "klamm_isr_shrinks_total") > 0);
 
     cluster.start_one(2);
@@ -78,6 +81,9 @@ fn metrics_show_a_lost_broker_which_is_ready_again_when_it_has_caught_up() {
     assert!(sum(&cluster, "klamm_isr_expands_total") > 0);
     assert!(sum(&cluster, "klamm_peer_connections_total") >= 8);
     assert_eq!(sum(&cluster, "klamm_acknowledged_losses_total"), 0);
+    assert_eq!(sum(&cluster, "klamm_recent_loss"), 0);
+    becomes(&cluster, "klamm_peer_down_seconds", 0);
+    becomes(&cluster, "klamm_not_ready_seconds", 0);
 }
 
 #[test]

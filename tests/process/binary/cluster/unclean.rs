@@ -185,6 +185,8 @@ fn check(lose: fn(&mut Cluster, usize), find: fn(&mut Cluster, usize)) {
         [1, 1],
         "each had records that were discarded"
     );
+    let is_recent = |at| of_one(&cluster, at, "klamm_recent_loss");
+    assert_eq!(roles.lost.map(is_recent), [1, 1]);
     cluster.kill(roles.survivor);
     let leader = cluster.leader("t", 0);
     assert!(roles.lost.contains(&leader));

@@ -3,6 +3,8 @@
 #   docker build --file docker/Dockerfile --tag klamm .
 #   docker run --publish 9092:9092 --volume klamm-data:/data \
 #       --env KLAMM_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 klamm
+#
+# Podman needs `--format docker`, or it drops the health check.
 
 # This image has gcc, make and perl, which are needed to build librdkafka and OpenSSL from source.
 FROM rust:1.95-bookworm AS tools

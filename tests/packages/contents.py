@@ -75,7 +75,7 @@ def test_wrong_arguments_are_refused_before_anything_is_written():
 def test_the_image_is_built_from_a_static_binary_only():
     """With a script in place of Docker, and a small program in place of Klamm."""
     folder = scratch()
-    (folder / "docker").write_text('#!/bin/sh\n[ "$1" = info ] || echo "$@" > "$0.called"\n')
+    (folder / "docker").write_text('#!/bin/sh\n[ "$1" = info ] || echo "$@ $BUILDAH_FORMAT" > "$0.called"\n')
     (folder / "docker").chmod(0o755)
     called = folder / "docker.called"
 
@@ -88,6 +88,7 @@ def test_the_image_is_built_from_a_static_binary_only():
     build("-static")
     arguments = called.read_text()
     assert "--tag klamm:1.2.3 " in arguments, arguments
+    assert arguments.endswith(" docker\n"), "Podman would drop the health check"
     passed = dict(re.findall(r"--build-arg (\w+)=(\S+)", arguments))
     assert passed["VERSION"] == "1.2.3", arguments
     run("git", "merge-base", "--is-ancestor", passed["COMMIT"], "HEAD", cwd=ROOT)

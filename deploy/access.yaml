@@ -18,8 +18,8 @@ Parameters:
     Default: ""
     AllowedPattern: '([\w.@-]+/[\w.@-]+)?'
     Description: >-
-      OWNER/NAME of the repository that runs pipeline.yml, as in the subject of its tokens. The account needs the
-      identity provider token.actions.githubusercontent.com. Empty for no pipeline.
+      OWNER/NAME of the repository that runs pipeline.yml, or OWNER@ID/NAME@ID if the subject of its tokens has these
+      ids. The account needs the identity provider token.actions.githubusercontent.com. Empty for no pipeline.
 
 Conditions:
   IsEcs: !Equals [!Ref Runtime, ecs]
@@ -273,7 +273,7 @@ Resources:
             Action: [logs:CreateLogStream, logs:PutLogEvents]
             Resource: !Sub arn:${AWS::Partition}:logs:${AWS::Region}:${AWS::AccountId}:log-group:/klamm/${ClusterName}/brokers:*
 
-  # Only jobs in the two environments that ask for an approval get this role.
+  # Only jobs in the two environments get this role. Newer repositories have ids after both names in their subject.
   PipelineRole:
     Type: AWS::IAM::Role
     Condition: HasPipeline
@@ -289,9 +289,16 @@ Resources:
             Condition:
               StringEquals:
                 token.actions.githubusercontent.com:aud: sts.amazonaws.com
+              StringLike:
                 token.actions.githubusercontent.com:sub:
                   - !Sub repo:${GitHubRepository}:environment:production
                   - !Sub repo:${GitHubRepository}:environment:finalize
+                  - !Sub
+                    - repo:${Names}@*:environment:production
+                    - Names: !Join ["@*/", !Split [/, !Ref GitHubRepository]]
+                  - !Sub
+                    - repo:${Names}@*:environment:finalize
+                    - Names: !Join ["@*/", !Split [/, !Ref GitHubRepository]]
 
   Pipeline:
     Type: AWS::IAM::RolePolicy
@@ -394,5 +401,5 @@ Outputs:
       Name: !Sub ${ClusterName}-execution-role
   PipelineRole:
     Condition: HasPipeline
-    Description: The value of the variable ROLE of pipeline.yml.
+    Description: The value of the variable ROLE of pipeline.yml and finalize.yml.
     Value: !GetAtt PipelineRole.Arn

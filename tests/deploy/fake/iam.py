@@ -21,6 +21,8 @@ def allows(statements, action, resource, context):
 def holds(operator, value, wanted):
     if operator == "ForAllValues:StringEquals":
         return all(each in wanted for each in value or [])
+    if operator == "StringLike":
+        return any(fnmatch.fnmatchcase(value, pattern) for pattern in wanted)
     assert operator in {"StringEquals", "Bool"}, operator
     return value in wanted
 

@@ -105,6 +105,10 @@ class Stack:
                 return self._exports[self._evaluate(name)]
             case {"Fn::Base64": text}:
                 return self._evaluate(text)
+            case {"Fn::Join": [separator, parts]}:
+                return separator.join(self._evaluate(parts))
+            case {"Fn::Split": [separator, text]}:
+                return self._evaluate(text).split(separator)
             case {"Fn::If": [condition, yes, no]}:
                 return self._evaluate(yes if self._holds(condition) else no)
             case {"Fn::Equals": [left, right]}:

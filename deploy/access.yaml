@@ -36,6 +36,15 @@ Resources:
         PasswordLength: 64
         ExcludePunctuation: true
 
+  # Holds 64 KiB, and a parameter only 4: too little for certificates. CloudFormation keeps the operator's value as long
+  # as these properties do not change.
+  Settings:
+    Type: AWS::SecretsManager::Secret
+    Properties:
+      Name: !Sub klamm/${ClusterName}/settings
+      Description: Settings of the brokers, as in server.properties
+      SecretString: "# No settings."
+
   RuntimeParameter:
     Type: AWS::SSM::Parameter
     Properties:
@@ -164,7 +173,7 @@ Resources:
                 aws:ResourceTag/klamm:state: leaving
           - Effect: Allow
             Action: secretsmanager:GetSecretValue
-            Resource: !Ref Secret
+            Resource: [!Ref Secret, !Ref Settings]
           - Effect: Allow
             Action: [ssm:GetParameter, ssm:GetParameters]
             Resource: !Sub arn:${AWS::Partition}:ssm:${AWS::Region}:${AWS::AccountId}:parameter/klamm/${ClusterName}/*
@@ -380,6 +389,10 @@ Outputs:
     Value: !Ref Secret
     Export:
       Name: !Sub ${ClusterName}-secret
+  Settings:
+    Value: !Ref Settings
+    Export:
+      Name: !Sub ${ClusterName}-settings
   Releases:
     Value: !Ref Releases
     Export:

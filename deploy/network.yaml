@@ -23,6 +23,40 @@ Parameters:
     Default: ""
     AllowedPattern: '((\d{1,3}\.){3}\d{1,3}/([89]|[12]\d|3[0-2]))?'
     Description: Addresses of the clients, for example in a peered VPC. Empty for the whole of this VPC.
+  ZoneA:
+    Type: String
+    Default: ""
+    Description: The zone of the first subnet, such as eu-west-1a. Set all three or none. They cannot change later.
+  ZoneB:
+    Type: String
+    Default: ""
+    Description: The zone of the second subnet.
+  ZoneC:
+    Type: String
+    Default: ""
+    Description: The zone of the third subnet. In a region with two zones, the same as ZoneA.
+  RegistryCidr:
+    Type: String
+    Default: ""
+    AllowedPattern: '((\d{1,3}\.){3}\d{1,3}/([12]?\d|3[0-2]))?'
+    Description: Addresses of a schema registry that brokers may connect to. Empty for none.
+  RegistryPort:
+    Type: Number
+    Default: 8081
+    MinValue: 1
+    MaxValue: 65535
+    Description: The port of that registry.
+  IdentityProviderCidr:
+    Type: String
+    Default: ""
+    AllowedPattern: '((\d{1,3}\.){3}\d{1,3}/([12]?\d|3[0-2]))?'
+    Description: Addresses of an OAuth identity provider from which brokers may fetch keys. Empty for none.
+  IdentityProviderPort:
+    Type: Number
+    Default: 443
+    MinValue: 1
+    MaxValue: 65535
+    Description: The port of that provider.
   S3PrefixList:
     Type: String
     AllowedPattern: pl-[0-9a-f]+
@@ -31,6 +65,17 @@ Parameters:
 Conditions:
   IsEcs: !Equals [!Ref Runtime, ecs]
   HasClientCidr: !Not [!Equals [!Ref ClientCidr, ""]]
+  HasZones: !Not [!Equals [!Ref ZoneA, ""]]
+  # A load balancer or an endpoint has at most one subnet in a zone.
+  HasTwoZones: !And [!Condition HasZones, !Equals [!Ref ZoneA, !Ref ZoneC]]
+  HasRegistry: !Not [!Equals [!Ref RegistryCidr, ""]]
+  # A group cannot have the same rule twice.
+  NeedsIdentityProviderRule: !And
+    - !Not [!Equals [!Ref IdentityProviderCidr, ""]]
+    - !Not
+      - !And
+        - !Equals [!Ref IdentityProviderCidr, !Ref RegistryCidr]
+        - !Equals [!Ref IdentityProviderPort, !Ref RegistryPort]
 
 Resources:
   Vpc:
@@ -51,7 +96,7 @@ Resources:
     Type: AWS::EC2::Subnet
     Properties:
       VpcId: !Ref Vpc
-      AvailabilityZone: !Select [0, !GetAZs ""]
+      AvailabilityZone: !If [HasZones, !Ref ZoneA, !Select [0, !GetAZs ""]]
       CidrBlock: !Select [0, !Cidr [!Ref VpcCidr, 3, 8]]
 
   RoutesA:
@@ -64,7 +109,7 @@ Resources:
     Type: AWS::EC2::Subnet
     Properties:
       VpcId: !Ref Vpc
-      AvailabilityZone: !Select [1, !GetAZs ""]
+      AvailabilityZone: !If [HasZones, !Ref ZoneB, !Select [1, !GetAZs ""]]
       CidrBlock: !Select [1, !Cidr [!Ref VpcCidr, 3, 8]]
 
   RoutesB:
@@ -77,7 +122,7 @@ Resources:
     Type: AWS::EC2::Subnet
     Properties:
       VpcId: !Ref Vpc
-      AvailabilityZone: !Select [2, !GetAZs ""]
+      AvailabilityZone: !If [HasZones, !Ref ZoneC, !Select [2, !GetAZs ""]]
       CidrBlock: !Select [2, !Cidr [!Ref VpcCidr, 3, 8]]
 
   RoutesC:
@@ -104,6 +149,22 @@ Resources:
         - {Description: Other brokers, CidrIp: !Ref VpcCidr, IpProtocol: tcp, FromPort: 9192, ToPort: 9192}
         - {Description: Replays, CidrIp: !Ref VpcCidr, IpProtocol: tcp, FromPort: 9092, ToPort: 9092}
         - {Description: Admin ports, CidrIp: !Ref VpcCidr, IpProtocol: tcp, FromPort: 9644, ToPort: 9644}
+        - !If
+          - HasRegistry
+          - Description: Schema registry
+            CidrIp: !Ref RegistryCidr
+            IpProtocol: tcp
+            FromPort: !Ref RegistryPort
+            ToPort: !Ref RegistryPort
+          - !Ref AWS::NoValue
+        - !If
+          - NeedsIdentityProviderRule
+          - Description: Identity provider
+            CidrIp: !Ref IdentityProviderCidr
+            IpProtocol: tcp
+            FromPort: !Ref IdentityProviderPort
+            ToPort: !Ref IdentityProviderPort
+          - !Ref AWS::NoValue
 
   # Without an authorizer, its members may do everything to the cluster.
   AdminGroup:
@@ -206,7 +267,7 @@ Resources:
     Properties:
       Type: network
       Scheme: internal
-      Subnets: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      Subnets: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroups: [!Ref BootstrapGroup]
       LoadBalancerAttributes:
         # A zone may have only one broker.
@@ -251,7 +312,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ec2
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -261,7 +322,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.autoscaling
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -271,7 +332,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.secretsmanager
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -281,7 +342,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ssm
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -291,7 +352,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ssmmessages
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -301,7 +362,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.logs
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -311,7 +372,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.monitoring
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -322,7 +383,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ecs
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -333,7 +394,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ecs-agent
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -344,7 +405,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ecs-telemetry
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -355,7 +416,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ecr.api
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 
@@ -366,7 +427,7 @@ Resources:
       ServiceName: !Sub com.amazonaws.${AWS::Region}.ecr.dkr
       VpcEndpointType: Interface
       VpcId: !Ref Vpc
-      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !Ref SubnetC]
+      SubnetIds: [!Ref SubnetA, !Ref SubnetB, !If [HasTwoZones, !Ref AWS::NoValue, !Ref SubnetC]]
       SecurityGroupIds: [!Ref EndpointGroup]
       PrivateDnsEnabled: true
 

@@ -47,17 +47,20 @@ Parameters:
     Type: Number
     Default: 500
     MinValue: 10
+    MaxValue: 65536
     Description: Size of new data volumes (gp3).
   VolumeIops:
     Type: Number
     Default: 3000
     MinValue: 3000
-    Description: IOPS of new data volumes.
+    MaxValue: 80000
+    Description: IOPS of new data volumes, at most 500 for each GiB.
   VolumeMiBPerSecond:
     Type: Number
     Default: 250
     MinValue: 125
-    Description: Throughput of new data volumes.
+    MaxValue: 2000
+    Description: Throughput of new data volumes, at most a quarter of their IOPS.
 
 Conditions:
   IsEcs: !Equals [!Ref Runtime, ecs]
@@ -98,6 +101,7 @@ Resources:
               RELEASES=${Releases}
               ARCHIVE=${Archive}
               SECRET=${Secret}
+              SETTINGS_SECRET=${Settings}
               VOLUME_GIB=${VolumeGiB}
               VOLUME_IOPS=${VolumeIops}
               VOLUME_MIB_PER_SECOND=${VolumeMiBPerSecond}
@@ -117,6 +121,7 @@ Resources:
             - Releases: {Fn::ImportValue: !Sub "${ClusterName}-releases"}
               Archive: {Fn::ImportValue: !Sub "${ClusterName}-archive"}
               Secret: {Fn::ImportValue: !Sub "${ClusterName}-secret"}
+              Settings: {Fn::ImportValue: !Sub "${ClusterName}-settings"}
 
   # No DesiredCapacity, so that an update of the stack does not undo scaling. No UpdatePolicy either: a changed template
   # applies to new instances, and an instance refresh replaces the others.

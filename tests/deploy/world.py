@@ -164,10 +164,10 @@ class World(contextlib.ExitStack):
         parameters = ["GitHubRepository=example/klamm", *parameters]
         return self.script("cluster", "create", CLUSTER, FIRST_VERSION, *parameters, caller=OPERATOR)
 
-    def apply_stacks(self, runtime):
+    def apply_stacks(self, runtime, **parameters):
         """Has the result of `create_stacks` with a sixth of its calls."""
         given = {"ClusterName": CLUSTER, "Runtime": runtime, "GitHubRepository": "example/klamm"}
-        given |= {"S3PrefixList": "pl-0b", "Version": f"/klamm/{CLUSTER}/version"}
+        given |= {"S3PrefixList": "pl-0b", "Version": f"/klamm/{CLUSTER}/version"} | parameters
         self.cloud.parameters[given["Version"]] = FIRST_VERSION
         self.set_settings()
         for name in [
@@ -217,9 +217,9 @@ class World(contextlib.ExitStack):
 
         self.wait_until(f"{[machine.id for machine in machines]} are {state}", is_reached)
 
-    def start_cluster(self, runtime="ec2"):
+    def start_cluster(self, runtime="ec2", **parameters):
         """Creates the stacks and three brokers, and writes `RECORDS`."""
-        self.apply_stacks(runtime)
+        self.apply_stacks(runtime, **parameters)
         machines = [self.launch(zone) for zone in "abc"]
         self.wait_for_state("InService", *machines)
         self.write_records(machines[0])
@@ -236,7 +236,7 @@ class World(contextlib.ExitStack):
         return machine
 
     def scale_in(self, machine):
-        self.group(machine.group.zone[-1]).desired -= 1
+        self.group(machine.group.name[-1]).desired -= 1
         machine.terminate()
 
     # The brokers

@@ -94,6 +94,19 @@ def vanished_instances_come_back_one_by_one_while_a_zone_grows():
         world.check_cluster(*new)
 
 
+def two_groups_share_a_zone_and_keep_their_own_volumes():
+    with World() as world:
+        first, second = world.cloud.zones[:2]
+        a, b, c = world.start_cluster(ZoneA=first, ZoneB=second, ZoneC=first)
+        volume = c.volume()
+        assert volume.zone == a.volume().zone == first
+        c.terminate()
+        new = world.launch("c")
+        world.wait_for_state("InService", new)
+        assert new.volume() is volume and "klamm:state" not in volume.tags
+        world.check_cluster(a, b, new)
+
+
 def a_drain_that_cannot_finish_keeps_its_instance():
     with World() as world:
         a, b, c = world.start_cluster()
@@ -174,7 +187,7 @@ def _by_zone(world):
 
 def _has_data(world, metric, machine):
     """Whether the machine's stack has an alarm on the metric, and that alarm has received data."""
-    stack = world.cloud.stacks[f"klamm-{CLUSTER}-zone-{machine.group.zone[-1]}"]
+    stack = world.cloud.stacks[f"klamm-{CLUSTER}-zone-{machine.group.name[-1]}"]
     (alarm,) = [each for each in stack.of_type("CloudWatch::Alarm").values() if each["MetricName"] == metric]
     dimensions = [{"Name": each["Name"], "Value": machine.group.name} for each in alarm["Dimensions"]]
     wanted = (alarm["Namespace"], metric, dimensions)

@@ -43,7 +43,7 @@ BROKEN_RULES = [
     ("policies_are_resources", "access", "ManagedPolicyArns: [", "ManagedPolicyArns: [AdministratorAccess, "),
     ("actions_have_no_wildcard", "access", "Action: ec2:DeleteVolume", "Action: ec2:*"),
     ("actions_have_no_wildcard", "archive", "s3:ListBucket,", "s3:List*,"),
-    ("resources_are_named", "access", "Resource: !Ref Secret", 'Resource: "*"'),
+    ("resources_are_named", "access", "Resource: [!Ref Secret, !Ref Settings]", 'Resource: "*"'),
     ("resources_are_named", "access", "ec2:DescribeVolumes,", "ec2:TerminateInstances,"),
     ("volumes_are_limited_by_tags", "access", "StringEquals: {aws:RequestTag", "StringLike: {aws:RequestTag"),
     ("the_archive_is_limited_to_its_prefix", "archive", "/klamm/*", "/*"),

@@ -24,7 +24,9 @@ def a_roll_updates_one_broker_at_a_time():
         for machine in machines:
             machine.configure(STOP_WAIT_SECONDS=600)
 
-        world.set_settings("num.partitions=7")
+        # Too large for the parameter, over which it wins.
+        world.set_settings("num.partitions=5")
+        world.cloud.secrets[f"klamm/{CLUSTER}/settings"] = "# A line of a certificate\n" * 2000 + "num.partitions=7"
         # Left by an instance that vanished long ago.
         world.cloud.parameters[f"/klamm/{CLUSTER}/stopping"] = "1000 i-0"
         output = world.script("roll", CLUSTER, NEW, "--accept-pause")
@@ -97,6 +99,7 @@ def ecs_hosts_drain_and_pass_on_their_volumes():
 def a_change_of_the_stacks_keeps_parameters_and_the_rolled_version():
     with World() as world:
         assert "bootstrap address: klamm-orders-network-bootstrap" in world.create_stacks("Runtime=ecs", "VolumeGiB=20")
+        world.publish(NEW)
         world.cloud.parameters[VERSION] = NEW
         world.script("cluster", "change", CLUSTER, "VolumeIops=4000", caller=OPERATOR)
         for zone in "abc":

@@ -3,6 +3,7 @@
 import base64
 import dataclasses
 import itertools
+import platform
 import re
 import secrets
 import shutil
@@ -14,6 +15,8 @@ from .template import REGION, Stack, arn
 # May do everything, like the person who creates a cluster.
 OPERATOR = "operator"
 PIPELINE = "pipeline"
+# The default instance type and image have this machine's architecture, because the host script asks `uname`.
+OWN, FOREIGN = ("arm64", "x86_64") if platform.machine() == "aarch64" else ("x86_64", "arm64")
 
 
 class Refused(Exception):
@@ -58,6 +61,10 @@ class Cloud:
         self.metrics, self.images = [], []
         self.service = None
         self.secret = secrets.token_hex(32)
+        # The other secrets, by their names.
+        self.secrets = {}
+        # The zones that offer every instance type.
+        self.zones = [REGION + letter for letter in "abc"]
         # Calls that fail once each, as (service, action).
         self.failures = []
         self._change_sets = {}
@@ -109,7 +116,8 @@ class Cloud:
             raise Refused("ValidationError", f"Stack with id {name} does not exist")
         stack = self.stacks[name]
         outputs = [{"OutputKey": key, "OutputValue": value} for key, value in stack.outputs.items()]
-        return {"Stacks": [{"StackName": name, "StackStatus": stack.status, "Outputs": outputs}]}
+        given = [{"ParameterKey": key, "ParameterValue": value} for key, value in stack.given.items()]
+        return {"Stacks": [{"StackName": name, "StackStatus": stack.status, "Outputs": outputs, "Parameters": given}]}
 
     def cloudformation_get_template_summary(self, need, request):
         need()
@@ -150,7 +158,8 @@ class Cloud:
         for properties in stack.of_type("AutoScaling::AutoScalingGroup").values():
             name = properties["AutoScalingGroupName"]
             template = stack.resources[properties["LaunchTemplate"]["LaunchTemplateId"]][1]["LaunchTemplateData"]
-            zone = REGION + properties["VPCZoneIdentifier"][0][-1]
+            (subnet,) = properties["VPCZoneIdentifier"]
+            zone = self.resources("EC2::Subnet")[subnet]["AvailabilityZone"]
             desired = self.groups[name].desired if name in self.groups else int(properties["MinSize"])
             self.groups[name] = Group(name, zone, properties, template["UserData"], desired)
         for properties in stack.of_type("ECS::Service").values():
@@ -185,10 +194,25 @@ class Cloud:
         lists = [{"prefixListId": key, "prefixListName": f"com.amazonaws.{REGION}.{names[key]}"} for key in names]
         return {"prefixListSet": lists}
 
+    def ec2_describe_instance_types(self, need, request):
+        need()
+        name = request["InstanceType.1"]
+        processor = {"supportedArchitectures": [FOREIGN if name == "foreign.large" else OWN]}
+        hypervisor = "xen" if name == "m4.large" else "nitro"
+        return {"instanceTypeSet": [{"hypervisor": hypervisor, "processorInfo": processor}]}
+
+    def ec2_describe_instance_type_offerings(self, need, _):
+        need()
+        return {"instanceTypeOfferingSet": [{"location": zone} for zone in self.zones]}
+
+    def ec2_describe_images(self, need, request):
+        need()
+        return {"imagesSet": [{"architecture": FOREIGN if request["ImageId.1"] == "ami-foreign" else OWN}]}
+
     def ec2_describe_instances(self, need, request):
         need()
         found = [
-            {"instancesSet": [{"instanceId": machine.id, "privateIpAddress": machine.address}]}
+            {"instancesSet": [{"instanceId": machine.id, "privateIpAddress": machine.address, "architecture": OWN}]}
             for machine in self.machines.values()
             if matches(request, machine.tags, "terminated" if machine.state == "Terminated" else "running")
         ]
@@ -293,7 +317,8 @@ class Cloud:
 
     def secretsmanager_get_secret_value(self, need, request):
         need(request["SecretId"])
-        return {"SecretString": self.secret}
+        created = self.resources("SecretsManager::Secret")[request["SecretId"]]
+        return {"SecretString": self.secrets.get(created.get("Name")) or created.get("SecretString", self.secret)}
 
     def cloudwatch_put_metric_data(self, need, request):
         need("*", {"cloudwatch:namespace": request["Namespace"]})
@@ -312,6 +337,8 @@ class Cloud:
         return {"Parameters": [{"Name": name, "Value": self.parameters[name]} for name in names]}
 
     def ssm_get_parameter(self, need, request):
+        if request["Name"].startswith("/aws/service/"):
+            return {"Parameter": {"Value": "ami-own"}}
         if not (found := self.ssm_get_parameters(need, {"Names": [request["Name"]]})["Parameters"]):
             raise Refused("ParameterNotFound", "")
         return {"Parameter": found[0]}

@@ -105,6 +105,8 @@ class Stack:
                 return self._exports[self._evaluate(name)]
             case {"Fn::Base64": text}:
                 return self._evaluate(text)
+            case {"Fn::Select": [index, {"Fn::GetAZs": ""}]}:
+                return REGION + "abc"[index]
             case {"Fn::Join": [separator, parts]}:
                 return separator.join(self._evaluate(parts))
             case {"Fn::Split": [separator, text]}:
@@ -123,5 +125,5 @@ class Stack:
                 entries = ((key, self._evaluate(value)) for key, value in node.items())
                 return {key: value for key, value in entries if value is not NO_VALUE}
             case list():
-                return [self._evaluate(item) for item in node]
+                return [item for item in map(self._evaluate, node) if item is not NO_VALUE]
         return node

@@ -11,6 +11,7 @@
 pub(crate) mod catching_up;
 mod confirming;
 mod duties;
+pub(crate) mod forced;
 pub(crate) mod internal_topics;
 pub(crate) mod load;
 mod producer_ids;
@@ -219,6 +220,24 @@ pub(crate) async fn change<T>(
         requests::await_spread(controller, last.plus(1)).await;
     }
     Ok(reply)
+}
+
+/// Waits until no other change is in progress, and the image is current. Returns the lock for changes,
+/// and the controller's epoch.
+async fn begin_change(
+    controller: &Controller,
+) -> Result<(MutexGuard<'_, ()>, LeaderEpoch), ErrorCode> {
+    let changing = controller.changing.lock().await;
+    if !controller.shard.is_controller() {
+        return Err(ErrorCode::NotController);
+    }
+    // Records of earlier controllers are applied first.
+    let epoch = controller.partition.driver().leader_epoch();
+    let end = controller.partition.driver().log_end_offset();
+    let caught_up = tokio::time::timeout(CATCH_UP_TIME, controller.applied(end)).await;
+    caught_up.map_err(|_| ErrorCode::NotController)?;
+    forced::remove_lost_brokers(controller, epoch).await?;
+    Ok((changing, epoch))
 }
 
 /// Like [`change`], for clients that create, change or delete topics. While the cluster waits for a

@@ -7,6 +7,7 @@
 
 mod alarms;
 pub(crate) mod commands;
+pub(crate) mod forcing;
 pub(crate) mod lag;
 pub(crate) mod outages;
 pub(crate) mod reports;

@@ -262,8 +262,8 @@ fn install(job: &Job, groups: &str) -> Outcome {
 
 fn long_simulation(job: &Job) -> Outcome {
     // The other tests of whole clusters have fixed seeds, and run in `simulation`.
-    let tests =
-        "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join";
+    let tests = "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join \
+                 whole::no_record_is whole::a_forced";
     let mut command = executables::target("simulation", tests);
     command.envs([
         ("KLAMM_WHOLE_SEEDS", "200"),

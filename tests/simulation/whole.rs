@@ -27,6 +27,8 @@ mod faults;
 mod forwarding;
 mod full_disk;
 mod host;
+mod lost_voters;
+mod mounts;
 mod network;
 mod observer;
 mod old_id;

@@ -63,6 +63,15 @@ enum Action {
     },
     /// Removes a broker that is empty, or lost for good. It cannot return.
     Remove(Remove),
+    /// Continues a cluster that has lost the majority of its metadata voters for good.
+    ///
+    /// Without --accept-loss, it only says what may be lost.
+    ForceElection {
+        /// Continue with the best copy of the metadata, remove all brokers that cannot be reached, and let
+        /// partitions without a majority continue with the replicas that are left
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// Evens out replicas and leaders over the brokers.
     Balance(Balance),
     /// Checks whether the cluster is healthy, or whether a broker may stop now.
@@ -177,6 +186,16 @@ impl Operate {
                 printer.say(&state, &sentence)
             }
             Action::Remove(remove) => remove.run(admin, printer),
+            Action::ForceElection { accept_loss } => {
+                let path = format!("/cluster/election?accept_loss={accept_loss}");
+                let status = admin.operate(Method::POST, &path, "")?;
+                if !accept_loss {
+                    note(
+                        "no election is needed: neither the metadata nor a partition has lost its majority for good",
+                    );
+                }
+                show::status(printer, &status)
+            }
             Action::Balance(balance) => balance.run(admin, printer),
             Action::Health(health) => health.run(admin, printer),
             Action::Version { finalize } => {

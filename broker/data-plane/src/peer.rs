@@ -567,7 +567,7 @@ impl Peers {
     /// for good, [`removed`](Self::removed) returns the reason.
     pub fn note_refusal(&self, error: &LinkError) {
         if let LinkError::Refused(refused) = error
-            && refused.cause == Cause::Removal
+            && refused.is_final()
         {
             self.unregistered.note(&refused.reason);
         }

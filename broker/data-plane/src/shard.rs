@@ -23,6 +23,7 @@ pub mod leaders;
 pub mod leadership;
 pub mod log_starts;
 pub mod lost_cluster;
+mod metadata_log;
 mod ticks;
 pub mod topics;
 
@@ -69,6 +70,8 @@ use crate::tasks;
 /// The state of one data plane thread. See the [module](self).
 pub struct Shard {
     metadata: Rc<Partition>,
+    /// The metadata below this offset was committed before its replica was started.
+    metadata_known: Cell<Offset>,
     /// The clock that everything on this thread uses.
     pub clock: Clock,
     /// The ID of this broker.
@@ -143,6 +146,7 @@ impl Shard {
     /// [`publish`](Self::publish).
     pub fn new(parts: ShardParts) -> Self {
         Self {
+            metadata_known: Cell::new(metadata_log::checkpointed(&parts.log_dirs, &parts.metadata)),
             clock: parts.clock,
             node_id: parts.peers.own().broker,
             partitions_affordable: parts.partitions_affordable,

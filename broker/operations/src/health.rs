@@ -128,7 +128,7 @@ fn no_controller(cluster: &Cluster<'_>) -> Option<Reason> {
     let away: Vec<_> = away.copied().collect();
     let text = match 2 * away.len() >= voters.len() {
         true => format!(
-            "the metadata cannot change, because only {} of {} can be reached: start {}",
+            "the metadata cannot change, because only {} of {} can be reached: start {}; only if they are lost for good, use `klamm cluster force-election`",
             voters.len() - away.len(),
             count(voters.len(), "voter"),
             words::brokers(&away),
@@ -145,7 +145,14 @@ fn leaderless(cluster: &Cluster<'_>) -> Option<Reason> {
     let holders = partitions.iter().flat_map(|one| one.image.broker_ids());
     let away = holders.filter(|id| !cluster.is_reached(*id) && cluster.brokers.contains_key(id));
     let away = Vec::from_iter(away.collect::<BTreeSet<_>>());
+    let has_removed = partitions
+        .iter()
+        .flat_map(|one| one.image.broker_ids())
+        .any(|id| !cluster.brokers.contains_key(&id));
     let advice = match away.is_empty() {
+        true if has_removed => {
+            "their replicas were on removed brokers, see `klamm cluster force-election`".to_owned()
+        }
         true => "if that lasts, the logs of their brokers say why".to_owned(),
         false => format!("start {}", words::brokers(&away)),
     };

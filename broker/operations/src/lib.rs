@@ -18,6 +18,7 @@
 
 mod cluster;
 mod command;
+mod forcing;
 mod health;
 mod plan;
 mod progress;
@@ -31,6 +32,7 @@ mod tests;
 pub mod words;
 
 pub use command::{Command, Decided, Removal};
+pub use forcing::{ForcedElection, MetadataCopy};
 pub use health::outages;
 pub use plan::Goal;
 pub use query::{Query, removed_broker};

@@ -1,6 +1,7 @@
 //! Applies an unclean election to the log that a replica finds on its disk.
 
-use klamm_model::Offset;
+use klamm_model::raft::MetaKind;
+use klamm_model::{Offset, Term};
 use klamm_replication::{Forced, LogFate, Members, ReplicaId, UncleanElection};
 use klamm_storage::Log;
 
@@ -37,18 +38,51 @@ pub fn settle(
             lost_from: end_of_common(log, election),
         }),
         LogFate::ContinueAlone => {
-            if log.synced_index() < log.last_index() {
-                log.sync()?;
-            }
-            let Forced { hard_state, metas } = past.continue_alone(own, election);
-            log.save_hard_state(hard_state)?;
-            for meta in &metas {
-                log.append_meta(meta)?;
-            }
-            log.sync_journal()?;
+            journal(log, past.continue_alone(own, election))?;
             Ok(Settled::GoesOnAlone)
         }
     }
+}
+
+/// The terms that a forced election skips: the lost voters may have elected leaders meanwhile.
+const TERMS_SKIPPED: u64 = 1_000;
+
+/// Makes a replica the only voter of its group, without an order in the metadata. For the metadata's own
+/// group. Call it like [`settle`].
+///
+/// # Errors
+/// The journal cannot be written.
+pub fn force(log: &mut Log, own: ReplicaId, learners: Vec<ReplicaId>) -> Result<(), OpenError> {
+    let mut past = restored(log, Members::default())?;
+    let members = Members::of_voters([own]).with_learners(learners);
+    let members = members.after_unclean_elections(past.unclean_elections() + 1);
+    let term = Term::new(past.hard_state.term.get() + TERMS_SKIPPED);
+    journal(log, past.continue_with(members, term))
+}
+
+/// Whether no records follow the configuration that the last unclean election began with.
+pub fn is_just_forced(log: &Log) -> bool {
+    let (mut elections, mut forced_at) = (0, None);
+    for meta in log.metas() {
+        if let MetaKind::Membership(bytes) = &meta.kind
+            && let Ok(members) = Members::decode(bytes)
+            && members.unclean_elections > elections
+        {
+            (elections, forced_at) = (members.unclean_elections, Some(meta.at_offset));
+        }
+    }
+    forced_at == Some(log.log_end_offset())
+}
+
+fn journal(log: &mut Log, Forced { hard_state, metas }: Forced) -> Result<(), OpenError> {
+    if log.synced_index() < log.last_index() {
+        log.sync()?;
+    }
+    log.save_hard_state(hard_state)?;
+    for meta in &metas {
+        log.append_meta(meta)?;
+    }
+    Ok(log.sync_journal()?)
 }
 
 /// The offset up to which a log can agree with the survivor's, found by comparing leader epochs as

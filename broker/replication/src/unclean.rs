@@ -98,13 +98,19 @@ impl Restored {
     /// the returned records became durable, this can be repeated, as long as no replica was created
     /// since.
     pub fn continue_alone(&mut self, own: ReplicaId, election: &UncleanElection) -> Forced {
-        let term = Term::new(self.hard_state.term.get() + 1).max(election.term);
+        let members = Members::of_voters([own]).after_unclean_elections(election.number);
+        self.continue_with(members, election.term)
+    }
+
+    /// Like [`continue_alone`](Self::continue_alone), for the only voter of `members`, in `term` or a
+    /// later one.
+    pub fn continue_with(&mut self, members: Members, term: Term) -> Forced {
+        let term = Term::new(self.hard_state.term.get() + 1).max(term);
         self.hard_state = HardState {
             term,
-            vote: own.get(),
+            vote: members.voters[0].get(),
             ..self.hard_state
         };
-        let members = Members::of_voters([own]).after_unclean_elections(election.number);
         let noop = self.end_with(term, MetaKind::Noop);
         self.terms.push((term, noop.index));
         let configuration = self.end_with(term, MetaKind::Membership(members.encode()));

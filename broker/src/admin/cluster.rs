@@ -15,7 +15,7 @@ use super::Subject;
 use super::entrance::Client;
 use super::route::NoRoute;
 use super::routes::{Answer, Body, JSON, answer};
-use crate::operations::commands;
+use crate::operations::{commands, forcing};
 
 /// The description of these requests.
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
@@ -40,6 +40,7 @@ pub(super) enum ClusterRoute<'a> {
     Finalize,
     Reassign,
     Cancel,
+    ForceElection,
 }
 
 impl<'a> ClusterRoute<'a> {
@@ -65,6 +66,7 @@ impl<'a> ClusterRoute<'a> {
             ("GET", ["", "reassignments"]) => Self::Reassignments,
             ("POST", ["", "reassignments"]) => Self::Reassign,
             ("DELETE", ["", "reassignments"]) => Self::Cancel,
+            ("POST", ["", "election"]) => Self::ForceElection,
             (_, segments) => return Err(no_route(segments)),
         })
     }
@@ -86,6 +88,7 @@ impl<'a> ClusterRoute<'a> {
             Self::Finalize => "POST /cluster/version",
             Self::Reassign => "POST /cluster/reassignments",
             Self::Cancel => "DELETE /cluster/reassignments",
+            Self::ForceElection => "POST /cluster/election",
         }
     }
 
@@ -100,6 +103,7 @@ fn no_route(segments: &[&str]) -> NoRoute {
         [""] | ["", "brokers" | "health"] => "GET, HEAD",
         ["", "brokers", _] => "GET, HEAD, DELETE",
         ["", "brokers", _, "duty"] => "PUT",
+        ["", "election"] => "POST",
         ["", "version"] => "GET, HEAD, POST",
         ["", "balance" | "reassignments"] => "GET, HEAD, POST, DELETE",
         _ => return NoRoute::Path,
@@ -169,6 +173,13 @@ async fn respond(
     let responded = subject.questions.ask(move |broker| async move {
         match request {
             Request::Query(query) => broker.operations.answer(query).await,
+            Request::ForceElection { accepts_loss } => {
+                let response = forcing::force_election(&broker.operations, accepts_loss).await;
+                if response.verdict == Verdict::Done && accepts_loss {
+                    client.report_change(&broker, "forced election".to_owned());
+                }
+                response
+            }
             Request::Command(command) => {
                 let change = summary(&command);
                 let response = commands::submit(&broker.operations, command).await;
@@ -195,6 +206,9 @@ enum Request {
     Query(Query),
     /// In the form that `Command::parse` reads.
     Command(Value),
+    ForceElection {
+        accepts_loss: bool,
+    },
 }
 
 impl Request {
@@ -237,6 +251,12 @@ impl Request {
             ClusterRoute::StopBalancing => Self::command("stop_balancing", [], body)?,
             ClusterRoute::Finalize => Self::command("finalize", [], body)?,
             ClusterRoute::Reassign => Self::command("reassign", [], body)?,
+            ClusterRoute::ForceElection if !body.trim_ascii().is_empty() => {
+                return Err(malformed("this request has no body"));
+            }
+            ClusterRoute::ForceElection => Self::ForceElection {
+                accepts_loss: parameters.flag("accept_loss")?,
+            },
             ClusterRoute::Cancel => {
                 let topic = parameters.text("topic");
                 Self::command("cancel", topic.map(|name| ("topic", name.into())), body)?

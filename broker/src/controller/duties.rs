@@ -9,7 +9,7 @@ use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Members, ReplicaId};
 
-use super::Controller;
+use super::{Controller, begin_change, forced};
 
 /// How often to check the voters, if nothing happens in the meantime.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -18,6 +18,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(crate) async fn perform_duties(controller: Rc<Controller>) {
     loop {
         if controller.shard.is_controller() {
+            if forced::is_unfinished(&controller) {
+                // A failure is retried in the next round.
+                begin_change(&controller).await.ok();
+            }
             keep_quorum(&controller);
         }
         controller.shard.peers.wait_for_change(PAUSE).await;
@@ -31,7 +35,7 @@ fn keep_quorum(controller: &Rc<Controller>) {
     let partition = controller.shard.metadata();
     let wanted = {
         let driver = partition.driver();
-        if !driver.can_change_members() {
+        if !driver.can_change_members() || forced::is_unfinished(controller) {
             return;
         }
         let (image, alive) = (controller.shard.image(), controller.shard.peers.alive());

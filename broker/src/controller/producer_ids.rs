@@ -1,10 +1,12 @@
 //! Assigns producer ids. They come from the controller in blocks, so that no id is assigned twice,
-//! even after a crash.
+//! even after a crash. While there can be no controller, a broker takes a random block far above those.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 
+use klamm_data_plane::entropy;
+use klamm_data_plane::shard::lost_cluster;
 use klamm_model::{ProducerId, Timestamp};
 use tokio::sync::Mutex;
 
@@ -37,7 +39,13 @@ impl ProducerIds {
         if self.failures.get() > failures {
             return None;
         }
-        match requests::take_producer_ids(controller).await {
+        let shard = &controller.shard;
+        let is_cut_off = || !shard.reaches_metadata_majority() && !lost_cluster::is_awaited(shard);
+        let block = match controller.can_be_asked() || !is_cut_off() {
+            true => requests::take_producer_ids(controller).await,
+            false => None,
+        };
+        match block.or_else(|| is_cut_off().then(|| random_block(entropy::seed()))) {
             Some(block) => drop(self.rest.replace(block)),
             None => self.failures.set(failures + 1),
         }
@@ -47,6 +55,17 @@ impl ProducerIds {
     fn take(&self) -> Option<ProducerId> {
         self.rest.borrow_mut().next().map(ProducerId)
     }
+}
+
+/// The ids that are skipped if changes of the metadata are lost. These cannot have assigned more.
+pub(crate) const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
+
+/// One of the 2^52 blocks in the upper half of all ids, which no controller reaches. Among ten thousand
+/// such blocks, two are the same with a chance of one in 90 million.
+fn random_block(random: u64) -> Range<i64> {
+    const IDS: i64 = 1 << 10;
+    let start = (1 << 62) + (random >> 12) as i64 * IDS;
+    start..start + (IDS - 1)
 }
 
 /// The first producer id of a cluster that starts in place of a lost one. Producers of the lost

@@ -119,7 +119,9 @@ fn condition(readiness: Result<(), Unhealthy>) -> Condition {
             | Unhealthy::FoundLostCluster
             | Unhealthy::SeeksLostCluster,
         ) => Condition::Starting,
-        Err(Unhealthy::OpensReplicas | Unhealthy::CatchingUp) => Condition::CatchingUp,
+        Err(Unhealthy::LacksController | Unhealthy::OpensReplicas | Unhealthy::CatchingUp) => {
+            Condition::CatchingUp
+        }
         Err(Unhealthy::Stopping) => Condition::Stopping,
         Err(Unhealthy::DiskFull) => Condition::DiskFull,
         Err(Unhealthy::DiskFailed) => Condition::DiskFailed,

@@ -47,13 +47,27 @@ pub(super) async fn greet_seeds(
     asking.join_all().await
 }
 
-/// Finds a seed broker that refuses this one, or that runs with a copy of this one's data. Returns
-/// its address and the reason. For a broker that has data already.
-pub(super) async fn refusing_seed(shard: &Rc<Shard>) -> Option<(Address, String)> {
+/// Finds a seed broker that refuses this one or runs with a copy of this one's data, or any known broker
+/// that says that this one was removed. Returns its address and the reason. For a broker that has data
+/// already.
+///
+/// Voters that a forced election has given up could elect a controller among themselves, so they must not
+/// serve before they have asked the others.
+pub(super) async fn refusing_broker(
+    shard: &Rc<Shard>,
+    known: &[Address],
+) -> Option<(Address, String)> {
     let config = shard.config();
     let cluster = config.cluster.as_ref()?;
     let greeting = shard.peers.greeting(Purpose::Requests, None);
-    let answers = greet_seeds(&cluster.seeds, &greeting, shard.peers.encryption()).await;
+    let greet = |addresses| greet_seeds(addresses, &greeting, shard.peers.encryption());
+    let known = known.iter().map(|one| (one.host.clone(), one.port));
+    let known: Vec<_> = known.filter(|one| !cluster.seeds.contains(one)).collect();
+    let (mut answers, others) = tokio::join!(biased; greet(&cluster.seeds), greet(&known));
+    // Another cluster may have taken over an old address.
+    answers.extend(others.into_iter().filter(
+        |(_, answer)| matches!(answer, Err(LinkError::Refused(refused)) if refused.is_final()),
+    ));
     answers
         .into_iter()
         .find_map(|(address, answer)| match answer {

@@ -26,13 +26,7 @@ use super::listeners::{Bound, PeerPort};
 use super::start::{self, SharedWithAdmin};
 use super::{BACKGROUND_THREADS_MAX, Outside, ServeError, Threads, become_ready, begin_serving};
 use crate::broker::{Broker, follow};
-use crate::operations::commands;
-
-const NOTHING_OUTSIDE: Outside = Outside {
-    open_bucket: |_| Box::pin(std::future::pending()),
-    get: |_, _| Box::pin(std::future::pending()),
-    replay: |_, _| Err("a simulation starts no processes".to_owned()),
-};
+use crate::operations::{commands, forcing};
 
 /// A running broker, as a simulation observes and operates it.
 #[derive(Clone)]
@@ -93,6 +87,11 @@ impl SimulatedBroker {
     /// Carries out a command of `klamm cluster`, as the admin port does.
     pub async fn operate(&self, command: Value) -> Response {
         commands::submit(&self.0.operations, command).await
+    }
+
+    /// Carries out `klamm cluster force-election --accept-loss`.
+    pub async fn force_election(&self) -> Response {
+        forcing::force_election(&self.0.operations, true).await
     }
 
     /// What this broker knows about the cluster.

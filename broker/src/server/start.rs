@@ -365,8 +365,50 @@ async fn join_cluster(broker: &Broker, owner: &Owner) -> Result<(), ServeError> 
     Ok(())
 }
 
-async fn register(controller: &Rc<Controller>, owner: &Owner) -> Result<(), ServeError> {
-    let shard = &controller.shard;
+/// How long a broker waits for a majority of the voters before it serves without a controller. Brokers
+/// that start together find each other in this time.
+const CONTROLLER_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Returns when the broker should serve with the metadata that it has: no controller can be elected, and
+/// the cluster knows this broker with these disks.
+async fn do_without_controller(shard: &Shard) {
+    tokio::time::sleep(CONTROLLER_PATIENCE).await;
+    let is_present = |disk: &_| {
+        shard
+            .log_dirs
+            .iter()
+            .any(|dir| dir.identity().directory_id == *disk)
+    };
+    let is_known = || {
+        let image = shard.image();
+        image
+            .broker(shard.node_id)
+            .is_some_and(|own| own.disks.iter().all(is_present))
+    };
+    while shard.reaches_metadata_majority() || !is_known() {
+        tokio::time::sleep(PAUSE).await;
+    }
+    tracing::warn!(
+        "serving with the metadata on this disk, because a majority of its voters cannot be reached: \
+         `klamm cluster status` says what to do"
+    );
+    shard.hosting.set_unregistered(true);
+}
+
+/// Registers a broker that serves without a controller, once there is one.
+pub(super) async fn register_late(broker: &Broker, health: &Health) -> Result<(), ServeError> {
+    let hosting = &broker.shard.hosting;
+    if hosting.is_unregistered() {
+        health.enter(Phase::LacksController);
+        register(broker).await?;
+        hosting.set_unregistered(false);
+        hosting::open_missing(&broker.shard).await;
+    }
+    Ok(())
+}
+
+async fn register(broker: &Broker) -> Result<(), ServeError> {
+    let (controller, shard) = (&broker.controller, &broker.shard);
     let request = Request::Register(registration(shard));
     let mut reported = None;
     while let Err(refused) = controller::requests::ask(controller, request.clone()).await {

@@ -79,7 +79,7 @@ fn close(shard: &Shard, partitions: &[Rc<Partition>]) -> Result<(), ServeError> 
     if opening::close_all(partitions) {
         let checkpoints: Vec<_> = partitions
             .iter()
-            .map(|partition| (partition.id().clone(), checkpoints::of(partition)))
+            .map(|partition| (partition.id().clone(), checkpoints::of(shard, partition)))
             .collect();
         shard.log_dirs.close(&checkpoints)?;
         tracing::info!("stopped cleanly");

@@ -38,9 +38,21 @@ pub struct Hosting {
     replacing: RefCell<BTreeSet<TopicPartition>>,
     /// Whether some partitions could not be opened.
     unopened: Cell<bool>,
+    is_unregistered: Cell<bool>,
 }
 
 impl Hosting {
+    /// Sets whether the broker serves although no controller has registered it. Its metadata may be
+    /// older than its logs then. So it creates no log: a deleted partition would come back empty.
+    pub fn set_unregistered(&self, is_unregistered: bool) {
+        self.is_unregistered.set(is_unregistered);
+    }
+
+    /// Whether the broker serves although no controller has registered it.
+    pub fn is_unregistered(&self) -> bool {
+        self.is_unregistered.get()
+    }
+
     /// Prevents others from opening partitions while the guard is held.
     pub async fn lock(&self) -> MutexGuard<'_, ()> {
         self.opening.lock().await
@@ -98,8 +110,16 @@ pub async fn open_new(
         MetadataRecord::Partition { topic, index, .. } => Some((*topic, *index)),
         _ => None,
     });
-    let wanted = wanted(shard, image, new);
+    open(shard, wanted(shard, image, new)).await
+}
+
+/// Opens partitions. Those that cannot be opened are retried later.
+pub async fn open(shard: &Shard, mut wanted: Vec<Wanted>) -> Vec<Rc<Partition>> {
     let count = wanted.len();
+    if shard.hosting.is_unregistered.get() {
+        let present = BTreeSet::from_iter(shard.log_dirs.partitions());
+        wanted.retain(|one| present.contains(&(one.id.clone(), one.topic_id)));
+    }
     let opened = shard.opener(&shard.config()).open(wanted).await;
     shard.hosting.note_unopened(count - opened.len());
     opened
@@ -111,9 +131,8 @@ pub async fn open_missing(shard: &Rc<Shard>) -> bool {
     let _unchanged = shard.hosting.lock().await;
     let wanted = missing(shard);
     let count = wanted.len();
-    let opened = shard.opener(&shard.config()).open(wanted).await;
+    let opened = open(shard, wanted).await;
     let unopened = count - opened.len();
-    shard.hosting.note_unopened(unopened);
     for partition in opened {
         tracing::info!(partition = %partition.id(), "partition opened");
         shard.host(partition);

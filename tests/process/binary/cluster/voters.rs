@@ -52,3 +52,81 @@ fn a_follower_replaces_a_voter_that_does_not_return() {
         "returned brokers do not vote"
     );
 }
+
+#[test]
+fn brokers_that_lack_deleted_changes_read_a_snapshot() {
+    let mut cluster = Cluster::start_three_of_four_with(OFTEN);
+    cluster.create_topic("deleted", 1);
+    cluster.create_topic("t", 1);
+    cluster.stop(2);
+    cluster.out(0, "topic delete deleted");
+    cluster.create_topic("later", 1);
+    for at in [0, 1, 0, 1] {
+        let mut client = cluster.client(at);
+        eventually("there is a controller", || {
+            (client.alter(2, "t", "segment.ms", Some("999999")) == 0).then_some(())
+        });
+        churn(&mut client, "t", &cluster.slots[at].dir.data());
+    }
+    for at in [2, 3] {
+        cluster.start_one(at);
+        let exists = |topic| metadata(&mut cluster.client(at), topic).topics[0].error_code == 0;
+        assert_eq!(["deleted", "t", "later"].map(exists), [false, true, true]);
+    }
+    // The returned broker votes again.
+    cluster.await_health(2);
+    cluster.kill(0);
+    eventually("the metadata can change", || {
+        let answer = cluster.client(2).try_call(5, &lone_topic("after"));
+        (answer.ok()?.topics[0].error_code == 0).then_some(())
+    });
+}
+
+#[test]
+fn one_command_continues_a_cluster_that_has_lost_two_of_three_voters() {
+    let mut cluster = Cluster::start();
+    cluster.create_topic("t", 1);
+    cluster.create_topic_on("own", &[2]);
+    let mut producer = Follower::new(&cluster, "t");
+    (0..5).for_each(|_| producer.produce());
+    drop(producer);
+    cluster.assert_replicas_equal("t", 0);
+    cluster.kill(0);
+    cluster.kill(1);
+
+    // The survivor serves what it can, also after a restart.
+    cluster.stop(2);
+    let process = Process::start(cluster.command(2, &[]));
+    process.says("listening: ");
+    cluster.slots[2].broker = Some(Broker::that_runs(process, cluster.slots[2].client_port));
+    Follower::new(&cluster, "own").produce();
+    let status = cluster.out(2, "cluster status");
+    assert!(
+        status.contains("`klamm cluster force-election`"),
+        "{status}"
+    );
+    let losses = [
+        "would be removed for good",
+        "may lose the last acknowledged records (t-0)",
+        "--accept-loss",
+    ];
+    cluster.run(2, "cluster force-election").refused(1, &losses);
+    assert!(cluster.json(2, "cluster status")["controller"].is_null());
+
+    cluster.out(2, "cluster force-election --accept-loss");
+    assert_eq!(cluster.values("t", 0), numbers(5));
+    cluster.broker(2).says("is ready");
+    assert_eq!(
+        cluster.any_client().call(5, &lone_topic("after")).topics[0].error_code,
+        0
+    );
+    for old in 0..2 {
+        is_rejected(
+            cluster.command(old, &[]),
+            &["has been removed from the cluster"],
+        );
+    }
+    cluster.stop(2);
+    cluster.start_one(2);
+    assert_eq!(cluster.values("own", 0), numbers(1));
+}

@@ -159,6 +159,11 @@ pub(crate) enum Cause {
 }
 
 impl Refused {
+    /// Whether the rejected broker does not belong to the cluster, so that retrying is pointless.
+    pub fn is_final(&self) -> bool {
+        self.cause == Cause::Removal
+    }
+
     /// A refusal that may not last, so the broker can try again.
     pub fn because(reason: impl Into<String>) -> Self {
         Self {

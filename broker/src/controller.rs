@@ -17,6 +17,7 @@ pub(crate) mod load;
 mod producer_ids;
 pub(crate) mod removal;
 pub(crate) mod requests;
+pub(crate) mod snapshots;
 pub(crate) mod unclean;
 pub(crate) mod warnings;
 
@@ -38,8 +39,9 @@ use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
 use tokio::sync::{Mutex, Notify};
 
-use self::load::{Changes, read_changes};
+use self::load::{Changes, read_changes, read_snapshot};
 use self::producer_ids::ProducerIds;
+use self::snapshots::Snapshots;
 
 pub(crate) use self::duties::perform_duties;
 pub use self::load::LoadError;
@@ -60,6 +62,7 @@ pub(crate) struct Controller {
     leaving: RefCell<Vec<BrokerId>>,
     /// The first record that the image does not hold yet.
     applied: Cell<Offset>,
+    snapshots: Snapshots,
     /// Notified when `applied` has moved.
     advanced: Notify,
     /// Notified when the partition's high watermark has moved.
@@ -91,7 +94,8 @@ impl Controller {
         Self {
             started: shard.clock.now(),
             shard,
-            applied: Cell::new(log_start),
+            applied: Cell::new(Offset::ZERO),
+            snapshots: Snapshots::default(),
             partition,
             ids: RefCell::new(TopicIds::new(seed)),
             producer_ids: ProducerIds::default(),
@@ -112,16 +116,16 @@ impl Controller {
 
     /// Reads the next committed records that are not applied yet, if there are any.
     pub(crate) fn next_changes(&self) -> Result<Option<Changes>, LoadError> {
-        let end = self.partition.driver().high_watermark();
-        match self.applied.get() < end {
-            true => read_changes(&self.partition, self.applied.get(), end).map(Some),
-            false => Ok(None),
+        let (applied, end) = (self.applied.get(), self.shard.metadata_end());
+        if applied < self.partition.driver().log_start_offset() {
+            return read_snapshot(&self.partition, end, &self.shard.image());
         }
     }
 
     /// Skips these changes in [`next_changes`](Self::next_changes): they are about to be applied.
     pub(crate) fn note_read(&self, changes: &Changes) {
         self.applied.set(changes.next_offset);
+        self.snapshots.note_read(changes);
     }
 
     /// Wakes the tasks that wait until the image holds these changes.

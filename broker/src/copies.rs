@@ -16,17 +16,18 @@ use std::time::Duration;
 
 use klamm_data_plane::background;
 use klamm_data_plane::partition::Partition;
+use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::wire::Purpose;
 use klamm_data_plane::peer::{Address, Group, socket};
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
-use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_model::TopicPartition;
 use klamm_replication::ReplicaId;
 use klamm_storage::{CopyError, LogCopy};
 use tokio::sync::{Semaphore, oneshot};
 
 use self::bulk::{Pull, PullError, Source, pull};
+use crate::controller::snapshots;
 
 /// Limit for large copies that are received at the same time, and for small ones.
 const COPIES_MAX: usize = 2;
@@ -70,12 +71,6 @@ impl Copies {
     /// Starts to copy the log of the replica `from` for a partition on this broker, unless a copy
     /// is in progress.
     pub(crate) fn begin(self: &Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
-        if partition.id().topic.as_str() == METADATA_TOPIC {
-            tracing::error!(
-                "another broker says that this one needs a copy of the metadata log, which is not supported"
-            );
-            return;
-        }
         let mut in_progress = self.in_progress.borrow_mut();
         if !in_progress.contains_key(partition.id()) {
             in_progress.insert(partition.id().clone(), (partition.group(), Arc::default()));
@@ -86,12 +81,21 @@ impl Copies {
     /// The bytes that have arrived of each copy in progress.
     pub(crate) fn progress(&self) -> BTreeMap<Group, u64> {
         let in_progress = self.in_progress.borrow();
-        let copies = in_progress.values();
+        let copies = in_progress
+            .values()
+            .filter(|(group, _)| *group != METADATA_GROUP);
         let copies = copies.map(|(group, bytes)| (*group, bytes.load(Ordering::Relaxed)));
         copies.collect()
     }
 
     async fn copy(self: Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
+        if partition.group() == METADATA_GROUP {
+            if let Some(controller) = partition.broker_of(from) {
+                snapshots::skip_to_start_of(&self.shard, controller).await;
+            }
+            self.in_progress.borrow_mut().remove(partition.id());
+            return;
+        }
         // Only the source knows the size.
         let slot = self.small_slots.acquire().await;
         let mut copied = self.take_copy(&partition, from, SMALL_BYTES).await;

@@ -7,7 +7,7 @@ pub(crate) mod replicas;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_archive::worker;
+use klamm_archive::{Archiver, worker};
 use klamm_data_plane::counters::history;
 use klamm_data_plane::shard::{Shard, clocks, disks, hosting, in_sync, log_starts};
 use klamm_data_plane::tasks;
@@ -16,7 +16,7 @@ use klamm_metadata::Decision;
 use crate::backoff::Backoff;
 use crate::broker::Broker;
 use crate::cleaner;
-use crate::controller::{Controller, change};
+use crate::controller::{Controller, change, snapshots};
 use crate::coordinator::transactions::settling;
 use crate::operations::{outages, rounds};
 use crate::recovery::snapshot;
@@ -41,6 +41,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     every(RECOVERY_CHECK_INTERVAL, shard, note_recovered);
     every(worker::INTERVAL, &broker.archiver, worker::tend_all);
     every(snapshot::INTERVAL, &broker.recovery, snapshot::tend);
+    every(SNAPSHOT_INTERVAL, &broker.controller, snapshots::tend);
     every(replays::INTERVAL, &broker.replays, replays::reconcile);
     every(history::STEP, broker, sample_latencies);
     every(settling::INTERVAL, &broker.coordinators, settling::look);
@@ -57,7 +58,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         tasks::spawn(outages::watch(broker.operations.clone()));
     }
     tasks::spawn(repeat(
-        shard.clone(),
+        broker.archiver.clone(),
         config.log.initial_task_delay,
         config.log.retention_check_interval,
         apply_retention,
@@ -88,6 +89,8 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     );
 }
 
+/// How often to check whether the metadata log can be shortened.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 /// How often reassignments take their next step.
 const MOVE_INTERVAL: Duration = Duration::from_millis(200);
 /// How often leaders review which replicas are in sync.
@@ -178,12 +181,17 @@ fn note_recovered(shard: &Rc<Shard>) {
 
 /// Drops segments that exceed the retention time or size. Their files are deleted in the
 /// background.
-fn apply_retention(shard: &Rc<Shard>) {
+fn apply_retention(archiver: &Rc<Archiver>) {
+    let shard = &archiver.shard;
     let now = shard.checked_wall();
     for partition in shard.partitions() {
+        let may_delete = archiver.may_delete_locally(&partition);
         let dropped = {
             let mut driver = partition.driver_mut();
-            driver.apply_retention(now)
+            driver.forget_old_entries().and_then(|()| match may_delete {
+                true => driver.apply_retention(now),
+                false => Ok(None),
+            })
         };
         match dropped {
             Ok(None) => {}

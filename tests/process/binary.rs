@@ -23,6 +23,7 @@ mod kill;
 mod limits;
 mod log_dirs;
 mod lost_cluster;
+mod metadata_log;
 mod moves;
 mod notices;
 mod retention;

@@ -515,6 +515,12 @@ impl Partition {
         }
     }
 
+    /// Whether no other thread works for the partition at the moment.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let driver = self.driver();
+        self.works.get() == 0 && !driver.is_writing() && !driver.awaits_journal()
+    }
+
     /// Waits until nothing uses the files of a closed partition.
     pub async fn at_rest(&self) {
         loop {

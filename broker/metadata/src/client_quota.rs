@@ -19,6 +19,8 @@ use std::net::IpAddr;
 
 use rpds::RedBlackTreeMapSync;
 
+use crate::record::MetadataRecord;
+
 pub use describe::{EntityQuotas, FilterComponent, describe};
 pub use refusal::QuotaRefusal;
 
@@ -177,6 +179,24 @@ impl ClientQuotas {
     /// The limit set for exactly this address, or for the default.
     pub(crate) fn limit_of_address(&self, address: Option<IpAddr>) -> Option<QuotaLimit> {
         self.addresses.get(&address).copied()
+    }
+
+    /// The records that set all these quotas.
+    pub(crate) fn records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let of_entities = self.entities.iter().flat_map(|(entity, limits)| {
+            limits
+                .iter()
+                .map(|(key, limit)| MetadataRecord::ClientQuota {
+                    entity: entity.clone(),
+                    key,
+                    limit: Some(limit),
+                })
+        });
+        let of_address = |(address, limit): (&_, &_)| MetadataRecord::AddressQuota {
+            address: *address,
+            limit: Some(*limit),
+        };
+        of_entities.chain(self.addresses.iter().map(of_address))
     }
 
     /// Sets the limit of an address or of the default, or removes it.

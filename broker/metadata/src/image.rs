@@ -21,6 +21,7 @@ use crate::user::UserImage;
 mod duties;
 mod levels;
 mod partition;
+mod snapshot;
 
 pub use duties::{BalanceMode, Duty, DutyOrder};
 pub use levels::*;

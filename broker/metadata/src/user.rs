@@ -9,6 +9,7 @@ use std::sync::Arc;
 use klamm_model::{ScramCredential, ScramMechanism};
 use rpds::RedBlackTreeMapSync;
 
+use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 
 /// All users with credentials. Cloning is cheap, since clones share their data.
@@ -25,6 +26,20 @@ type Credentials = [Option<Arc<ScramCredential>>; ScramMechanism::ALL.len()];
 pub type DescribedUser = Result<Vec<(ScramMechanism, u32)>, Refusal>;
 
 impl UserImage {
+    /// The records that create all these users.
+    pub fn records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.users.iter().flat_map(|(user, credentials)| {
+            let all = ScramMechanism::ALL.into_iter().zip(credentials);
+            all.filter_map(|(mechanism, credential)| {
+                Some(MetadataRecord::ScramCredential {
+                    user: user.clone(),
+                    mechanism,
+                    credential: Some(credential.as_deref()?.clone()),
+                })
+            })
+        })
+    }
+
     /// The credential of a user for a mechanism.
     pub fn credential(
         &self,

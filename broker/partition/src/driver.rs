@@ -206,6 +206,11 @@ impl PartitionDriver {
         self.watermarks.visible.offset < self.epoch_start
     }
 
+    /// The start offset of the last epoch that this replica led.
+    pub fn epoch_start(&self) -> Offset {
+        self.epoch_start
+    }
+
     /// Consumers read below this offset.
     pub fn high_watermark(&self) -> Offset {
         self.watermarks.visible.offset

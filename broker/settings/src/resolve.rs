@@ -103,6 +103,8 @@ impl Resolver<'_> {
             node_id,
             rack,
             log_dirs: self.log_dirs()?,
+            secrets: (self.optional("klamm.cluster.secret"))
+                .and_then(|text| ClusterSecrets::parse(&text.to_string()).ok()),
             initial_users: self
                 .optional("klamm.initial.users")
                 .map(|value| value.to_string())
@@ -256,6 +258,7 @@ impl Resolver<'_> {
                 .millis("log.flush.start.offset.checkpoint.interval.ms"),
             high_watermark_checkpoint_interval: self
                 .millis("replica.high.watermark.checkpoint.interval.ms"),
+            metadata_snapshot_bytes: self.size("klamm.metadata.snapshot.bytes") as u64,
             retention_check_interval: self.millis("log.retention.check.interval.ms"),
             initial_task_delay: self.millis("log.initial.task.delay.ms"),
             flush_bytes: self.size("klamm.flush.bytes") as u64,

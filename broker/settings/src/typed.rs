@@ -78,6 +78,8 @@ pub struct IdentityConfig {
     pub rack: Option<String>,
     /// `log.dirs`, or `log.dir` if that is not set; at least one.
     pub log_dirs: Vec<PathBuf>,
+    /// `klamm.cluster.secret`, which also encrypts the users in the archive.
+    pub secrets: Option<ClusterSecrets>,
     /// `klamm.initial.users`.
     pub initial_users: Option<InitialUsers>,
 }
@@ -221,6 +223,8 @@ pub struct TopicCreationConfig {
 /// Periodic tasks on the log directories.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
+    /// `klamm.metadata.snapshot.bytes`.
+    pub metadata_snapshot_bytes: u64,
     /// `log.flush.scheduler.interval.ms`.
     pub flush_scheduler_interval: Duration,
     /// `log.flush.offset.checkpoint.interval.ms`.

@@ -1,5 +1,7 @@
 //! Reads the records of the metadata log.
 
+use std::ops::Range;
+
 use klamm_data_plane::partition::Partition;
 use klamm_metadata::{CorruptRecord, MetadataImage, MetadataRecord};
 use klamm_model::record_batch::{BatchError, RecordError};
@@ -49,6 +51,11 @@ pub(crate) struct Changes {
     offsets: Vec<Offset>,
     /// The offset after the last record.
     pub(super) next_offset: Offset,
+    /// The image in a snapshot, if the log no longer has the changes before it. `records` then only
+    /// describe the differences.
+    image: Option<MetadataImage>,
+    /// The last snapshot that ends among these records.
+    pub(super) snapshot: Option<Range<Offset>>,
 }
 
 impl Changes {
@@ -56,9 +63,17 @@ impl Changes {
         &self.records
     }
 
+    /// Whether anything may have changed, also what the records do not describe.
+    pub(crate) fn replaces_image(&self) -> bool {
+        self.image.is_some()
+    }
+
     /// # Errors
     /// If a record does not fit the image.
     pub(crate) fn apply_to(&self, image: &mut MetadataImage) -> Result<(), LoadError> {
+        if let Some(replacement) = &self.image {
+            image.clone_from(replacement);
+        }
         for (record, offset) in self.records.iter().zip(&self.offsets) {
             let (offset, applied) = (*offset, image.apply(record));
             applied.map_err(|error| LoadError::OutOfPlace { offset, error })?;
@@ -80,27 +95,91 @@ pub(super) fn read_changes(
     while !bytes.is_empty() {
         decode_batch(&RecordBatch::parse(&mut bytes)?, &mut records)?;
     }
+    let snapshot = records
+        .iter()
+        .rev()
+        .find_map(|(offset, record)| match record {
+            MetadataRecord::Snapshot { part, parts, .. } if parts.checked_sub(1) == Some(*part) => {
+                Some(Offset::checked(offset.get() - i64::from(*part))?..offset.plus(1))
+            }
+            _ => None,
+        });
     let (offsets, records) = records.into_iter().unzip();
     Ok(Changes {
         records,
         offsets,
         next_offset: read.next_offset,
+        image: None,
+        snapshot,
     })
 }
 
-/// Returns all records in the log, committed or not. Use this only where nothing better is known.
-pub(crate) fn read_all(partition: &Partition) -> Result<Vec<MetadataRecord>, LoadError> {
+/// Reads the first complete snapshot below `end`, as the changes that lead to it from `before`.
+pub(super) fn read_snapshot(
+    partition: &Partition,
+    end: Offset,
+    before: &MetadataImage,
+) -> Result<Option<Changes>, LoadError> {
+    let mut next = partition.driver().log_start_offset();
+    // The image so far, and its first offset. A snapshot may lack its first parts or its last ones.
+    let mut begun: Option<(MetadataImage, Offset)> = None;
+    while next < end {
+        let read = read_changes(partition, next, end)?;
+        next = read.next_offset;
+        for (record, offset) in read.records.into_iter().zip(read.offsets) {
+            let MetadataRecord::Snapshot {
+                part,
+                parts,
+                records,
+            } = record
+            else {
+                continue;
+            };
+            if part == 0 {
+                begun = Some((MetadataImage::default(), offset));
+            }
+            let Some((image, start)) = &mut begun else {
+                continue;
+            };
+            let applied = records.iter().try_for_each(|record| image.apply(record));
+            applied.map_err(|error| LoadError::OutOfPlace { offset, error })?;
+            if parts.checked_sub(1) == Some(part) {
+                return Ok(Some(Changes {
+                    records: before.changes_until(image),
+                    offsets: Vec::new(),
+                    next_offset: offset.plus(1),
+                    snapshot: Some(*start..offset.plus(1)),
+                    image: Some(std::mem::take(image)),
+                }));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Visits all records in the log, committed or not, and those in its snapshots. Use this only where
+/// nothing better is known.
+pub(crate) fn visit_all(
+    partition: &Partition,
+    mut visit: impl FnMut(MetadataRecord),
+) -> Result<(), LoadError> {
     let (mut next, end) = {
         let driver = partition.driver();
         (driver.log_start_offset(), driver.log_end_offset())
     };
-    let mut all = Vec::new();
     while next < end {
         let changes = read_changes(partition, next, end)?;
         next = changes.next_offset;
-        all.extend(changes.records);
+        for record in changes.records {
+            match record {
+                MetadataRecord::Snapshot { records, .. } => {
+                    records.into_iter().for_each(&mut visit)
+                }
+                record => visit(record),
+            }
+        }
     }
-    Ok(all)
+    Ok(())
 }
 
 fn decode_batch(

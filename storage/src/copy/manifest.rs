@@ -81,25 +81,24 @@ impl LogManifest {
             compacted: None,
             members: Bytes::new(),
         };
+        Self::empty(anchor, Vec::from_iter(archive_entry))
+    }
+
+    /// The manifest of a log without entries after its anchor.
+    pub(crate) fn empty(anchor: Anchor, metas: Vec<MetaEntry>) -> Self {
         let segment = CopiedSegment {
-            base_offset: offset,
+            base_offset: anchor.first_offset,
             base_index: None,
             generation: 0,
             log_bytes: 0,
             snapshot_bytes: None,
         };
         let end = CopyEnd {
-            index,
-            term,
-            offset,
+            index: LogIndex(anchor.first_index.0 - 1),
+            term: anchor.prev_term,
+            offset: anchor.first_offset,
         };
-        let manifest = Self::new(
-            TopicId::ZERO,
-            anchor,
-            Vec::from_iter(archive_entry),
-            vec![segment],
-            end,
-        );
+        let manifest = Self::new(TopicId::ZERO, anchor, metas, vec![segment], end);
         manifest.expect("an empty log is consistent")
     }
 

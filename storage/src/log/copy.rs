@@ -85,6 +85,20 @@ impl Log {
         self.begin_manifest(through)?.run()
     }
 
+    /// The manifest of an empty log that ends where the entries of this one begin. A replica with such a
+    /// log can receive all of them from its leader.
+    pub fn manifest_of_start(&self) -> LogManifest {
+        let offset = self.whole_from();
+        let anchor = Anchor {
+            first_offset: offset,
+            log_start_offset: offset,
+            compacted: None,
+            ..self.anchor()
+        };
+        let metas = self.metas_through(LogIndex(anchor.first_index.0 - 1));
+        LogManifest::empty(anchor, metas)
+    }
+
     fn anchor(&self) -> Anchor {
         let known = self.raft.anchor.as_ref();
         Anchor {

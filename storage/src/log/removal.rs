@@ -185,6 +185,21 @@ impl Log {
         self.drop_front(count, before).map(Some)
     }
 
+    /// Stops offering the segments that end at or before `bound` as Raft entries, and drops the entries
+    /// without records among them. Their records stay. A follower that lacks them has to copy the log.
+    pub fn forget_entries(&mut self, bound: Offset) -> Result<(), AppendError> {
+        self.online()?;
+        let whole = self.segment_of(bound.max(self.log_start));
+        if whole <= self.first_whole() || self.swapping.is_some() {
+            return Ok(());
+        }
+        let anchor = self.anchor_at(0, whole, self.log_start);
+        let journaled = self.place.journal.anchor(self.place.group, &anchor);
+        self.check_journaled(journaled)?;
+        self.raft = self.place.journal.group(self.place.group);
+        Ok(())
+    }
+
     /// Makes segment `count` the first one, and `log_start` the log start offset.
     fn drop_front(&mut self, count: usize, log_start: Offset) -> Result<DeleteTicket, AppendError> {
         let anchor = self.anchor_at(count, count.max(self.first_whole()), log_start);

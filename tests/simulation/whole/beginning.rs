@@ -1,8 +1,10 @@
 //! The beginning of a simulation: brokers start, and clients that create topics and use them.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use klamm_coordinator::transactions::TransactionVersion;
+use tokio::time::sleep;
 
 use super::clients::reading::Isolation;
 use super::clients::{admin, member, permissions, producer, reader, transactional};
@@ -28,6 +30,19 @@ impl World {
         }
         self.spawn(self.clone().cause_faults());
         self.spawn(self.clone().watch_disks());
+    }
+
+    /// Starts the brokers and the clients without random faults and reassignments, and waits until the
+    /// clients have worked for a while.
+    pub(super) async fn begin_quietly(self: &Rc<Self>, working: Duration) {
+        self.is_healed.set(true);
+        self.clients.keeps_replicas.set(true);
+        self.begin();
+        sleep(working).await;
+        assert!(
+            self.wait_for(working, Self::is_led).await,
+            "not every group has a leader"
+        );
     }
 
     fn start_producers(self: &Rc<Self>) {

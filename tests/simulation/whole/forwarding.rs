@@ -4,8 +4,6 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::time::sleep;
-
 use super::clients::admin;
 use super::world::World;
 
@@ -18,14 +16,7 @@ impl World {
         self: Rc<Self>,
         clients: usize,
     ) -> [Duration; 2] {
-        self.is_healed.set(true);
-        self.clients.keeps_replicas.set(true);
-        self.begin();
-        sleep(BEGINNING).await;
-        assert!(
-            self.wait_for(BEGINNING, Self::is_led).await,
-            "not every group has a leader"
-        );
+        self.begin_quietly(BEGINNING).await;
         // This opens the connection to the controller.
         admin::validate_topics(&self, 1).await;
         let one = admin::validate_topics(&self, 1).await;

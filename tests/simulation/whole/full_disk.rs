@@ -21,12 +21,7 @@ const RETURN: Duration = Duration::from_millis(2_500);
 
 impl World {
     pub(super) async fn run_with_a_full_disk(self: Rc<Self>) -> RunResult {
-        self.is_healed.set(true);
-        // A partition that leaves the full disk would make room there.
-        self.clients.keeps_replicas.set(true);
-        self.begin();
-        sleep(BEGINNING).await;
-        assert!(self.is_led(), "not every group has a leader");
+        self.begin_quietly(BEGINNING).await;
         let full = self.leads_most();
         let led = self.led_by(full);
         self.check_full(full).await;

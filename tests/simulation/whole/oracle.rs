@@ -9,6 +9,8 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::MetadataImage;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
 
+use super::standing::METADATA;
+
 /// What brokers have led, shown and applied so far.
 #[derive(Default)]
 pub(super) struct Oracle {
@@ -58,6 +60,12 @@ impl Oracle {
     pub(super) fn applied(&mut self, offset: Offset, image: Arc<MetadataImage>) {
         let first = self.images.entry(offset).or_insert_with(|| image.clone());
         assert_eq!(*first, image, "one image at {offset}");
+    }
+
+    /// Forgets the records of all groups but the metadata's, which are always fsynced.
+    pub(super) fn forget_records(&mut self) {
+        self.leaders.clear();
+        self.shown.retain(|group, _| *group == METADATA);
     }
 
     /// The end of the visible part of a group's log.

@@ -43,7 +43,7 @@ impl World {
             self.end((first + nth) % brokers, crash);
         }
         // Other records may take the place of those that were lost.
-        self.oracle.take();
+        self.oracle.borrow_mut().forget_records();
         self.settle().await
     }
 }

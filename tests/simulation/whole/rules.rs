@@ -71,6 +71,8 @@ const FIXED: &[(&str, &str)] = &[
     ),
     ("super.users", "User:ANONYMOUS"),
     ("klamm.peer.security", "open"),
+    // A snapshot after a few dozen changes.
+    ("klamm.metadata.snapshot.bytes", "1024"),
 ];
 
 impl Rules {

@@ -165,14 +165,16 @@ impl World {
     }
 
     fn check_logs(&self, group: Group) {
-        let replicas = self.replicas().filter(|(_, one)| one.group() == group);
+        let replicas = || self.replicas().filter(|(_, one)| one.group() == group);
+        let starts = replicas().map(|(_, one)| one.driver().log_start_offset());
+        let start = starts.max().unwrap_or(Offset::ZERO);
         let mut leaders = 0;
         let mut logs = Vec::new();
-        for (_, partition) in replicas {
+        for (_, partition) in replicas() {
             let mut driver = partition.driver_mut();
             leaders += usize::from(driver.is_leader());
             let end = driver.log_end_offset();
-            let all = batches(driver.log_mut(), Offset::ZERO, end).expect("the disk works");
+            let all = batches(driver.log_mut(), start, end).expect("the disk works");
             logs.push(all.iter().map(RecordBatch::to_bytes).collect::<Vec<_>>());
         }
         assert_eq!(leaders, 1, "one leader of {group:?}");

@@ -23,14 +23,7 @@ const LEADER_AWAY: Duration = Duration::from_secs(5);
 
 impl World {
     pub(super) async fn run_with_a_majority_that_lacks_records(self: Rc<Self>) -> RunResult {
-        self.is_healed.set(true);
-        self.clients.keeps_replicas.set(true);
-        self.begin();
-        sleep(BEGINNING).await;
-        assert!(
-            self.wait_for(BEGINNING, Self::is_led).await,
-            "not every group has a leader"
-        );
+        self.begin_quietly(BEGINNING).await;
         let group = Group {
             topic_id: self.operator.image().topic(DATA).expect("it is led").id,
             partition: PartitionIndex(0),

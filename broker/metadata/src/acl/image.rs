@@ -14,7 +14,6 @@ use super::{Acl, AclFilter, PatternType, ResourceType, WILDCARD};
 /// prefixes in use. It allocates nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct AclImage {
-    generation: u64,
     types: Arc<[TypeAcls; ResourceType::ALL.len()]>,
 }
 
@@ -34,12 +33,6 @@ pub(super) struct TypeAcls {
 type ByName = HashTrieMapSync<String, Arc<Vec<Arc<Acl>>>, BuildHasherDefault<DefaultHasher>>;
 
 impl AclImage {
-    /// Increases with every record about an ACL. Whoever keeps decisions has to discard them when
-    /// the generation has changed.
-    pub fn generation(&self) -> u64 {
-        self.generation
-    }
-
     /// All ACLs, sorted by type, kind of pattern and name.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Acl>> {
         self.sorted(|_| true)
@@ -89,7 +82,6 @@ impl AclImage {
 
     /// Changes the ACLs that have the same pattern as `acl`.
     fn change(&mut self, acl: &Acl, change: impl FnOnce(&mut Vec<Arc<Acl>>)) {
-        self.generation += 1;
         let all = &mut Arc::make_mut(&mut self.types)[acl.resource_type.index()];
         let names = match acl.pattern_type {
             PatternType::Literal => &mut all.literal,

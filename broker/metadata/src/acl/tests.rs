@@ -427,16 +427,13 @@ fn filters_find_acls_by_every_part() {
 }
 
 #[test]
-fn the_generation_increases_with_every_change() {
+fn a_removed_acl_leaves_nothing_behind() {
     let mut acls = AclImage::default();
     let one = acl("Allow User:alice * Read Topic Prefixed ord");
     let before = acls.clone();
     acls.insert(&one);
     assert!(acls.contains(&one) && !before.contains(&one));
-    assert!(acls.generation() > before.generation());
-    let between = acls.generation();
     acls.remove(&one);
-    assert!(acls.generation() > between);
     assert_eq!((acls.contains(&one), acls.iter().count()), (false, 0));
     let topics = [&acls, &before].map(|acls| acls.of_type(ResourceType::Topic));
     assert_eq!(topics[0], topics[1], "no empty lists are left");

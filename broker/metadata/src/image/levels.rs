@@ -2,7 +2,7 @@
 //!
 //! A new cluster starts at the newest level. After that, the level rises only on request: until
 //! then, upgraded brokers write nothing that the previous version cannot read, and can be
-//! downgraded. It never falls, because records stay in the metadata log forever.
+//! downgraded. It never falls, because newer records stay in the metadata log.
 
 use super::MetadataImage;
 use crate::record::MetadataRecord;
@@ -12,9 +12,12 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 10;
+pub const KLAMM_VERSION_LEVEL: u16 = 11;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
+/// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
+/// archive.
+pub const SNAPSHOTS_LEVEL: u16 = 11;
 /// The level of [`KLAMM_VERSION`] that introduced archives.
 pub const ARCHIVES_LEVEL: u16 = 3;
 /// The level of [`KLAMM_VERSION`] that introduced tables.

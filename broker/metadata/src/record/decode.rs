@@ -199,6 +199,14 @@ impl Input<'_> {
         Ok(self.take(length)?.to_vec())
     }
 
+    /// A record in a snapshot. It is no snapshot itself, so the recursion ends.
+    fn inner_record(&mut self) -> Result<MetadataRecord, CorruptRecord> {
+        match self.blob()? {
+            bytes if bytes.get(1) == Some(&format::SNAPSHOT) => Err(self.invalid("snapshot")),
+            bytes => MetadataRecord::decode(&bytes),
+        }
+    }
+
     fn text(&mut self) -> Result<String, CorruptRecord> {
         let length = self.count()?;
         self.utf8(length)

@@ -427,3 +427,33 @@ fn invalid_partitions_are_refused() {
         *image = image.after_unclean_election(9, log_end, LeaderEpoch(1));
     });
 }
+
+#[test]
+fn a_snapshot_rebuilds_the_image_and_holds_no_other_snapshot() {
+    let mut image = crate::MetadataImage::default();
+    let rebuilt = |image: &crate::MetadataImage| {
+        let mut rebuilt = crate::MetadataImage::default();
+        for part in image.snapshot(100) {
+            let Ok(MetadataRecord::Snapshot { records, .. }) =
+                MetadataRecord::decode(&part.encode())
+            else {
+                panic!("not a snapshot: {part:?}");
+            };
+            records
+                .iter()
+                .for_each(|record| rebuilt.apply(record).expect("it fits"));
+        }
+        rebuilt
+    };
+    // Some examples need others before them, and some undo others.
+    for record in [examples(), examples()].concat() {
+        image.apply(&record).ok();
+        assert_eq!(rebuilt(&image), image, "after {record:?}");
+    }
+    let snapshot = |records| MetadataRecord::Snapshot {
+        part: 0,
+        parts: 1,
+        records,
+    };
+    assert!(MetadataRecord::decode(&snapshot(vec![snapshot(Vec::new())]).encode()).is_err());
+}

@@ -28,6 +28,10 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(Valid::AtLeast(1))
         .says("How often high watermarks are written."),
+    long("klamm.metadata.snapshot.bytes", "2097152")
+        .unit(Unit::Bytes)
+        .valid(Valid::AtLeast(1024))
+        .says("Size of the metadata log from which the controller writes a snapshot into it, so that brokers can delete the changes before. A large cluster waits until the log is three times as large as its last snapshot."),
     long("log.retention.check.interval.ms", "300000")
         .unit(Unit::Millis)
         .valid(Valid::AtLeast(1))

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 
-use super::Cluster;
+use super::{Cluster, Follower, metadata, numbers};
+use crate::binary::metadata_log::{OFTEN, churn};
+use crate::broker::{Broker, is_rejected};
+use crate::process::Process;
 use crate::requests::text;
 use crate::support::eventually;
 

@@ -60,9 +60,15 @@ fn acls_are_created_once_and_deleted_by_every_matching_filter() {
     let acls = [acl("b"), acl("a"), acl("b")];
     assert_eq!(create(&mut world, &acls), [success(), success(), success()]);
     assert_eq!(names(&world), ["a", "b"]);
-    let generation = world.image.acls().generation();
+    let again = world.with(|c| {
+        let Decision { records, .. } = c.create_acls(&acls[..1]);
+        Decision {
+            reply: records.len(),
+            records,
+        }
+    });
+    assert_eq!(again, 0, "no new record");
     assert_eq!(create(&mut world, &acls[..1]), [success()]);
-    assert_eq!(world.image.acls().generation(), generation, "no new record");
 
     let filters = [Some("a"), Some("c"), None].map(filter);
     let reply = world.with(|controller| controller.delete_acls(&filters));

@@ -182,3 +182,43 @@ fn a_new_leader_does_not_report_archived_records_as_deleted() {
     assert!(heir.is_leader() && !heir.can_change_archive());
     assert!(heir.may_be_archived(at(0)));
 }
+
+/// Archives `objects` objects of one record each, while retention keeps all records on the disks. Returns the
+/// most entries without records that a replica has held.
+fn most_metas(objects: i64, objects_per_segment: i64) -> usize {
+    let config = LogConfig {
+        keeps_until_archived: true,
+        ..LogConfig::default()
+    };
+    let mut group = led(&[config.clone(), config]);
+    group.change_members(0, voters(&[0]).with_learners([id(1)]));
+    let mut most = 0;
+    for object in 1..=objects {
+        group.produce(0, 1);
+        archive(&mut group, at(object));
+        if object % objects_per_segment == 0 {
+            group.driver(0).end_segment(WALL).unwrap();
+        }
+        for replica in 0..2 {
+            let driver = group.driver(replica);
+            driver.forget_old_entries().unwrap();
+            most = most.max(driver.log().metas().len());
+        }
+    }
+    group.announce();
+    for replica in 0..2 {
+        let driver = group.driver(replica);
+        assert_eq!(driver.archive().map(|state| state.end()), Some(at(objects)));
+        let first = driver.log_mut().read(at(0), at(1), 1, true).unwrap();
+        assert_eq!(first.next_offset, at(1), "the records stay");
+    }
+    most
+}
+
+/// `KLAMM_ARCHIVED_OBJECTS=105120` is a year with one object in five minutes.
+#[test]
+fn the_entries_of_archived_objects_do_not_pile_up() {
+    let objects = std::env::var("KLAMM_ARCHIVED_OBJECTS");
+    let most = most_metas(objects.map_or(1_500, |count| count.parse().unwrap()), 100);
+    assert!(most <= 1_024 + 2 * 100 + 4, "{most}");
+}

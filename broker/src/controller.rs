@@ -37,7 +37,7 @@ use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{BrokerId, Instant, LeaderEpoch, Offset};
 use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, MutexGuard, Notify};
 
 use self::load::{Changes, read_changes, read_snapshot};
 use self::producer_ids::ProducerIds;
@@ -45,7 +45,8 @@ use self::snapshots::Snapshots;
 
 pub(crate) use self::duties::perform_duties;
 pub use self::load::LoadError;
-pub(crate) use self::load::read_all;
+pub(crate) use self::load::visit_all;
+pub(crate) use self::producer_ids::PRODUCER_IDS_SKIPPED;
 pub(crate) use self::unclean::holding;
 
 /// See the [module](self).
@@ -90,7 +91,6 @@ impl Controller {
         let partition = shard.metadata().clone();
         let news = Rc::new(News::default());
         partition.add_waiter(news.clone());
-        let log_start = partition.driver().log_start_offset();
         Self {
             started: shard.clock.now(),
             shard,
@@ -120,6 +120,8 @@ impl Controller {
         if applied < self.partition.driver().log_start_offset() {
             return read_snapshot(&self.partition, end, &self.shard.image());
         }
+        let changes = (applied < end).then(|| read_changes(&self.partition, applied, end));
+        changes.transpose()
     }
 
     /// Skips these changes in [`next_changes`](Self::next_changes): they are about to be applied.
@@ -199,15 +201,7 @@ pub(crate) async fn change<T>(
     controller: &Rc<Controller>,
     decide: impl FnOnce(&mut Decider<'_>) -> Decision<T>,
 ) -> Result<T, ErrorCode> {
-    let changing = controller.changing.lock().await;
-    if !controller.shard.is_controller() {
-        return Err(ErrorCode::NotController);
-    }
-    // Records of earlier controllers are applied first.
-    let epoch = controller.partition.driver().leader_epoch();
-    let end = controller.partition.driver().log_end_offset();
-    let caught_up = tokio::time::timeout(CATCH_UP_TIME, controller.applied(end)).await;
-    caught_up.map_err(|_| ErrorCode::NotController)?;
+    let (changing, epoch) = begin_change(controller).await?;
     let Decision { records, reply } = decided(controller, &controller.shard.image(), decide);
     if records.is_empty() {
         drop(changing);

@@ -15,11 +15,17 @@
 //!
 //! The topics come last, in one metadata change. Until then the cluster has not begun and clients
 //! have to wait ([`lost_cluster`]), so an interrupted recovery can be repeated.
+//!
+//! If disks and archive both exist but differ, an operator chooses: [`old_disks`] continues from the
+//! archive, [`claim`] lets the archive follow the disks.
 
 mod acls;
+mod claim;
 mod deleted;
 mod groups;
+mod history;
 pub(crate) mod lost_cluster;
+pub(crate) mod old_disks;
 mod report;
 mod restore;
 mod retention;
@@ -27,7 +33,9 @@ mod rows;
 mod settings;
 pub(crate) mod snapshot;
 mod survey;
+pub(crate) mod users;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -35,7 +43,7 @@ use std::time::Duration;
 
 use klamm_archive::job::Job;
 use klamm_archive::job::{self, NotBegun};
-use klamm_archive::opening::{described, open_store};
+use klamm_archive::opening::{OpenError, described, open_store};
 use klamm_archive::{Archiver, Opened};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::lost_cluster::{Recovering, has_begun};
@@ -43,7 +51,7 @@ use klamm_data_plane::tasks::Running;
 use klamm_metadata::Refusal;
 use klamm_model::{ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
-use klamm_storage::{CopyError, OpenLogError};
+use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
     ArchiveError, ArchiveMarkError, ObjectStore, StoreError, check_archive, give_back_archive,
     layout, take_over_archive,
@@ -54,8 +62,8 @@ use self::report::report;
 use self::rows::Unfinished;
 use self::snapshot::Snapshots;
 use self::survey::{deleted_topics, listed_topics, survey, survey_deleted};
-use crate::controller::Controller;
 use crate::controller::requests::skip_used_producer_ids;
+use crate::controller::{Controller, PRODUCER_IDS_SKIPPED};
 use crate::coordinator::Coordinators;
 
 /// See the [module](self).
@@ -65,6 +73,8 @@ pub(crate) struct Recovery {
     archiver: Rc<Archiver>,
     coordinators: Rc<Coordinators>,
     snapshots: Snapshots,
+    /// Whether this process has seen to the claim of the archive.
+    has_claimed: Cell<bool>,
     job: Job,
 }
 
@@ -81,14 +91,11 @@ impl Recovery {
             archiver,
             coordinators,
             snapshots: Snapshots::default(),
+            has_claimed: Cell::new(false),
             job: Job::default(),
         }
     }
 }
-
-/// Producer ids that a recovery skips. The lost cluster cannot have assigned more since it last
-/// saved the next id, or in its whole life if it never saved one.
-const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
 
 /// How long a fresh start waits for an archive that an interrupted recovery may have taken over.
 const UNDOING_TIME: Duration = Duration::from_secs(5);
@@ -108,6 +115,16 @@ pub(super) enum RecoveryError {
         "only a new cluster can be recovered, and this one has topics: delete them, or start brokers with empty disks"
     )]
     NotEmpty,
+    #[error(
+        "the archive is newer than the disks: first run `klamm recover`, or `klamm recover --keep-disks`"
+    )]
+    OldDisks,
+    #[error(
+        "this cluster is new, so its disks have nothing to keep: use `klamm recover`, or `klamm recover --start-fresh`"
+    )]
+    NoDisks,
+    #[error("the old log cannot be set aside: {0}")]
+    Disk(#[from] DiskError),
     #[error("klamm.archive.url is not set on this broker")]
     NoArchive,
     #[error("the archive has no usable list of topics: {0}")]
@@ -128,6 +145,12 @@ pub(super) enum RecoveryError {
     Refused(#[from] Refusal),
 }
 
+impl From<OpenError> for RecoveryError {
+    fn from(error: OpenError) -> Self {
+        Self::Open(error.to_string())
+    }
+}
+
 impl From<StoreError> for RecoveryError {
     fn from(error: StoreError) -> Self {
         Self::Archive(error.into())
@@ -141,6 +164,8 @@ pub(crate) enum Order {
     Cluster { is_trial: bool },
     /// Start an empty cluster and ignore the archive's content.
     StartFresh,
+    /// Let the archive follow the disks wherever they differ.
+    KeepDisks,
     /// List the deleted topics that can be restored, optionally only those with a given name.
     ListDeleted { topic: Option<String> },
     /// Restore a deleted topic.
@@ -162,10 +187,17 @@ pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, NotB
     if !recovery.shard.is_controller() {
         return Err(NotBegun::NotController);
     }
-    let is_alone = matches!(order, Order::Cluster { .. } | Order::StartFresh);
+    let is_alone = matches!(
+        order,
+        Order::Cluster { .. } | Order::StartFresh | Order::KeepDisks
+    );
     let ordered = recovery.clone();
     let work = async move {
         let done = match order {
+            Order::Cluster { is_trial } if old_disks::are_awaited(&ordered) => {
+                old_disks::continue_from_archive(&ordered, is_trial).await
+            }
+            Order::KeepDisks => claim::keep_disks(&ordered).await,
             Order::Cluster { is_trial } => recover(&ordered, is_trial).await,
             Order::StartFresh => start_fresh(&ordered).await,
             Order::ListDeleted { topic } => list_deleted(&ordered, topic).await,
@@ -198,8 +230,12 @@ async fn recover(recovery: &Rc<Recovery>, is_trial: bool) -> Result<Value, Recov
     let defaults = recovery.shard.config().topic_defaults.clone();
     let looking = archive.runtime.spawn(survey(store.clone(), defaults));
     let found = Running(looking).ended().await?;
+    let with_users = |mut report: Value| {
+        report["users"] = users::state(&recovery.shard, &found.settings).into();
+        report
+    };
     if is_trial {
-        return Ok(report(&found, &[], &[]));
+        return Ok(with_users(report(&found, &[], &[])));
     }
     let recovering = Recovering::begin(&recovery.shard);
     let cluster_id = recovery.shard.cluster_id();
@@ -223,7 +259,7 @@ async fn recover(recovery: &Rc<Recovery>, is_trial: bool) -> Result<Value, Recov
         groups = groups.len(),
         "the cluster continues with its archive"
     );
-    Ok(report(&found, &refused, &groups))
+    Ok(with_users(report(&found, &refused, &groups)))
 }
 
 fn has_topics(recovery: &Recovery) -> bool {
@@ -235,6 +271,9 @@ fn has_topics(recovery: &Recovery) -> bool {
 async fn start_fresh(recovery: &Rc<Recovery>) -> Result<Value, RecoveryError> {
     let place = recovery.archiver.place.as_ref().map(described);
     let report = json!({ "archive": place });
+    if old_disks::are_awaited(recovery) {
+        return Err(RecoveryError::OldDisks);
+    }
     if has_begun(&recovery.shard.image()) {
         return Ok(report);
     }
@@ -277,8 +316,7 @@ async fn store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryErro
     let place = archive.place.clone().ok_or(RecoveryError::NoArchive)?;
     let requests = recovery.shard.counters().archive_requests.clone();
     let opening = open_store(place, archive.open_bucket, requests);
-    let store = Running(archive.runtime.spawn(opening)).ended().await;
-    store.map_err(|error| RecoveryError::Open(error.to_string()))
+    Ok(archive.run(opening).await?)
 }
 
 /// Returns this cluster's archive, after writing a marker for each deleted topic. The caller holds
@@ -286,6 +324,9 @@ async fn store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryErro
 async fn archive_with_markers(recovery: &Rc<Recovery>) -> Result<Rc<Opened>, RecoveryError> {
     if recovery.archiver.place.is_none() {
         return Err(RecoveryError::NoArchive);
+    }
+    if old_disks::are_awaited(recovery) {
+        return Err(RecoveryError::OldDisks);
     }
     recovery.archiver.open_when_needed();
     let deadline = recovery.shard.clock.now() + OPENING_TIME;

@@ -30,7 +30,7 @@ use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::net::handshakes::{Handshakes, TlsListener};
 use klamm_data_plane::net::listener::{Acceptor, Entrance};
 use klamm_data_plane::peer::FIRST_SUCCESSION_TIME;
-use klamm_data_plane::shard::lost_cluster::{Obstacle, obstacle};
+use klamm_data_plane::shard::lost_cluster::Obstacle;
 use klamm_data_plane::shard::{Shard, in_sync};
 use klamm_data_plane::tasks;
 use klamm_settings::logging::LogControl;
@@ -48,13 +48,13 @@ pub use self::simulated::SimulatedBroker;
 use self::start::{SharedWithAdmin, Started};
 use self::systemd::Systemd;
 use crate::admin;
-use crate::broker::follow;
 use crate::broker::questions::{self, Question, Questions};
+use crate::broker::{Broker, follow};
 use crate::closer::Closer;
 use crate::controller;
 pub use crate::controller::LoadError;
 use crate::gateway::BrokerHost;
-use crate::recovery::lost_cluster;
+use crate::recovery::{lost_cluster, old_disks};
 use crate::relay::Relay;
 pub use crate::replays::ReplayProgram;
 use crate::upkeep;
@@ -336,8 +336,13 @@ fn handshake_runtime(name: &str, on_start: fn()) -> io::Result<Runtime> {
 /// How long a broker keeps running after it was removed from the cluster.
 const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 
-/// Reports that clients are served from now on.
-fn become_ready(shard: &Rc<Shard>, health: &Arc<Health>) {
+/// Waits until the broker is registered and no decision about a lost cluster is pending, and reports that
+/// it is ready.
+async fn become_ready(broker: &Broker, health: &Arc<Health>) -> Result<(), ServeError> {
+    let shard = &broker.shard;
+    start::register_late(broker, health).await?;
+    let report = |obstacle: &Obstacle| announce(shard, health, obstacle);
+    lost_cluster::await_order(&broker.recovery, report).await;
     if shard.is_only_broker() {
         health.enter(Phase::Running);
     } else {
@@ -347,6 +352,19 @@ fn become_ready(shard: &Rc<Shard>, health: &Arc<Health>) {
     }
     start::announce(shard);
     limits::check(shard);
+    Ok(())
+}
+
+fn announce(shard: &Shard, health: &Health, obstacle: &Obstacle) {
+    health.enter(obstacle.phase());
+    start::announce_obstacle(shard, obstacle);
+}
+
+/// Accepts no clients while the archive is newer than the disks: their records would get offsets that
+/// archived ones have.
+async fn await_current_disks(broker: &Broker, health: &Health) {
+    let report = |obstacle: &Obstacle| announce(&broker.shard, health, obstacle);
+    old_disks::await_order(&broker.recovery, report).await;
 }
 
 /// Starts to accept clients, and the periodic tasks. `tls` has an entry for each listener. Returns the
@@ -437,33 +455,25 @@ async fn serve(
     tasks::spawn(certificates.watch(broker.clone()));
     let tls = tls_listeners.of_clients.into_iter();
     let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
-    let accepting = begin_serving(started, tls);
     tasks::spawn(questions::answer(broker.clone(), asked));
-    start::announce_addresses(&shard, &addresses);
-    let host = BrokerHost {
-        own: shard.node_id,
-        questions,
-        admin: broker.admin.get_or_init(|| relay).clone(),
-        counters: shard.counters().clone(),
+    let mut accepting = Vec::new();
+    let serving = async {
+        await_current_disks(&broker, &health).await;
+        accepting = begin_serving(started, tls);
+        start::announce_addresses(&shard, &addresses);
+        let host = BrokerHost {
+            own: shard.node_id,
+            questions,
+            admin: broker.admin.get_or_init(|| relay).clone(),
+            counters: shard.counters().clone(),
+        };
+        let served = http_ports::serve(&broker, http_ports, tls_listeners.http, host);
+        served.map_err(ServeError::Process)?;
+        become_ready(&broker, &health).await
     };
-    let served = http_ports::serve(&broker, http_ports, tls_listeners.http, host);
-    served.map_err(ServeError::Process)?;
-    if obstacle(&shard).is_some() {
-        let (broker, health) = (broker.clone(), health.clone());
-        tasks::spawn(async move {
-            let report = |obstacle: &Obstacle| {
-                health.enter(obstacle.phase());
-                start::announce_obstacle(&broker.shard, obstacle);
-            };
-            lost_cluster::await_order(&broker.recovery, report).await;
-            become_ready(&broker.shard, &health);
-        });
-    } else {
-        become_ready(&shard, &health);
-    }
-
     let removed = tokio::select! {
         biased;
+        Err(error) = serving => return Err(error),
         () = signals.wait() => None,
         error = follow::follow(broker.clone()) => return Err(error.into()),
         reason = shard.peers.removed() => Some(reason),

@@ -270,6 +270,8 @@ fn long_simulation(job: &Job) -> Outcome {
         ("KLAMM_POWER_SEEDS", "100"),
         ("KLAMM_FULL_DISK_SEEDS", "50"),
         ("KLAMM_OPERATED_SEEDS", "60"),
+        ("KLAMM_ARCHIVE_SEEDS", "30"),
+        ("KLAMM_FORCED_SEEDS", "60"),
     ]);
     job.tests(command, "debug")
 }

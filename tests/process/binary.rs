@@ -13,6 +13,7 @@ mod compaction;
 mod damage;
 mod demo;
 mod directories;
+mod disagreement;
 mod dynamic;
 mod frames;
 mod full_disk;

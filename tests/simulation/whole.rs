@@ -3,7 +3,8 @@
 //!
 //! The brokers are the product ([`SimulatedBroker`](klamm_broker::server::SimulatedBroker)): they found
 //! their cluster, and run their own connections, handlers, coordinators, controller and planner. Only the
-//! machine is replaced, by [`host`] and [`network`]. There is no TLS, archive, compaction or copy of a log.
+//! machine is replaced, by [`host`] and [`network`]. There is no TLS, compaction or copy of a log. Only
+//! [`wrong_archive`] has an archive.
 //!
 //! [`clients`] record what they do and which answers they get. Producers have several batches in flight.
 //! Transactional ones use the current protocol or the older one, and some replace each other.
@@ -42,6 +43,7 @@ mod standing;
 mod targeted;
 mod vote_bar;
 mod world;
+mod wrong_archive;
 
 use std::rc::Rc;
 
@@ -139,6 +141,33 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
         };
         assert!(never.len() <= allowed, "never: {never:?}");
     }
+}
+
+#[test]
+fn no_record_is_archived_in_a_wrong_location() {
+    const SEEDS: Seeds = Seeds {
+        one: "KLAMM_ARCHIVE_SEED",
+        many: "KLAMM_ARCHIVE_SEEDS",
+        ordinary: 3,
+    };
+    let results = SEEDS.live(|seed, trace| {
+        let (rules, mut pace, random) = draw(seed, None);
+        // A follower that lags would need a copy of the log.
+        pace.lost_one_in = u64::MAX;
+        let rules = rules.archived(wrong_archive::LOCAL_RETENTION);
+        World::run((rules, pace, random), trace, World::run_with_wrong_archives)
+    });
+    assert!(results.iter().all(|result| result.acknowledged > 20));
+}
+
+#[test]
+fn a_forced_election_survives_crashes_and_shuts_the_old_voters_out() {
+    const SEEDS: Seeds = Seeds {
+        one: "KLAMM_FORCED_SEED",
+        many: "KLAMM_FORCED_SEEDS",
+        ordinary: 6,
+    };
+    SEEDS.live(|seed, trace| World::run(draw(seed, None), trace, World::run_with_lost_voters));
 }
 
 #[test]

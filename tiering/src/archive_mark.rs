@@ -45,6 +45,9 @@ pub struct ArchiveMark {
     pub founder: String,
     /// The previous owner, if the archive was taken over.
     pub previous: Option<String>,
+    /// Rises with each start of a single broker, so that a backup or a copy of its disks can tell that
+    /// the original has run since.
+    pub generation: u64,
 }
 
 /// Claims the location for this cluster: creates the mark if there is none, and otherwise checks
@@ -61,6 +64,7 @@ pub async fn claim_archive(
         cluster_id: cluster_id.to_owned(),
         founder: cluster_id.to_owned(),
         previous: None,
+        generation: 0,
     };
     match create(store, &mark_key(), encode(&mark)).await {
         Ok(_) => return Ok(cluster_id.to_owned()),
@@ -117,7 +121,7 @@ pub async fn take_over_archive(
         (mark.cluster_id != cluster_id).then(|| ArchiveMark {
             cluster_id: cluster_id.to_owned(),
             previous: Some(mark.cluster_id),
-            founder: mark.founder,
+            ..mark
         })
     })
     .await
@@ -136,14 +140,30 @@ pub async fn give_back_archive(
         let previous = mark.previous.filter(|_| mark.cluster_id == cluster_id)?;
         Some(ArchiveMark {
             cluster_id: previous,
-            founder: mark.founder,
             previous: None,
+            ..mark
         })
     });
     match given_back.await {
         Err(ArchiveMarkError::Store(StoreError::NotFound(_))) => Ok(()),
         given_back => given_back,
     }
+}
+
+/// Raises the generation in the mark of this cluster's archive.
+///
+/// # Errors
+/// The mark cannot be read or replaced.
+pub async fn raise_generation(
+    store: &dyn ObjectStore,
+    cluster_id: &str,
+    generation: u64,
+) -> Result<(), ArchiveMarkError> {
+    replace(store, |mark| {
+        let is_lower = mark.cluster_id == cluster_id && mark.generation < generation;
+        is_lower.then_some(ArchiveMark { generation, ..mark })
+    })
+    .await
 }
 
 /// Replaces the mark with the result of `change`, unless that is `None`.
@@ -168,6 +188,9 @@ fn encode(mark: &ArchiveMark) -> Bytes {
     if let Some(previous) = &mark.previous {
         written["previous"] = previous.as_str().into();
     }
+    if mark.generation > 0 {
+        written["generation"] = mark.generation.into();
+    }
     format!("{written}\n").into()
 }
 
@@ -180,6 +203,7 @@ async fn read(store: &dyn ObjectStore) -> Result<ArchiveMark, ArchiveMarkError> 
             cluster_id: cluster_id.to_owned(),
             founder: found["founder"].as_str().unwrap_or(cluster_id).to_owned(),
             previous: found["previous"].as_str().map(str::to_owned),
+            generation: found["generation"].as_u64().unwrap_or(0),
         }),
         _ => Err(ArchiveMarkError::Unreadable),
     }

@@ -14,6 +14,7 @@
 //! cluster/groups-<broker>.json                                        committed offsets of the groups that this broker coordinates
 //! cluster/prefixes/<topic id>/<checksum>.json                         a current or former prefix of the topic's table
 //! cluster/progress-<broker>.json                                      how far the partitions that this broker leads are archived
+//! cluster/token-<random id>                                           exists for a moment while a broker opens the archive
 //! ```
 //! Numbers in names have 20 digits, so that listings are sorted by offset. `h4` is the lower half
 //! of the CRC-32 of topic id (16 bytes) and partition (i32, big-endian), as four hexadecimal
@@ -205,6 +206,11 @@ pub fn is_lost(key: &ObjectKey) -> bool {
 }
 
 const LOST_PREFIX: &str = "lost/";
+
+/// The key of an object by which two brokers find out whether they have the same location.
+pub fn token_key(token: TopicId) -> ObjectKey {
+    valid(&format!("cluster/token-{token}"))
+}
 
 /// The key of a broker's note about how far its partitions are archived.
 pub fn progress_key(broker: BrokerId) -> ObjectKey {

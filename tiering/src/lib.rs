@@ -33,7 +33,7 @@ mod single_flight;
 
 pub use archive_mark::{
     ArchiveMark, ArchiveMarkError, archive_mark, check_archive, claim_archive, founder_of_archive,
-    give_back_archive, take_over_archive,
+    give_back_archive, raise_generation, take_over_archive,
 };
 pub use archived_object::{ArchivedObject, ObjectDetails};
 pub use body::{ObjectBody, PIECE_BYTES, pieces, read_piece};

@@ -17,7 +17,7 @@ mod retention;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use klamm_model::{Offset, Timestamp};
+use klamm_model::{LeaderEpoch, Offset, Timestamp};
 use klamm_storage::{EpochEntry, GroupId};
 
 use crate::archive_view::{ArchiveView, Located};
@@ -41,6 +41,9 @@ pub struct PartitionArchive {
     owner: ArchiveOwner,
     /// The start of the archive according to its manifest, if that is later than the group's.
     shortened_to: Option<Offset>,
+    /// The end of the archive according to its manifest, if that is later than the group's, and the
+    /// epoch of the leader that published it.
+    extended_to: Option<(Offset, LeaderEpoch)>,
     view: Mutex<ArchiveView>,
     /// Ensures that only one head is published at a time.
     published: tokio::sync::Mutex<Published>,
@@ -101,6 +104,7 @@ impl PartitionArchive {
             store,
             owner,
             shortened_to: None,
+            extended_to: None,
             view: Mutex::new(view),
             published: tokio::sync::Mutex::default(),
         }
@@ -121,6 +125,12 @@ impl PartitionArchive {
     /// unclean election can undo that decision, but not bring back the objects.
     pub fn shortened_to(&self) -> Option<Offset> {
         self.shortened_to
+    }
+
+    /// The end of the archive according to its manifest, if that is later than the range that was
+    /// loaded, and the epoch of the leader that published it.
+    pub fn extended_to(&self) -> Option<(Offset, LeaderEpoch)> {
+        self.extended_to
     }
 
     /// The offsets that can be read from the archive.

@@ -6,7 +6,7 @@
 //! ([`agreement`]). [`next`] decides the leader's next step, and [`worker`] takes it: [`copying`]
 //! writes an object, [`table`] writes the same records as Parquet, [`removing`] deletes expired
 //! objects. [`reading`] and [`lookup`] serve consumers, and [`pressure`] handles disks that are
-//! nearly full.
+//! nearly full. [`location`] and [`reconciling`] check that archive and disks belong together.
 //!
 //! The store's futures run on low-priority threads of their own. The data plane only waits for
 //! their results, and never for long.
@@ -21,11 +21,13 @@ pub mod deleting;
 pub mod http_client;
 pub mod job;
 pub(crate) mod local_state;
+pub mod location;
 pub mod lookup;
 pub mod next;
 pub mod opening;
 pub mod pressure;
 pub mod reading;
+pub mod reconciling;
 mod removing;
 pub mod status;
 mod step_error;
@@ -41,6 +43,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_data_plane::background::Background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::Running;
@@ -51,7 +54,7 @@ use klamm_storage::{ExportError, ExportReader, GroupId};
 use klamm_tiering::{ArchiveReader, ObjectStore};
 use serde_json::Value;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::http_client::WebClient;
 
@@ -82,6 +85,10 @@ pub struct Archiver {
     pub runtime: Handle,
     opened: RefCell<Option<Rc<Opened>>>,
     is_opening: Cell<bool>,
+    /// Notified when the next attempt to open the archive should not wait.
+    reopening: Notify,
+    /// Until this time, the archive follows the disks wherever they differ.
+    disks_win_until: Cell<Instant>,
     /// Why the last attempt to open the archive failed.
     pub trouble: RefCell<Option<String>>,
     /// Local state of the archived partitions that have a replica here.
@@ -112,6 +119,8 @@ pub struct Opened {
     /// Name of the cluster that the manifests belong to.
     pub founder: String,
     runtime: Handle,
+    /// The threads of the same runtime that may wait for a disk.
+    threads: Background,
 }
 
 impl Archiver {
@@ -134,6 +143,8 @@ impl Archiver {
             runtime,
             opened: RefCell::default(),
             is_opening: Cell::new(false),
+            reopening: Notify::new(),
+            disks_win_until: Cell::new(Instant::START),
             trouble: RefCell::default(),
             turns: Semaphore::new(COPIES_MAX),
             table_turns: Semaphore::new(TABLES_MAX),
@@ -177,6 +188,14 @@ impl Archiver {
     /// Returns the archive if it is open.
     pub fn opened(&self) -> Option<Rc<Opened>> {
         self.opened.borrow().clone()
+    }
+
+    /// Runs a future on the store's threads. Dropping the returned future cancels it.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        future: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        Running(self.runtime.spawn(future)).ended().await
     }
 
     /// Sets how many bytes per second may be written to the archive and read from it.
@@ -252,6 +271,6 @@ impl Opened {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        Running(self.runtime.spawn_blocking(work)).ended().await
+        self.threads.run(work).await
     }
 }

@@ -25,6 +25,10 @@ pub struct LocalState {
     objects: RefCell<Option<(LeaderEpoch, Arc<PartitionArchive>)>>,
     /// Held while objects are loaded, so that concurrent callers load them only once.
     loading: tokio::sync::Mutex<()>,
+    /// The leader epoch in which this broker found that the archive has what the group agreed on.
+    pub(super) matched_in: Cell<Option<LeaderEpoch>>,
+    /// Whether it found the opposite, when it last looked.
+    pub(super) differs: Cell<bool>,
     /// Status of archiving the log.
     pub log: TaskStatus,
     /// Log end offsets at some earlier times.
@@ -67,6 +71,13 @@ pub(super) struct Published {
 }
 
 impl LocalState {
+    /// Forgets what was read from the archive.
+    pub(super) fn unload(&self) {
+        self.objects.take();
+        self.published.take();
+        self.matched_in.take();
+    }
+
     /// Counts a review, and returns how many there were before.
     pub(super) fn count_review(&self) -> u32 {
         self.reviews.replace(self.reviews.get().wrapping_add(1))

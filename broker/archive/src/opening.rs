@@ -8,20 +8,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::store_requests::Requests;
-use klamm_data_plane::tasks::{self, Running};
+use klamm_data_plane::tasks;
 use klamm_settings::{ArchivePlace, BrokerConfig};
 use klamm_storage::{Disk, FileDisk};
 use klamm_tiering::{
     ArchiveMarkError, ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, DirStore,
-    InvalidS3Settings, ObjectStore, ReadAheadLimits, S3Settings, StoreError, Unfit, check_archive,
-    claim_archive, probe,
+    InvalidS3Settings, ObjectStore, ReadAheadLimits, S3Settings, StoreError, Unfit, claim_archive,
+    probe,
 };
-use tokio::runtime::Handle;
 
 use super::Opened;
 use super::counting_store::CountingStore;
 use crate::Archiver;
+use crate::location::{self, WrongLocation};
 
 /// A bucket that is being opened.
 pub type OpeningBucket =
@@ -56,6 +57,9 @@ pub enum OpenError {
     /// The archive belongs to another cluster or a newer version, or its mark cannot be read.
     #[error(transparent)]
     Mark(#[from] ArchiveMarkError),
+    /// The location is not the cluster's archive.
+    #[error(transparent)]
+    Location(#[from] WrongLocation),
     /// The store reported an error. A later attempt may succeed.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -79,12 +83,28 @@ impl Archiver {
             tasks::spawn(open(self.clone(), place));
         }
     }
+
+    /// Stops using the archive, until it can be opened again.
+    pub(crate) fn close(self: &Rc<Self>, error: &OpenError) {
+        if self.opened.take().is_some() {
+            self.report(error);
+            self.open_when_needed();
+        }
+    }
+
+    fn report(&self, error: &OpenError) {
+        let reason = error.to_string();
+        if self.trouble.replace(Some(reason.clone())) != Some(reason.clone()) {
+            let archive = self.place.as_ref().map(described);
+            tracing::error!(archive, "cannot open the archive: {reason}");
+        }
+    }
 }
 
-/// How often to check that this cluster still owns the archive.
+/// How often to check that the location is still the cluster's archive.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Stops using an archive that another cluster has taken over.
+/// Stops using an archive that is no longer mounted, or that another cluster has taken over.
 pub(crate) fn check_when_due(archiver: &Rc<Archiver>, archive: &Rc<Opened>) {
     let checked = &archiver.checked_at;
     let now = archiver.shard.clock.now();
@@ -96,49 +116,37 @@ pub(crate) fn check_when_due(archiver: &Rc<Archiver>, archive: &Rc<Opened>) {
     }
     checked.set(Some(now));
     let (archiver, archive) = (archiver.clone(), archive.clone());
-    tasks::spawn(async move {
-        let store = archive.store.clone();
-        let cluster_id = archiver.shard.cluster_id();
-        let checked = archive.run(async move { check_archive(&*store, &cluster_id).await });
-        if let Err(error @ ArchiveMarkError::OtherCluster { .. }) = checked.await {
-            tracing::error!(%error, "another cluster has taken over the archive: this one no longer writes there");
-            archiver.opened.take();
-        }
-    });
+    // The writers report a store that does not answer.
+    tasks::spawn(async move { drop(location::confirm(&archiver, &archive).await) });
 }
 
+/// How long the controller may take to start a new archive before other brokers report its absence.
+const FOUNDING_TIME: Duration = Duration::from_secs(5);
+const FOUNDING_PAUSE: Duration = Duration::from_millis(250);
+
 async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
-    let cluster_id = archiver.shard.cluster_id();
-    let mut wait = RETRY_AFTER;
-    loop {
-        let opening = open_once(
-            place.clone(),
-            archiver.open_bucket,
-            cluster_id.clone(),
-            reader_config(&archiver.shard.config(), &place),
-            archiver.runtime.clone(),
-            archiver.shard.counters().archive_requests.clone(),
-        );
-        let opened = Running(archiver.runtime.spawn(opening)).ended().await;
-        let reason = match opened {
-            Ok(opened) => {
-                tracing::info!("archive: {}", described(&place));
-                archiver.trouble.take();
-                archiver.opened.replace(Some(Rc::new(opened)));
-                archiver.tighten(&archiver.shard.config().archive);
-                return;
+    let clock = archiver.shard.clock;
+    let (mut wait, founded_by) = (RETRY_AFTER, clock.now() + FOUNDING_TIME);
+    let opened = loop {
+        match open_once(&archiver, &place).await {
+            Ok(opened) => break opened,
+            Err(OpenError::Location(WrongLocation::NotStarted)) if clock.now() < founded_by => {
+                tokio::time::sleep(FOUNDING_PAUSE).await;
             }
-            Err(error) => error.to_string(),
-        };
-        if archiver.trouble.replace(Some(reason.clone())) != Some(reason.clone()) {
-            tracing::error!(
-                archive = described(&place),
-                "cannot open the archive: {reason}"
-            );
+            Err(error) => {
+                archiver.report(&error);
+                tokio::time::timeout(wait, archiver.reopening.notified())
+                    .await
+                    .ok();
+                wait = (wait * 2).min(RETRY_AFTER_MAX);
+            }
         }
-        tokio::time::sleep(wait).await;
-        wait = (wait * 2).min(RETRY_AFTER_MAX);
-    }
+    };
+    tracing::info!("archive: {}", described(&place));
+    archiver.trouble.take();
+    archiver.opened.replace(Some(Rc::new(opened)));
+    archiver.is_opening.set(false);
+    archiver.tighten(&archiver.shard.config().archive);
 }
 
 /// Opens and checks the store, whichever cluster owns the archive.
@@ -153,7 +161,7 @@ pub async fn open_store(
 }
 
 /// Opens the store for reading only; `None` if it is a directory that does not exist.
-pub async fn connect(
+pub(crate) async fn connect(
     place: ArchivePlace,
     open_bucket: BucketOpener,
     requests: Arc<Requests>,
@@ -182,29 +190,71 @@ async fn untested_store(
     Ok(Arc::new(CountingStore::new(store, requests)))
 }
 
-async fn open_once(
-    place: ArchivePlace,
-    open_bucket: BucketOpener,
-    cluster_id: String,
-    config: ArchiveReaderConfig,
-    runtime: Handle,
-    requests: Arc<Requests>,
-) -> Result<Opened, OpenError> {
-    let store = open_store(place, open_bucket, requests).await?;
-    let founder = claim_archive(&*store, &cluster_id).await?;
-    for warning in store.warnings().await.unwrap_or_default() {
+async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<Opened, OpenError> {
+    let shard = &archiver.shard;
+    let (store, mark) = match archiver.connect().await? {
+        Some(store) => (Some(store.clone()), archiver.read_mark(&store).await?),
+        None => (None, None),
+    };
+    let (store, founder) = match location::check_mark(shard, mark) {
+        Ok(mark) => {
+            let store = store.expect("the mark was read from it");
+            let probed = store.clone();
+            archiver.run(async move { probe(&*probed).await }).await?;
+            (store, mark.founder)
+        }
+        Err(OpenError::Location(WrongLocation::NotStarted)) if shard.is_controller() => {
+            start_archive(archiver, place).await?
+        }
+        Err(error) => return Err(error),
+    };
+    location::check_shared(archiver, &store).await?;
+    let asked = store.clone();
+    for warning in archiver
+        .run(async move { asked.warnings().await })
+        .await
+        .unwrap_or_default()
+    {
         tracing::warn!("archive: {warning}");
     }
-    let reader = tokio::task::block_in_place(|| {
-        ArchiveReader::open(store.clone(), &config, runtime.clone())
+    let (settings, place) = (shard.config(), place.clone());
+    let (read, runtime) = (store.clone(), archiver.runtime.clone());
+    let opening = shard.background.run(move || {
+        let config = reader_config(&settings, &place);
+        (
+            ArchiveReader::open(read, &config, runtime),
+            config.cache.bytes_max,
+        )
     });
+    let (reader, cache_bytes_max) = opening.await;
     Ok(Opened {
         store,
-        cache_bytes_max: config.cache.bytes_max,
+        cache_bytes_max,
         reader: Arc::new(reader),
         founder,
-        runtime,
+        runtime: archiver.runtime.clone(),
+        threads: Background::on(archiver.runtime.clone(), "klamm-archive", 1),
     })
+}
+
+/// Marks a location as this cluster's archive, unless it has a mark. Returns the store, and the cluster
+/// that is named in its manifests.
+///
+/// # Errors
+/// The store is unfit, does not answer, or holds another cluster's archive.
+pub async fn start_archive(
+    archiver: &Archiver,
+    place: &ArchivePlace,
+) -> Result<(Arc<dyn ObjectStore>, String), OpenError> {
+    let requests = archiver.shard.counters().archive_requests.clone();
+    let opening = open_store(place.clone(), archiver.open_bucket, requests);
+    let cluster_id = archiver.shard.cluster_id();
+    let claiming = archiver.run(async move {
+        let store = opening.await?;
+        let founder = claim_archive(&*store, &cluster_id).await?;
+        Ok((store, founder))
+    });
+    claiming.await
 }
 
 fn reader_config(config: &BrokerConfig, place: &ArchivePlace) -> ArchiveReaderConfig {

@@ -146,7 +146,10 @@ async fn relieve(archiver: &Rc<Archiver>) {
         if pressure == Pressure::None {
             continue;
         }
-        let left = partition.driver_mut().leave_to_archive();
+        let left = match archiver.partition(&partition).local().differs.get() {
+            true => Ok(None),
+            false => partition.driver_mut().leave_to_archive(),
+        };
         match left {
             Ok(None) if pressure == Pressure::Full => drop_oldest(archiver, &partition).await,
             Ok(None) => {}

@@ -22,7 +22,7 @@ use klamm_tiering::{
 
 use super::Opened;
 use super::local_state::ArchivedPartition;
-use crate::Archiver;
+use crate::{Archiver, location};
 
 /// Failed reads in a row that a partition's consumers see as empty responses, before they receive
 /// an error.
@@ -114,8 +114,12 @@ pub async fn read(
     // Credentials may expire for a moment, so a single denial says nothing yet.
     let times = failed.count(wanted.from);
     let is_persistent = times > FAILURES_UNTOLD_MAX;
-    if error.is_of_the_record(times - 1)
-        || is_persistent && is_of_one_object(archiver, &error).await
+    let is_lost = error.is_of_the_record(times - 1)
+        || is_persistent && is_of_one_object(archiver, &error).await;
+    // Consumers skip lost records, so these must not just be behind a missing mount.
+    if is_lost
+        && let Some(archive) = archiver.opened()
+        && location::confirm(archiver, &archive).await.is_ok()
     {
         let reason = error.to_string();
         partition.local().note_unreadable(wanted.from, reason);

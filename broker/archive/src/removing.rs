@@ -17,6 +17,7 @@ use super::step_error::StepError;
 use super::{Opened, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
+use crate::reconciling::matching_objects;
 
 /// Reviews of a partition between two listings for leftover objects: one day, at the usual review
 /// interval of five minutes.
@@ -41,7 +42,9 @@ pub(super) async fn review(
     let Some(state) = partition.driver().archive() else {
         return Ok(());
     };
-    let objects = partition.archived_objects(archive, state.end()).await?;
+    let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
+        return Ok(());
+    };
     let beyond = partition.driver().log().size_bytes_from(state.end());
     let limits = limits(&partition.config(), archiver.shard.checked_wall(), beyond);
     let asked = objects.clone();
@@ -85,7 +88,9 @@ pub(super) async fn catch_up(
     let Some(state) = partition.driver().archive() else {
         return Ok(());
     };
-    let objects = partition.archived_objects(archive, state.end()).await?;
+    let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
+        return Ok(());
+    };
     let removed = archive.run(async move { objects.remove_below(state.start()).await });
     let keys = removed.await?.keys(partition.group());
     delete_later(archiver, partition, keys);

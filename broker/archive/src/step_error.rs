@@ -3,12 +3,18 @@
 use klamm_tiering::{ArchiveError, NotTheNext, PublishError};
 
 use super::copying::CopyError;
+use crate::opening::OpenError;
+use crate::reconciling::Difference;
 
 /// Why a step failed. Every failure is retried.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StepError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
+    #[error(transparent)]
+    Location(#[from] OpenError),
+    #[error(transparent)]
+    Difference(#[from] Difference),
     #[error(transparent)]
     Copy(#[from] CopyError),
     #[error(transparent)]

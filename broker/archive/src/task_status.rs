@@ -64,6 +64,13 @@ impl TaskStatus {
             .is_some_and(|trouble| now < trouble.retry_at)
     }
 
+    /// Ends the pause after a failure.
+    pub(super) fn retry_now(&self) {
+        if let Some(trouble) = &mut *self.trouble.borrow_mut() {
+            trouble.retry_at = Instant::START;
+        }
+    }
+
     /// Reason for the last failure, unless an attempt has succeeded since.
     pub(super) fn trouble(&self) -> Option<String> {
         let trouble = self.trouble.borrow();

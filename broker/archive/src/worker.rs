@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::tasks;
-use klamm_model::{Instant, Offset, Timestamp};
+use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 
 use super::agreement::{agree, agree_to_begin_at, is_settled};
@@ -15,9 +15,10 @@ use super::local_state::Published;
 use super::next::{Situation, Step};
 use super::step_error::StepError;
 use super::task_status::{TaskStatus, Tended};
-use super::{Opened, opening, pressure, removing, table};
+use super::{Opened, location, opening, pressure, removing, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
+use crate::reconciling::matching_objects;
 
 /// How often to check for work.
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -55,7 +56,7 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
         let partition = archiver.partition(&partition);
         table::tend_when_due(archiver, &archive, &partition);
         note_waiting(&partition, now);
-        note_end(&partition, archiver.shard.checked_wall());
+        note_end(archiver, &partition);
         if log(&partition).is_put_off(now) || is_idle(archiver, &partition) {
             continue;
         }
@@ -84,9 +85,13 @@ fn note_waiting(partition: &ArchivedPartition, now: Instant) {
     log(partition).note_waiting(now, is_waiting);
 }
 
-/// Notes the current log end offset.
-fn note_end(partition: &ArchivedPartition, at: Timestamp) {
-    let driver = partition.driver();
+/// Notes the current log end offset of a partition that is led here, if it is archived.
+pub fn note_end(archiver: &Archiver, partition: &Rc<Partition>) {
+    let (driver, at) = (partition.driver(), archiver.shard.checked_wall());
+    if !driver.is_leader() || !has_archive(partition) {
+        return;
+    }
+    let partition = archiver.partition(partition);
     let end = driver.log_end_offset();
     let archived = driver.archive().map_or(Offset::ZERO, |state| state.end());
     partition.local().moments.note(Moment { at, end }, archived);
@@ -117,7 +122,8 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
         closed: driver.log().closed_segment_end(end, committed),
         is_enabled: config.remote.is_enabled,
         copies_nothing_more: config.remote.copies_nothing_more,
-        is_due: waits_for >= interval,
+        // Nobody knows how long the records of earlier leaders have waited.
+        is_due: waits_for >= interval || end < driver.epoch_start(),
     };
     situation.next()
 }
@@ -190,12 +196,15 @@ async fn write_planned(
     let Some(state) = partition.driver().archive() else {
         return Ok(false);
     };
-    let objects = partition.archived_objects(archive, state.end()).await?;
+    let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
+        return Ok(false);
+    };
     // The plan's records may be deleted meanwhile, and the plan with them.
     let is_current = |driver: &PartitionDriver| {
         let known = driver.archive();
         known.is_some_and(|known| known.plan() == state.plan() && known.end() == state.end())
     };
+    location::confirm(archiver, archive).await?;
     let copied = copying::copy(archiver, archive, partition, &objects, state).await;
     if let (Err(CopyError::Taken(_)), Some(plan)) = (&copied, state.plan()) {
         // The last leader may have written other content, if records were deleted before or since.
@@ -208,6 +217,7 @@ async fn write_planned(
         .await;
     }
     let copied = copied?;
+    location::confirm(archiver, archive).await?;
     let is_agreed = agree(archiver, partition, |driver, now, outcomes| {
         if is_current(driver) {
             driver.archive_planned(now, outcomes);
@@ -242,7 +252,7 @@ fn wants_publishing(archiver: &Archiver, partition: &ArchivedPartition) -> bool 
 }
 
 async fn publish(
-    archiver: &Archiver,
+    archiver: &Rc<Archiver>,
     archive: &Opened,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), StepError> {
@@ -253,7 +263,9 @@ async fn publish(
     let Some(state) = state else {
         return Ok(());
     };
-    let objects = partition.archived_objects(archive, state.end()).await?;
+    let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
+        return Ok(());
+    };
     archive
         .run(async move { objects.publish(epoch).await })
         .await?;

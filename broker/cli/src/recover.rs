@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Partition};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::group;
-use crate::output::{Column, Printer, note};
+use crate::output::{Column, Printer, note, printable};
 
 /// `klamm undelete`.
 #[derive(Debug, Args)]
@@ -64,6 +64,10 @@ pub struct Recover {
     /// Start with an empty cluster instead, and leave the archive untouched
     #[arg(long, conflicts_with = "dry_run")]
     start_fresh: bool,
+    /// If disks and archive differ, let the archive follow the disks: archive again what it lacks, and
+    /// give up what only it has
+    #[arg(long, conflicts_with_all = ["dry_run", "start_fresh"])]
+    keep_disks: bool,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -74,9 +78,10 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm recover --dry-run\n  \
     klamm recover\n\n\
     If a new cluster finds the archive of another cluster, clients wait until this command decides\n\
-    what to do. Topics are restored with their ids, settings and offsets, and consumer groups continue\n\
-    where they were. Records that were not archived are lost: the report shows up to what time each\n\
-    partition is complete. Brokers of the old cluster, if any are left, stop using the archive.";
+    what to do. Topics are restored with their ids, settings and offsets, and consumer groups with\n\
+    the last offsets that skip no work. Records that were not archived are lost: the report shows up to what time each\n\
+    partition is complete. Brokers of the old cluster, if any are left, stop using the archive.\n\n\
+    A broker that was restored from a backup waits for this command, too, if its archive is newer.";
 
 const COLUMNS: &[Column] = &[
     ("TOPIC", "topic"),
@@ -101,6 +106,14 @@ const DELETED: &[Column] = &[
 impl Recover {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let admin = Admin::at(self.admin.clone(), &self.connection)?;
+        if self.keep_disks {
+            let report = order(&admin, "keep_disks=true")?;
+            note(&format!(
+                "{} now follows the disks; `klamm tier status` shows the progress",
+                report["archive"].as_str().unwrap_or("the archive")
+            ));
+            return Ok(());
+        }
         if self.start_fresh {
             let report = order(&admin, "fresh=true")?;
             if let Some(archive) = report["archive"].as_str() {
@@ -114,11 +127,17 @@ impl Recover {
         let report = &order(&admin, &format!("trial={}", self.dry_run))?;
         let rows = rows(report);
         let mut printer = Printer::new(self.connection.output);
-        printer.rows(COLUMNS, &rows, "the archive has no topics")?;
+        printer.rows(COLUMNS, &rows, "the archive has nothing to restore")?;
         if let Some(loss) = loss(report) {
             note(&loss);
         }
         note_moved(report);
+        positions(report).iter().for_each(|line| note(line));
+        if report["users"] == "other_secret" {
+            note(
+                "users cannot be restored: the archive has them encrypted with another klamm.cluster.secret",
+            );
+        }
         if self.dry_run {
             note("nothing was changed; run the command without --dry-run to restore");
             return Ok(());
@@ -183,6 +202,35 @@ impl Undelete {
         }
         Ok(())
     }
+}
+
+/// Says which work the consumer groups repeat or may skip, and how to move them.
+fn positions(report: &Value) -> Vec<String> {
+    let groups = report["positions"].as_array().into_iter().flatten();
+    let lines = groups.filter_map(|group| {
+        let (name, repeated) = (printable(group["group"].as_str()?), group["repeated"].as_i64()?);
+        let place = match time_of(&group["as_of"]).as_str() {
+            Some(time) => format!("its offsets of {time}"),
+            None => "the beginning of its partitions".to_owned(),
+        };
+        if group["may_skip"] == true {
+            return Some(format!(
+                "group {name} continues at {place}, and may skip work whose results are lost: an earlier version saved no older offsets"
+            ));
+        }
+        (repeated > 0).then(|| {
+            format!("group {name} continues at {place}, so that it skips no work whose results are lost; records that it reads again: at least {repeated}")
+        })
+    });
+    let mut lines: Vec<_> = lines.collect();
+    if report["positions"].is_array() {
+        lines.push(
+            "consumers repeat what they did after their offsets were saved, also exactly-once applications; to move a \
+             group, stop it and run `klamm group reset GROUP --topic TOPIC --to TIME --execute`"
+                .to_owned(),
+        );
+    }
+    lines
 }
 
 /// Lists the files that are moved out of tables.

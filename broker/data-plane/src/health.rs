@@ -37,6 +37,10 @@ pub enum Phase {
     FoundLostCluster,
     /// The archive cannot be read, and may belong to a lost cluster.
     SeeksLostCluster,
+    /// The archive is newer than the disks, and an operator has to decide which of them is right.
+    BehindArchive,
+    /// Clients are served with the metadata on the disk, because no controller can be elected.
+    LacksController,
     /// Clients are served, but some replicas on this broker are not open.
     OpensReplicas,
     /// Clients are served, but replicas on this broker still lack records of their leaders.
@@ -48,24 +52,28 @@ pub enum Phase {
 }
 
 impl Phase {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::Starting,
         Self::SeeksCluster,
         Self::SeeksController,
         Self::FoundLostCluster,
         Self::SeeksLostCluster,
+        Self::BehindArchive,
+        Self::LacksController,
         Self::OpensReplicas,
         Self::CatchingUp,
         Self::Running,
         Self::Stopping,
     ];
 
-    /// Whether clients are served.
+    /// Whether the start is over, and the stop has not begun.
     pub fn serves(self) -> bool {
         match self {
             Self::Starting | Self::SeeksCluster | Self::SeeksController | Self::Stopping => false,
             Self::FoundLostCluster
             | Self::SeeksLostCluster
+            | Self::BehindArchive
+            | Self::LacksController
             | Self::OpensReplicas
             | Self::CatchingUp
             | Self::Running => true,
@@ -124,6 +132,18 @@ pub enum Unhealthy {
          cannot be read; the log says why, `klamm recover --start-fresh` starts without it"
     )]
     SeeksLostCluster,
+    /// See [`Phase::BehindArchive`].
+    #[error(
+        "the broker is waiting for a decision: the archive is newer than its disks, which must be a \
+         backup or a copy; `klamm recover` continues from the archive, the log names other choices"
+    )]
+    BehindArchive,
+    /// See [`Phase::LacksController`].
+    #[error(
+        "the broker serves, but has not reached a controller since it started: `klamm cluster \
+         status` says why"
+    )]
+    LacksController,
     /// See [`Phase::OpensReplicas`].
     #[error(
         "the broker serves, but not all of its replicas are open: the log says which \"partition \
@@ -224,6 +244,8 @@ impl Health {
             Phase::Stopping => Err(Unhealthy::Stopping),
             Phase::FoundLostCluster => Err(Unhealthy::FoundLostCluster),
             Phase::SeeksLostCluster => Err(Unhealthy::SeeksLostCluster),
+            Phase::BehindArchive => Err(Unhealthy::BehindArchive),
+            Phase::LacksController => Err(Unhealthy::LacksController),
             Phase::OpensReplicas => Err(Unhealthy::OpensReplicas),
             Phase::CatchingUp => Err(Unhealthy::CatchingUp),
             Phase::Running => self.live(now).and_then(|()| self.disks()),

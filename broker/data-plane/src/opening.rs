@@ -12,7 +12,7 @@ use klamm_partition::unclean::{self, Settled};
 use klamm_partition::{CopyFrom, DriverParams, OpenError, PartitionDriver};
 use klamm_replication::{EntryId, Members, ReplicaId, UncleanElection};
 use klamm_settings::BrokerConfig;
-use klamm_storage::{Log, LogConfig, Offline, OpenLogError};
+use klamm_storage::{CopyError, Log, LogConfig, Offline, OpenLogError};
 
 use crate::background::Background;
 use crate::clock::Clock;
@@ -25,13 +25,19 @@ use crate::partition::load::Load;
 
 /// Why a partition cannot be opened. Other partitions are not affected.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum OpenPartitionError {
+pub enum OpenPartitionError {
+    /// The log cannot be opened.
     #[error(transparent)]
     Log(#[from] OpenLogError),
+    /// The replica cannot be restored from the log.
     #[error(transparent)]
     Driver(#[from] OpenError),
+    /// The log cannot be synced.
     #[error(transparent)]
     Offline(#[from] Offline),
+    /// A copy cannot take the log's place.
+    #[error(transparent)]
+    Copy(#[from] CopyError),
 }
 
 /// A partition that should be opened.
@@ -173,14 +179,10 @@ impl Opener<'_> {
         }
         let recovering = self.dirs.is_recovering(&wanted.id) && !syncs_before_ack(&wanted.config);
         let params = DriverParams {
-            replica: wanted.replica,
             members: wanted.members,
             preferred: wanted.is_preferred,
-            seed: entropy::seed(),
-            life: entropy::seed(),
             recovering,
-            message_bytes: PartitionDriver::MESSAGE_BYTES,
-            copy_from: copy_from(&wanted.id),
+            ..driver_params(&wanted.id, wanted.replica)
         };
         let mut driver = PartitionDriver::open(params, log)?;
         let mut outcomes = Vec::new();
@@ -230,8 +232,22 @@ impl Opener<'_> {
     }
 }
 
+/// The parameters for a replica whose log names its members.
+pub(crate) fn driver_params(id: &TopicPartition, replica: ReplicaId) -> DriverParams {
+    DriverParams {
+        replica,
+        members: Members::default(),
+        preferred: false,
+        seed: entropy::seed(),
+        life: entropy::seed(),
+        recovering: false,
+        message_bytes: PartitionDriver::MESSAGE_BYTES,
+        copy_from: copy_from(id),
+    }
+}
+
 /// Minimum log size at which a new replica starts with a copy of the log. The metadata's log is
-/// never copied, because brokers read it from its beginning and it is always open.
+/// always sent as entries, because it has to stay open.
 fn copy_from(id: &TopicPartition) -> CopyFrom {
     match id.topic.as_str() {
         METADATA_TOPIC => CopyFrom::NEVER,
@@ -241,7 +257,7 @@ fn copy_from(id: &TopicPartition) -> CopyFrom {
 
 /// Opens a log in the background. Recovered entries that are only in the page cache are synced
 /// here, not on the data plane.
-fn open_log(open: OpeningLog, now: Timestamp) -> Result<Log, OpenPartitionError> {
+pub(crate) fn open_log(open: OpeningLog, now: Timestamp) -> Result<Log, OpenPartitionError> {
     let mut log = open.run(now)?;
     if log.synced_index() < log.last_index() {
         log.sync()?;

@@ -10,6 +10,7 @@
 //! A broker also signs certificates for its own processes, which act for one user ([`user_of`]).
 
 mod client;
+mod sealing;
 mod secret;
 mod verifier;
 

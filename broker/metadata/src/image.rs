@@ -56,6 +56,7 @@ pub struct MetadataImage {
     /// The level of [`KLAMM_VERSION`] with which the cluster started.
     first_level: Option<u16>,
     replays: RedBlackTreeMapSync<String, Arc<ReplayImage>>,
+    archive_generation: Option<u64>,
 }
 
 /// A registered broker.
@@ -325,6 +326,12 @@ impl MetadataImage {
         ProducerId(self.next_producer_id)
     }
 
+    /// The highest generation that the mark of the cluster's archive may have; `None` if the cluster
+    /// has not claimed an archive.
+    pub fn archive_generation(&self) -> Option<u64> {
+        self.archive_generation
+    }
+
     /// Applies one record.
     ///
     /// # Errors
@@ -434,6 +441,10 @@ impl MetadataImage {
                     .insert_mut(name.clone(), Arc::new(replay.clone())),
                 None => drop(self.replays.remove_mut(name)),
             },
+            MetadataRecord::ArchiveClaim { generation, .. } => {
+                self.archive_generation = Some(*generation);
+            }
+            MetadataRecord::Snapshot { .. } => {}
         }
         Ok(())
     }

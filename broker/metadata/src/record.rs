@@ -166,6 +166,24 @@ pub enum MetadataRecord {
         /// The current state; `None` deletes the replay.
         replay: Option<ReplayImage>,
     },
+    /// The cluster has an archive. From now on it refuses locations without the archive's mark.
+    ArchiveClaim {
+        /// The highest generation that the mark may have. A higher one shows that the disks are older
+        /// than the archive.
+        generation: u64,
+        /// Whether an operator has ordered the archive to follow the disks wherever they differ.
+        keeps_disks: bool,
+    },
+    /// A part of the whole image at this position of the log. It changes nothing, but a reader can
+    /// begin here. The parts follow each other directly.
+    Snapshot {
+        /// The number of this part, from 0.
+        part: u32,
+        /// The number of parts.
+        parts: u32,
+        /// Records that build the image from an empty one.
+        records: Vec<MetadataRecord>,
+    },
 }
 
 /// The address at which other brokers reach a broker.

@@ -45,7 +45,7 @@ pub(super) async fn recover(subject: &Subject, query: &str) -> Answer {
     let Some(order) = order(query) else {
         return text(
             StatusCode::BAD_REQUEST,
-            "use no parameters, ?trial=true, ?fresh=true, ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
+            "use no parameters, ?trial=true, ?fresh=true, ?keep_disks=true, ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
              &id=ID or &at=MILLISECONDS for one of several)\n",
         );
     };
@@ -69,6 +69,10 @@ fn order(query: &str) -> Option<Order> {
         Some(_) => None,
     };
     let (is_trial, is_fresh, is_list) = (flag("trial")?, flag("fresh")?, flag("deleted")?);
+    if flag("keep_disks")? {
+        let is_alone = !is_trial && !is_fresh && !is_list && given.is_empty();
+        return is_alone.then_some(Order::KeepDisks);
+    }
     let topic = given.remove("topic").map(str::to_owned);
     let id = given.remove("id");
     let at = given.remove("at");
@@ -235,6 +239,7 @@ mod tests {
             "topics=a",
             "trial",
             "trial=yes",
+            "keep_disks=true&trial=true",
             "trial=true&fresh=true",
             "fresh=true&topic=a",
             "id=q6urq6urq6urq6urq6urqw",

@@ -39,7 +39,8 @@ POST /replays       creates a replay, which copies records again; the body is a 
 POST /replays/NAME/pause, resume or cancel\n\
 GET /recovery       progress of the recovery, and the lost cluster that can be recovered; ?job=NUMBER selects a run\n\
 POST /recovery      restores the archive's topics to this new cluster; ?trial=true changes nothing, ?fresh=true\n\
-\x20                   starts without them, ?topic=NAME restores a deleted topic, ?deleted=true lists deleted topics\n\
+\x20                   starts without them, ?topic=NAME restores a deleted topic, ?deleted=true lists deleted topics,\n\
+\x20                   ?keep_disks=true lets the archive follow the disks\n\
 GET /tables/TOPIC?engine=athena|cloudformation|duckdb|glue|trino\n\
 \x20                   statements that register a topic's table there; &errors=true: its error table\n\
 POST /tables/redriving?topic=NAME\n\

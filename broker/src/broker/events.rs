@@ -5,6 +5,7 @@
 
 use std::rc::Rc;
 
+use klamm_archive::worker;
 use klamm_data_plane::shard::events::PartitionEvent;
 
 use super::Broker;
@@ -35,7 +36,10 @@ impl Broker {
                 self.coordinators.partition_closed(&partition);
                 self.archiver.forget(&partition);
             }
-            PartitionEvent::Led(partition) => self.coordinators.partition_led(&partition),
+            PartitionEvent::Led(partition) => {
+                self.coordinators.partition_led(&partition);
+                worker::note_end(&self.archiver, &partition);
+            }
             PartitionEvent::Lost(partition) => self.coordinators.partition_lost(&partition),
             PartitionEvent::CopyWanted(partition, from) => self.copies.begin(partition, from),
         }

@@ -91,7 +91,7 @@ fn notify_features(
     for partition in opened {
         shard.host(partition);
     }
-    let mut quotas_changed = false;
+    let mut quotas_changed = changes.replaces_image();
     let mut removed = RemovedLogs::default();
     for record in changes.records() {
         match record {
@@ -112,7 +112,12 @@ fn notify_features(
                 shard.peers.forget(*id);
                 shard.peers.note_removed(*id);
             }
+            MetadataRecord::ArchiveClaim {
+                keeps_disks: true, ..
+            } => broker.archiver.keep_disks(),
             MetadataRecord::Cluster { .. }
+            | MetadataRecord::ArchiveClaim { .. }
+            | MetadataRecord::Snapshot { .. }
             | MetadataRecord::Topic { .. }
             | MetadataRecord::Feature { .. }
             | MetadataRecord::BrokerNumber { .. }

@@ -117,6 +117,7 @@ fn condition(readiness: Result<(), Unhealthy>) -> Condition {
             | Unhealthy::SeeksCluster
             | Unhealthy::SeeksController
             | Unhealthy::FoundLostCluster
+            | Unhealthy::BehindArchive
             | Unhealthy::SeeksLostCluster,
         ) => Condition::Starting,
         Err(Unhealthy::LacksController | Unhealthy::OpensReplicas | Unhealthy::CatchingUp) => {

@@ -1,5 +1,6 @@
 //! Answers the requests of other brokers.
 
+use klamm_archive::location;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::{clocks, log_starts};
@@ -33,6 +34,15 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if request == Request::ReadClock {
         return clocks::answer(shard);
+    }
+    if let Request::FindToken(token) = request {
+        return location::find_token(&broker.archiver, token).await;
+    }
+    if request == Request::MetadataStart {
+        return controller::snapshots::start_of_log(shard);
+    }
+    if let Request::ContinueAlone(followers) = request {
+        return controller::forced::continue_alone(controller, &followers).await;
     }
     if request == Request::Report {
         return Answer::Document(reports::own(&broker.operations).await.encode());

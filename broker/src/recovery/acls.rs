@@ -1,5 +1,4 @@
-//! Saves and restores access control lists, together with the settings. Users and delegation tokens
-//! are left out: whoever can read the archive could find out passwords.
+//! Saves and restores access control lists, together with the settings.
 
 use std::rc::Rc;
 

@@ -15,9 +15,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_archive::opening::{OpenError, connect, described};
+use klamm_archive::opening::{OpenError, described};
 use klamm_data_plane::shard::lost_cluster::{Found, Obstacle, has_begun, obstacle};
-use klamm_data_plane::tasks::Running;
 use klamm_settings::LostClusterPolicy;
 use klamm_tiering::{ObjectStore, StoreError, archive_mark, layout, list_keys};
 use serde_json::{Value, json};
@@ -37,6 +36,7 @@ pub(super) fn report(recovery: &Recovery) -> Value {
     match obstacle(&recovery.shard) {
         None => Value::Null,
         Some(Obstacle::Unknown(reason)) => json!({ "trouble": reason }),
+        Some(newer @ Obstacle::NewerArchive(_)) => json!({ "trouble": newer.to_string() }),
         Some(Obstacle::Found(found)) => json!({
             "archive": recovery.archiver.place.as_ref().map(described),
             "cluster_id": found.cluster_id,
@@ -89,21 +89,14 @@ pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstac
 }
 
 async fn look(recovery: &Rc<Recovery>) {
-    let archive = &recovery.archiver;
-    let found = match archive.place.clone() {
-        None => Ok(None),
-        Some(place) => {
-            let requests = recovery.shard.counters().archive_requests.clone();
-            let connecting = connect(place, archive.open_bucket, requests);
-            let cluster_id = recovery.shard.cluster_id();
-            let finding = archive.runtime.spawn(async move {
-                match connecting.await? {
-                    Some(store) => find(store, &cluster_id).await,
-                    None => Ok(None),
-                }
-            });
-            Running(finding).ended().await
+    let (archiver, cluster_id) = (&recovery.archiver, recovery.shard.cluster_id());
+    let found = match archiver.connect().await {
+        Ok(Some(store)) => {
+            archiver
+                .run(async move { find(store, &cluster_id).await })
+                .await
         }
+        other => other.map(|_| None),
     };
     recovery.shard.lost_cluster.set_obstacle(match found {
         Ok(found) => found.map(Obstacle::Found),

@@ -1,6 +1,6 @@
 //! Reports the result of a recovery as JSON.
 
-use klamm_model::{Offset, Timestamp};
+use klamm_model::Timestamp;
 use klamm_tiering::layout;
 use serde_json::{Value, json};
 
@@ -27,7 +27,16 @@ pub(super) fn report(found: &Survey, refused: &[(String, String)], groups: &[Str
             "trouble": trouble.map(|(_, reason)| reason),
         })
     });
+    let positions = found.positions.iter().map(|(group, position)| {
+        json!({
+            "group": group,
+            "as_of": position.as_of,
+            "repeated": position.repeated,
+            "may_skip": found.safe_until.is_some_and(|safe| position.as_of > Some(safe)),
+        })
+    });
     json!({
+        "positions": positions.collect::<Vec<_>>(),
         "written": found.written,
         "topics": topics.collect::<Vec<_>>(),
         "groups": found.groups,
@@ -37,9 +46,8 @@ pub(super) fn report(found: &Survey, refused: &[(String, String)], groups: &[Str
 
 fn partition(found: &FoundPartition) -> Value {
     let records = found.records.as_ref();
-    let start: Offset = records.map_or(found.next, |records| records.range.start);
     json!({
-        "start": start.get(),
+        "start": found.start().get(),
         "end": found.end().get(),
         "next": found.next.get(),
         "newest": records.map(|records| records.newest.millis()),

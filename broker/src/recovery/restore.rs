@@ -166,7 +166,21 @@ fn last_term(found: &FoundPartition) -> Term {
     Term::new(u64::try_from(last).unwrap_or(0))
 }
 
-fn begin_log(
+/// The manifest of an empty log that continues a partition's archive.
+pub(super) async fn manifest(
+    recovery: &Recovery,
+    store: &Arc<dyn ObjectStore>,
+    group: GroupId,
+    found: FoundPartition,
+) -> Result<LogManifest, StoreError> {
+    let (store, next, term) = (store.clone(), found.next, last_term(&found));
+    let state = recovery
+        .archiver
+        .run(async move { archive_state(&*store, group, found).await });
+    Ok(LogManifest::continuing_at(next, term, state.await?))
+}
+
+pub(super) fn begin_log(
     dir: &LogDir,
     partition: &TopicPartition,
     topic_id: TopicId,

@@ -1,14 +1,15 @@
 //! Saves and restores settings that do not belong to a topic: cluster-wide broker settings, quotas,
-//! and access control lists. They are saved together with the topics.
+//! access control lists and users. They are saved together with the topics.
 
 use std::rc::Rc;
 
+use klamm_data_plane::shard::Shard;
+use klamm_metadata::ResourceKind;
 use klamm_metadata::controller::{AlterResource, EntityParts, QuotaAlteration, QuotaOp};
-use klamm_metadata::{MetadataImage, ResourceKind};
 use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
 
-use super::{Recovery, acls};
+use super::{Recovery, acls, users};
 use crate::controller;
 
 /// Key of a quota's entity, in the form that AlterClientQuotas uses: a part without a name means
@@ -16,7 +17,8 @@ use crate::controller;
 const ENTITY: &str = "entity";
 const LIMITS: &str = "limits";
 
-pub(super) fn written(image: &MetadataImage) -> Value {
+pub(super) fn written(shard: &Shard) -> Value {
+    let image = &shard.image();
     let quotas = image.client_quotas().described().map(|quotas| {
         let parts = quotas.entity.into_iter();
         let parts = parts.map(|(kind, name)| (kind.to_owned(), name.into()));
@@ -31,10 +33,11 @@ pub(super) fn written(image: &MetadataImage) -> Value {
         "brokers": image.configs(ResourceKind::Broker, ""),
         "quotas": quotas.collect::<Vec<_>>(),
         "acls": acls::written(image),
+        "users": users::written(shard),
     })
 }
 
-/// Restores all settings, quotas and ACLs. Logs those that this version of Klamm does not accept.
+/// Restores all settings, quotas, users and ACLs. Logs those that this version of Klamm does not accept.
 pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
     let configs = written["brokers"].as_object().into_iter().flatten();
     let configs = configs.map(|(key, value)| (key.clone(), value.as_str().map(str::to_owned)));
@@ -65,6 +68,7 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     {
         tracing::warn!(%refusal, "a quota could not be restored");
     }
+    users::restore(recovery, &written["users"]).await?;
     acls::restore(recovery, &written["acls"]).await
 }
 

@@ -7,23 +7,24 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_archive::Opened;
 use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
+use klamm_archive::{Opened, worker};
 use klamm_coordinator::request::OffsetFetch;
 use klamm_data_plane::tasks;
 use klamm_metadata::{MetadataImage, ResourceKind, TopicImage};
 use klamm_model::{Instant, Timestamp, TopicId};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
 use super::Recovery;
-use super::{deleted, settings};
+use super::history::History;
+use super::{claim, deleted, settings};
 use crate::coordinator::topic_ids;
 
 /// Version of the objects written by this module.
@@ -43,15 +44,18 @@ const TOPICS_INTERVAL: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// The content that was written last, and when.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Snapshots {
     is_writing: Cell<bool>,
-    checked_at: Cell<Option<Instant>>,
+    /// The last image that was searched for archived topics.
+    checked: Cell<Weak<MetadataImage>>,
     topics_at: Cell<Option<Instant>>,
     groups_at: Cell<Option<Instant>>,
     swept_at: Cell<Option<Instant>>,
     topics: RefCell<Value>,
     groups: RefCell<Value>,
+    /// `None` until it has been read from the archive.
+    history: RefCell<Option<History>>,
     /// Topics that were deleted since the list of topics was last written.
     deleted: RefCell<Vec<Value>>,
     /// Held while deleted topics are noted, removed or restored.
@@ -65,28 +69,25 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn tend(recovery: &Rc<Recovery>) {
     if let Some(archive) = recovery.archiver.opened() {
         write_when_due(recovery, &archive);
-    } else if recovery.archiver.place.is_some() && needs_archive(recovery) {
+        return;
+    }
+    // The archive may be a new one when it is open again.
+    recovery.snapshots.topics.take();
+    recovery.snapshots.groups.take();
+    if recovery.archiver.place.is_some() && needs_archive(recovery) {
         recovery.archiver.open_when_needed();
     }
 }
 
-/// Whether this broker should open the archive only to write the list of topics: the controller may
-/// lead no archived partition.
+/// Whether the cluster has archived topics. Then this broker needs the archive even without a replica of
+/// them: it may be the controller, or coordinate groups.
 fn needs_archive(recovery: &Recovery) -> bool {
-    let snapshots = &recovery.snapshots;
-    if !recovery.shard.is_controller()
-        || !is_due(
-            &snapshots.checked_at,
-            recovery.shard.clock.now(),
-            TOPICS_INTERVAL,
-        )
-    {
-        return false;
-    }
     let image = recovery.shard.image();
-    image
-        .topics()
-        .any(|topic| is_archived(recovery, &image, topic))
+    let checked = recovery.snapshots.checked.replace(Arc::downgrade(&image));
+    !checked.ptr_eq(&Arc::downgrade(&image))
+        && image
+            .topics()
+            .any(|topic| is_archived(recovery, &image, topic))
 }
 
 fn is_archived(recovery: &Recovery, image: &MetadataImage, topic: &TopicImage) -> bool {
@@ -121,13 +122,18 @@ fn is_due(last: &Cell<Option<Instant>>, now: Instant, interval: Duration) -> boo
 
 async fn write(recovery: Rc<Recovery>, archive: Rc<Opened>) {
     let snapshots = &recovery.snapshots;
+    claim::renew(&recovery, &archive).await;
     let turn = snapshots.deleted_turn.lock().await;
     let mut written = write_topics(&recovery, &archive).await;
     drop(turn);
     let interval = recovery.shard.config().archive.interval;
     if is_due(&snapshots.groups_at, recovery.shard.clock.now(), interval) {
-        written = written.and(write_groups(&recovery, &archive).await);
+        // Progress that is noted after the offsets were read shows when these are safe.
+        let (groups, at) = (groups(&recovery), recovery.shard.checked_wall());
         written = written.and(write_progress(&recovery, &archive).await);
+        if let Some(groups) = groups {
+            written = written.and(write_groups(&recovery, &archive, groups, at).await);
+        }
     }
     if let Err(error) = written {
         tracing::warn!(%error, "the list of topics and consumer groups cannot be written to the archive at the moment: a recovery would restore an older state");
@@ -160,8 +166,10 @@ async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(
     }
     let now = recovery.shard.checked_wall();
     if snapshots.topics.borrow().is_null() {
-        let written = written_before(archive).await?;
-        snapshots.topics.replace(written);
+        let written = written_before(archive, layout::topics_key()).await?;
+        snapshots
+            .topics
+            .replace(json!({ "topics": written["topics"] }));
     }
     let before = snapshots.topics.borrow()["topics"].clone();
     let count = snapshots.deleted.borrow().len();
@@ -174,7 +182,7 @@ async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(
     let image = recovery.shard.image();
     let topics = json!({
         "topics": listed,
-        "settings": settings::written(&image),
+        "settings": settings::written(&recovery.shard),
         "next_producer_id": image.next_producer_id().0,
     });
     replace(
@@ -226,34 +234,37 @@ async fn record_earlier_prefixes(
     Ok(())
 }
 
-/// Reads the topics that an earlier controller wrote.
-async fn written_before(archive: &Opened) -> Result<Value, StoreError> {
+/// Reads an object that an earlier process wrote; null if there is none.
+async fn written_before(archive: &Opened, key: ObjectKey) -> Result<Value, StoreError> {
     let store = archive.store.clone();
-    let read = archive.run(async move {
-        let key = layout::topics_key();
-        store.get_range(&key, 0..TOPICS_BYTES_MAX).await
-    });
-    let written: Value = match read.await {
-        Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_default(),
-        Err(StoreError::NotFound(_)) => Value::Null,
-        Err(error) => return Err(error),
-    };
-    Ok(json!({ "topics": written["topics"] }))
+    let read = archive.run(async move { store.get_range(&key, 0..TOPICS_BYTES_MAX).await });
+    match read.await {
+        Ok(bytes) => Ok(serde_json::from_slice(&bytes).unwrap_or_default()),
+        Err(StoreError::NotFound(_)) => Ok(Value::Null),
+        Err(error) => Err(error),
+    }
 }
 
-async fn write_groups(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(), StoreError> {
-    let last = &recovery.snapshots.groups;
-    let Some(groups) = groups(recovery) else {
-        return Ok(());
-    };
+async fn write_groups(
+    recovery: &Rc<Recovery>,
+    archive: &Rc<Opened>,
+    groups: Map<String, Value>,
+    at: Timestamp,
+) -> Result<(), StoreError> {
+    let snapshots = &recovery.snapshots;
     // After a recovery, the offsets of the lost cluster may still be needed.
-    let is_nothing = groups.as_object().is_none_or(serde_json::Map::is_empty);
-    if is_nothing && last.borrow().is_null() {
+    if groups.is_empty() && snapshots.groups.borrow().is_null() {
         return Ok(());
     }
-    let groups = json!({ "groups": groups });
     let key = layout::groups_key(recovery.shard.node_id);
-    replace(archive, key, groups, last, recovery.shard.checked_wall()).await
+    let mut history = match snapshots.history.take() {
+        Some(history) => history,
+        None => History::read(&written_before(archive, key.clone()).await?),
+    };
+    history.note(&groups, at.millis());
+    let content = json!({ "groups": groups, "history": history.json() });
+    snapshots.history.replace(Some(history));
+    replace(archive, key, content, &snapshots.groups, at).await
 }
 
 /// Writes the time up to which each partition led here is archived. Writes even if nothing has
@@ -262,6 +273,7 @@ async fn write_progress(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result
     let partitions = recovery.shard.partitions().into_iter();
     let led = partitions.filter(|partition| partition.driver().is_leader());
     let progress = led.filter_map(|partition| {
+        worker::note_end(&recovery.archiver, &partition);
         let moments = recovery
             .archiver
             .partition(&partition)
@@ -317,7 +329,7 @@ pub(crate) fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: 
 }
 
 /// Committed offsets by group; `None` while some coordinator is loading.
-fn groups(recovery: &Recovery) -> Option<Value> {
+fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
     let id_of = topic_ids(&recovery.shard);
     let read = recovery.coordinators.read_all(|coordinator| {
         let groups = coordinator.list_groups(&[], &[]).into_iter();
@@ -331,7 +343,7 @@ fn groups(recovery: &Recovery) -> Option<Value> {
         });
         groups.collect::<Vec<_>>()
     });
-    let mut written = serde_json::Map::new();
+    let mut written = Map::new();
     for (group, topics) in read.ok()?.into_iter().flatten() {
         let offsets = topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
@@ -348,7 +360,7 @@ fn groups(recovery: &Recovery) -> Option<Value> {
             written.insert(group, offsets.into());
         }
     }
-    Some(written.into())
+    Some(written)
 }
 
 /// Replaces an object, unless its content is the same as last time.

@@ -19,6 +19,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::deleted;
+use super::history::{History, Position};
 use super::rows::{Unfinished, find_rows};
 use super::snapshot::VERSION;
 use super::{Deleted, RecoveryError};
@@ -36,8 +37,12 @@ pub(super) struct Survey {
     pub(super) topics: Vec<FoundTopic>,
     /// Settings of the cluster, and client quotas.
     pub(super) settings: Value,
-    /// Committed offsets by group.
+    /// The offsets with which the groups continue.
     pub(super) groups: Map<String, Value>,
+    /// How these offsets were chosen.
+    pub(super) positions: BTreeMap<String, Position>,
+    /// The time up to which all archived topics are complete; `None` if there are none.
+    pub(super) safe_until: Option<i64>,
     /// The next free producer id when the topics were listed, or 0 if unknown.
     pub(super) next_producer_id: i64,
 }
@@ -87,6 +92,12 @@ impl FoundPartition {
         next: Offset::ZERO,
         complete_until: None,
     };
+
+    /// The first offset that can be read.
+    pub(super) fn start(&self) -> Offset {
+        let records = self.records.as_ref();
+        records.map_or(self.next, |records| records.range.start)
+    }
 
     /// End of the archived records.
     pub(super) fn end(&self) -> Offset {
@@ -158,15 +169,21 @@ pub(super) async fn survey(
     let topics: Option<Vec<_>> = listed.map(|value| topic(value, &defaults)).collect();
     let mut topics = topics.ok_or_else(|| RecoveryError::Snapshot(format!("{key} is damaged")))?;
     find_records(&store, &founder, &mut topics).await?;
-    let groups = groups(&*store).await?;
-    note_groups(&groups, &mut topics);
-    note_progress(&*store, &mut topics).await?;
+    let saved = groups(&*store).await?;
+    note_groups(&saved.latest, &mut topics);
+    let safe_until = note_progress(&*store, &mut topics, &defaults).await?;
     find_rows(&store, &mut topics, &defaults).await?;
+    let positions = saved.positions(&topics, safe_until);
+    let groups = positions
+        .iter()
+        .map(|(group, one)| (group.clone(), one.offsets.clone()));
     Ok(Survey {
         written: value["written"].as_i64().unwrap_or(0),
         topics,
         settings: value["settings"].take(),
-        groups,
+        groups: groups.collect(),
+        positions,
+        safe_until,
         next_producer_id: value["next_producer_id"].as_i64().unwrap_or(0).max(0),
     })
 }
@@ -232,6 +249,8 @@ pub(super) async fn survey_deleted(
         topics: vec![topic],
         settings: Value::Null,
         groups: Map::new(),
+        positions: BTreeMap::new(),
+        safe_until: None,
         next_producer_id: 0,
     })
 }
@@ -303,22 +322,62 @@ async fn find_records(
     Ok(())
 }
 
-/// Reads the committed offsets by group. If two brokers wrote offsets of the same group, the later
-/// ones count.
-async fn groups(store: &dyn ObjectStore) -> Result<Map<String, Value>, RecoveryError> {
-    let mut written = Vec::new();
-    for key in list_keys(store, layout::GROUPS_PREFIX, |_| true).await? {
-        let value = read(store, &key).await?;
-        written.push((value["written"].as_i64(), value));
-    }
-    written.sort_by_key(|(at, _)| *at);
-    let groups = written
-        .into_iter()
-        .filter_map(|(_, mut value)| match value["groups"].take() {
-            Value::Object(groups) => Some(groups),
-            _ => None,
+/// The offsets that brokers have saved.
+#[derive(Default)]
+struct SavedGroups {
+    /// The last offsets of each group.
+    latest: Map<String, Value>,
+    history: History,
+    /// The time of the last offsets, for groups whose broker was of a version that kept no history.
+    without_history: BTreeMap<String, i64>,
+}
+
+impl SavedGroups {
+    fn positions(
+        &self,
+        topics: &[FoundTopic],
+        safe_until: Option<i64>,
+    ) -> BTreeMap<String, Position> {
+        let topics: BTreeMap<_, _> = topics.iter().map(|one| (one.name.as_str(), one)).collect();
+        let start = |topic: &str, index: u64| {
+            let partition = topics
+                .get(topic)
+                .and_then(|one| one.partitions.get(index as usize));
+            partition.map_or(i64::MAX, |partition| partition.start().get())
+        };
+        let positions = self.latest.iter().map(|(group, latest)| {
+            let until = self.without_history.get(group).copied().or(safe_until);
+            let position = self
+                .history
+                .position(group, latest, until.unwrap_or(i64::MAX), start);
+            (group.clone(), position)
         });
-    Ok(groups.flatten().collect())
+        positions.collect()
+    }
+}
+
+/// Reads the offsets of all groups. If two brokers wrote offsets of the same group, the later ones count.
+async fn groups(store: &dyn ObjectStore) -> Result<SavedGroups, RecoveryError> {
+    let mut objects = Vec::new();
+    for key in list_keys(store, layout::GROUPS_PREFIX, |_| true).await? {
+        objects.push(read(store, &key).await?);
+    }
+    objects.sort_by_key(|object| object["written"].as_i64());
+    let mut saved = SavedGroups::default();
+    for object in objects {
+        saved.history.merge(History::read(&object));
+        for (group, offsets) in object["groups"].as_object().into_iter().flatten() {
+            saved.latest.insert(group.clone(), offsets.clone());
+            match object["written"]
+                .as_i64()
+                .filter(|_| object["history"].is_null())
+            {
+                Some(at) => saved.without_history.insert(group.clone(), at),
+                None => saved.without_history.remove(group),
+            };
+        }
+    }
+    Ok(saved)
 }
 
 /// Moves logs beyond the offsets that consumers committed: the lost records there were read, so no
@@ -341,11 +400,13 @@ fn note_groups(groups: &Map<String, Value>, topics: &mut [FoundTopic]) {
 }
 
 /// Finds the time up to which each partition is completely archived, and the last known end of its
-/// log. Archives of earlier versions do not contain them.
+/// log. Archives of earlier versions do not contain them. Returns the earliest of these times.
 async fn note_progress(
     store: &dyn ObjectStore,
     topics: &mut [FoundTopic],
-) -> Result<(), RecoveryError> {
+    defaults: &TopicConfig,
+) -> Result<Option<i64>, RecoveryError> {
+    let mut times = Vec::new();
     let mut moments: BTreeMap<(String, u64), Vec<Moment>> = BTreeMap::new();
     for key in list_keys(store, layout::PROGRESS_PREFIX, |_| true).await? {
         let value = read(store, &key).await?;
@@ -373,7 +434,17 @@ async fn note_progress(
                 partition.skip_to(end);
             }
             partition.complete_until = complete_until(&known, partition.archived_end());
+            // A partition without notes was created after all others were noted.
+            if !known.is_empty() && !defaults.with(&topic.configs).remote.copies_nothing_more {
+                let newest = partition.records.as_ref().map(|records| records.newest);
+                times.push(
+                    partition
+                        .complete_until
+                        .or(newest)
+                        .map_or(0, Timestamp::millis),
+                );
+            }
         }
     }
-    Ok(())
+    Ok(times.into_iter().min())
 }

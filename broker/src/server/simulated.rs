@@ -1,7 +1,7 @@
 //! The broker on a [simulated machine](klamm_data_plane::simulation).
 //!
 //! It starts and serves with the same code as the process, from the sockets down to the disk. It has no
-//! admin port, console, TLS or archive, and ends only by being dropped.
+//! admin port, console, or TLS, and ends only by being dropped.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -24,7 +24,10 @@ use tokio::runtime::Handle;
 
 use super::listeners::{Bound, PeerPort};
 use super::start::{self, SharedWithAdmin};
-use super::{BACKGROUND_THREADS_MAX, Outside, ServeError, Threads, become_ready, begin_serving};
+use super::{
+    BACKGROUND_THREADS_MAX, BucketOpener, Outside, ServeError, Threads, await_current_disks,
+    become_ready, begin_serving,
+};
 use crate::broker::{Broker, follow};
 use crate::operations::{commands, forcing};
 
@@ -41,6 +44,7 @@ impl SimulatedBroker {
     pub async fn run(
         config: BrokerConfig,
         disk: Arc<dyn Disk>,
+        open_bucket: BucketOpener,
         (clients, peers): (Listener, Listener),
         started: impl FnOnce(Self),
     ) -> Result<(), ServeError> {
@@ -56,7 +60,7 @@ impl SimulatedBroker {
         let starting = start::start(
             clock,
             config,
-            threads(disk),
+            threads(disk, open_bucket),
             shared,
             vec![bound],
             Some(peers),
@@ -65,10 +69,14 @@ impl SimulatedBroker {
         let broker = starting.broker.clone();
         started(Self(broker.clone()));
         starting.join(&health).await?;
-        begin_serving(starting, [None].into_iter());
-        become_ready(&broker.shard, &health);
+        let serving = async {
+            await_current_disks(&broker, &health).await;
+            begin_serving(starting, [None].into_iter());
+            become_ready(&broker, &health).await
+        };
         tokio::select! {
             biased;
+            Err(error) = serving => Err(error),
             error = follow::follow(broker.clone()) => Err(error.into()),
             reason = broker.shard.peers.removed() => Err(ServeError::Removed(reason)),
         }
@@ -106,7 +114,12 @@ impl SimulatedBroker {
 }
 
 /// None of these threads is ever started: the simulated machine runs their work.
-fn threads(disk: Arc<dyn Disk>) -> Threads {
+fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
+    let outside = Outside {
+        open_bucket,
+        get: |_, _| Box::pin(std::future::pending()),
+        replay: |_, _| Err("a simulation starts no processes".to_owned()),
+    };
     let runtime = Handle::current();
     let pool = |name, threads_max| Background::on(runtime.clone(), name, threads_max);
     Threads {
@@ -114,7 +127,7 @@ fn threads(disk: Arc<dyn Disk>) -> Threads {
         writers: vec![pool("klamm-writer", 1)],
         cleaner: pool("klamm-cleaner", 1),
         disk,
-        archive: (runtime.clone(), NOTHING_OUTSIDE),
+        archive: (runtime.clone(), outside),
         handshakes: runtime.clone(),
         peer_handshakes: runtime,
     }

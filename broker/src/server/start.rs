@@ -14,7 +14,7 @@ use klamm_data_plane::counters::Counters;
 use klamm_data_plane::counters::meter::Meter;
 use klamm_data_plane::entropy;
 use klamm_data_plane::health::{Health, Phase};
-use klamm_data_plane::log_dirs::{LogDirs, Owner};
+use klamm_data_plane::log_dirs::LogDirs;
 use klamm_data_plane::net::budget::RequestBudget;
 use klamm_data_plane::net::connection::{ConnectionConfig, NetShared};
 use klamm_data_plane::net::quota::{ConnectionLimits, ConnectionQuota};
@@ -50,7 +50,7 @@ use crate::cleaner::Cleaner;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
-use crate::recovery::lost_cluster;
+use crate::recovery::{lost_cluster, old_disks, users};
 use crate::replays::Replays;
 use crate::upkeep;
 
@@ -195,15 +195,16 @@ pub(super) async fn start(
         };
         tasks::spawn(peer_port::accept(broker.clone(), port.listener, clients));
     }
+    let mut known_peers = Vec::new();
     if !shard.peers.is_alone() {
-        connect_to_peers(&shard)?;
+        known_peers = connect_to_peers(&shard)?;
         health.enter(Phase::SeeksController);
     }
     Ok(Started {
         broker,
         handler,
         listeners,
-        owner,
+        known_peers,
     })
 }
 
@@ -212,20 +213,22 @@ pub(super) struct Started {
     pub(super) broker: Rc<Broker>,
     pub(super) handler: Rc<Dispatcher>,
     pub(super) listeners: Vec<Listener>,
-    owner: Owner,
+    /// The last known addresses of the other brokers.
+    known_peers: Vec<Address>,
 }
 
 impl Started {
-    /// Registers with the cluster, reads its metadata, and opens all partitions.
+    /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
-        join_cluster(broker, &self.owner).await?;
+        join_cluster(broker, &self.known_peers).await?;
         health.enter(Phase::Starting);
         clocks::compare(broker.shard.clone()).await;
         open_partitions(&broker.shard).await;
         broker.handle_events(&mut Vec::new());
         broker.mover.resume();
         lost_cluster::seek(&broker.recovery).await;
+        old_disks::check(&broker.recovery).await;
         Ok(())
     }
 }
@@ -237,27 +240,26 @@ fn internal_listener(address: Option<Address>) -> ListenerAddress {
     ListenerAddress { name, host, port }
 }
 
-/// Connects to the other brokers.
-fn connect_to_peers(shard: &Rc<Shard>) -> Result<(), ServeError> {
+/// Connects to the other brokers. Returns their addresses.
+fn connect_to_peers(shard: &Rc<Shard>) -> Result<Vec<Address>, ServeError> {
     // The last known addresses, from all records in the log, committed or not.
     let mut known = BTreeMap::new();
-    for record in controller::read_all(shard.metadata())? {
-        match record {
-            MetadataRecord::RegisterBroker {
-                id,
-                peer: Some(PeerAddress { host, port }),
-                ..
-            } => drop(known.insert(id, Address { host, port })),
-            // A removed broker no longer votes, so its address is not needed.
-            MetadataRecord::UnregisterBroker { id } => drop(known.remove(&id)),
-            _ => {}
-        }
-    }
-    for (other, address) in known {
-        shard.learn_broker(other, address);
+    controller::visit_all(shard.metadata(), |record| match record {
+        MetadataRecord::RegisterBroker {
+            id,
+            peer: Some(PeerAddress { host, port }),
+            ..
+        } => drop(known.insert(id, Address { host, port })),
+        // A removed broker no longer votes, so its address is not needed.
+        MetadataRecord::UnregisterBroker { id } => drop(known.remove(&id)),
+        _ => {}
+    })?;
+    known.remove(&shard.node_id);
+    for (other, address) in &known {
+        shard.learn_broker(*other, address.clone());
     }
     tasks::spawn(seeking::seek(shard.clone()));
-    Ok(())
+    Ok(known.into_values().collect())
 }
 
 fn net_shared(config: &BrokerConfig, connections_max: usize, meter: Meter) -> NetShared {
@@ -345,17 +347,24 @@ async fn expire_delayed(shard: Rc<Shard>) {
 
 /// Registers this broker with its cluster, gives a new cluster its id, and waits until this broker
 /// knows all earlier decisions.
-async fn join_cluster(broker: &Broker, owner: &Owner) -> Result<(), ServeError> {
+async fn join_cluster(broker: &Broker, known_peers: &[Address]) -> Result<(), ServeError> {
     let shard = &broker.shard;
-    if let Some((address, reason)) = seeking::refusing_seed(shard).await {
-        let reason = format!("{reason} (reported by the broker at {address})");
-        return Err(ServeError::Registration(reason));
-    }
+    let joining = async {
+        if let Some((address, reason)) = seeking::refusing_broker(shard, known_peers).await {
+            let reason = format!("{reason} (reported by the broker at {address})");
+            return Err(ServeError::Registration(reason));
+        }
+        tokio::select! {
+            biased;
+            known = register(broker) => known,
+            () = do_without_controller(shard) => Ok(()),
+            reason = shard.peers.removed() => Err(ServeError::Removed(reason)),
+        }
+    };
     tokio::select! {
         biased;
-        known = register(&broker.controller, owner) => known?,
         error = follow::follow_quietly(broker) => return Err(error.into()),
-        reason = shard.peers.removed() => return Err(ServeError::Removed(reason)),
+        joined = joining => joined?,
     }
     broker.resolve_all();
     shard.peers.forget_removed(&shard.image());
@@ -422,7 +431,7 @@ async fn register(broker: &Broker) -> Result<(), ServeError> {
         }
     }
     while shard.is_controller() {
-        match initialize_cluster(controller, owner).await {
+        match initialize_cluster(broker).await {
             // Only a cluster that is initialized already has another broker that can take over.
             Ok(Err(ErrorCode::NotController)) => {
                 controller.shard.peers.wait_for_change(PAUSE).await
@@ -452,16 +461,14 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Gives a new cluster its id, its feature levels and its first users. They are in one batch, so a
 /// cluster with an id has its users. Without an id, it admits no other broker.
-async fn initialize_cluster(
-    controller: &Rc<Controller>,
-    owner: &Owner,
-) -> Result<Result<(), ErrorCode>, InitialUsersError> {
+async fn initialize_cluster(broker: &Broker) -> Result<Result<(), ErrorCode>, InitialUsersError> {
+    let controller = &broker.controller;
     let is_new = controller::change(controller, |decider| Decision {
         records: Vec::new(),
         reply: decider.image.cluster_id().is_none(),
     });
     let first = match is_new.await {
-        Ok(true) => founding_records(&controller.shard, owner).await?,
+        Ok(true) => founding_records(broker).await?,
         Ok(false) => Vec::new(),
         Err(error) => return Ok(Err(error)),
     };
@@ -474,14 +481,14 @@ async fn initialize_cluster(
 }
 
 /// The id and the first users of a new cluster.
-async fn founding_records(
-    shard: &Shard,
-    owner: &Owner,
-) -> Result<Vec<MetadataRecord>, InitialUsersError> {
+async fn founding_records(broker: &Broker) -> Result<Vec<MetadataRecord>, InitialUsersError> {
+    let shard = &broker.shard;
     let mut records = vec![MetadataRecord::Cluster {
-        id: owner.cluster_id.clone(),
+        id: shard.peers.own().cluster_id.clone(),
     }];
+    let archived = || users::of_lost_cluster(&broker.recovery);
     let Some(users) = shard.config().identity.initial_users.clone() else {
+        records.extend(archived().await.unwrap_or_default());
         return Ok(records);
     };
     let derive = move || {
@@ -493,7 +500,11 @@ async fn founding_records(
         });
         Ok::<Vec<_>, InitialUsersError>(records.collect())
     };
-    records.extend(shard.background.run(derive).await?);
+    records.extend(match shard.background.run(derive).await {
+        // The file is deleted once the cluster runs, so it is missing after the loss of all disks.
+        Err(error @ InitialUsersError::Unreadable { .. }) => archived().await.ok_or(error)?,
+        given => given?,
+    });
     Ok(records)
 }
 
@@ -516,12 +527,11 @@ fn registration(shard: &Shard) -> MetadataRecord {
 /// were deleted while it was down.
 async fn open_partitions(shard: &Rc<Shard>) {
     let wanted = hosting::missing(shard);
-    set_strays_aside(shard, &wanted).await;
-    let count = wanted.len();
-    let config = shard.config();
-    let opened = shard.opener(&config).open(wanted).await;
-    shard.hosting.note_unopened(count - opened.len());
-    for partition in opened {
+    // Old metadata lacks the newest topics.
+    if !shard.hosting.is_unregistered() {
+        set_strays_aside(shard, &wanted).await;
+    }
+    for partition in hosting::open(shard, wanted).await {
         shard.host(partition);
     }
 }
@@ -573,6 +583,12 @@ pub(super) fn announce_obstacle(shard: &Shard, obstacle: &Obstacle) {
              `klamm recover` restores the topics, or `klamm recover --start-fresh` starts without them",
             env!("CARGO_PKG_VERSION"),
         ),
+        Obstacle::NewerArchive(_) => {
+            tracing::error!(
+                "clients have to wait, because {obstacle}: {}",
+                obstacle.advice()
+            );
+        }
         Obstacle::Unknown(_) => tracing::warn!(
             "clients have to wait: this cluster is new, and {obstacle}. `klamm recover \
              --start-fresh` starts without the archive; broker {} keeps trying",
@@ -612,6 +628,7 @@ mod tests {
     use std::path::PathBuf;
 
     use klamm_data_plane::background::Background;
+    use klamm_data_plane::log_dirs::Owner;
     use klamm_replication::ReplicaId;
     use klamm_settings::WriterMode;
     use klamm_storage::{Crash, Disk, MemDisk};

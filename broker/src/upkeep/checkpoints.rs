@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
+use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::shard::Shard;
 use klamm_model::TopicPartition;
 use klamm_storage::log_dir::LogCheckpoint;
@@ -30,16 +31,19 @@ async fn write(shard: &Rc<Shard>) {
 fn all(shard: &Shard) -> Vec<(TopicPartition, LogCheckpoint)> {
     let all = shard.all_partitions();
     all.iter()
-        .map(|partition| (partition.id().clone(), of(partition)))
+        .map(|partition| (partition.id().clone(), of(shard, partition)))
         .collect()
 }
 
 /// The checkpoint of one partition.
-pub(crate) fn of(partition: &Partition) -> LogCheckpoint {
+pub(crate) fn of(shard: &Shard, partition: &Partition) -> LogCheckpoint {
     let driver = partition.driver();
     LogCheckpoint {
         recovery_point: driver.log().recovery_point(),
-        high_watermark: driver.high_watermark(),
+        high_watermark: match partition.group() {
+            METADATA_GROUP => shard.metadata_end(),
+            _ => driver.high_watermark(),
+        },
         log_start_offset: driver.log_start_offset(),
         cleaned_to: driver.log().cleaned_to(),
     }

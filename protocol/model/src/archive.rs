@@ -232,6 +232,16 @@ impl ArchiveState {
         }
     }
 
+    /// Removes the records from an offset on, and the current plan.
+    #[must_use]
+    pub fn ending_at(self, end: Offset) -> Self {
+        Self {
+            end: end.clamp(self.start, self.end),
+            plan: None,
+            ..self
+        }
+    }
+
     /// The binary form, for a Raft entry.
     pub fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(Self::WITH_TABLE_BYTES);

@@ -1,11 +1,13 @@
 //! New brokers that find the archive of a cluster that has lost all its disks.
 
 use std::path::Path;
+use std::process::Command;
 
 use kafka_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use kafka_protocol::messages::{GroupId, HeartbeatRequest, InitProducerIdRequest};
 use serde_json::Value;
 
+use super::commands::did;
 use crate::broker::{Broker, read, serve};
 use crate::http::ask;
 use crate::process::{Process, binary, command};
@@ -41,14 +43,21 @@ fn admin_port(broker: &Broker) -> u16 {
     port.1.parse().expect("a port")
 }
 
-/// Runs `klamm` with these arguments. Returns its output, or its errors if it fails.
-pub(crate) fn klamm(broker: &Broker, words: &[&str]) -> Result<String, String> {
+/// The command `klamm` with these arguments, for a broker.
+pub(crate) fn command_for(broker: &Broker, words: &[&str]) -> Command {
     let mut klamm = command(binary());
     klamm
         .args(words)
         .env("KLAMM_ADMIN", format!("127.0.0.1:{}", admin_port(broker)))
         .env("KLAMM_BOOTSTRAP", format!("127.0.0.1:{}", broker.port()));
-    let output = klamm.output().expect("it can be started");
+    klamm
+}
+
+/// Runs `klamm` with these arguments. Returns its output, or its errors if it fails.
+pub(crate) fn klamm(broker: &Broker, words: &[&str]) -> Result<String, String> {
+    let output = command_for(broker, words)
+        .output()
+        .expect("it can be started");
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     match output.status.success() {
         true => Ok(text(&output.stdout)),
@@ -56,7 +65,7 @@ pub(crate) fn klamm(broker: &Broker, words: &[&str]) -> Result<String, String> {
     }
 }
 
-fn ready(broker: &Broker) -> (u16, String) {
+pub(crate) fn ready(broker: &Broker) -> (u16, String) {
     let answer = ask(admin_port(broker), "GET", "/health/ready", "").expect("it answers");
     (answer.status, answer.body)
 }
@@ -220,4 +229,49 @@ fn an_unreachable_s3_bucket_might_belong_to_a_lost_cluster() {
     server.restart();
     broker.says("is ready: broker 1");
     assert_eq!(broker.client().metadata("orders").topics[0].error_code, 0);
+}
+
+#[test]
+fn the_archive_holds_the_users_for_whoever_has_the_secret() {
+    const SECRET: (&str, &str) = ("klamm.cluster.secret", "0123456789abcdef0123456789abcdef");
+    let archive = TempDir::new();
+    let url = format!("dir:{}", archive.path().display());
+    let alice = (
+        "klamm.initial.users",
+        "alice=SCRAM-SHA-512=[password=test-12345]",
+    );
+    let lost = TempDir::new();
+    let broker = start(&lost, &url, &[SECRET, alice]);
+    archive_orders(&broker, archive.path());
+    broker.kill();
+    let written = std::fs::read_to_string(archive.join("cluster/topics.json")).expect("it exists");
+    assert!(!written.contains("alice"), "{written}");
+    let users = |broker: &Broker| klamm(broker, &["user", "list"]).expect("it answers");
+
+    let dir = TempDir::new();
+    let broker = start(
+        &dir,
+        &url,
+        &[(SECRET.0, "fedcba9876543210fedcba9876543210")],
+    );
+    let said = did(&mut command_for(&broker, &["recover", "--dry-run"])).err;
+    assert!(said.contains("another klamm.cluster.secret"), "{said}");
+    assert!(!users(&broker).contains("alice"));
+    broker.kill();
+
+    // Without first users, those of the archive can log in to order the recovery.
+    let dir = TempDir::new();
+    let broker = start(&dir, &url, &[SECRET, (alice.0, "deleted-file")]);
+    assert!(users(&broker).contains("alice"));
+    broker.kill();
+
+    let dir = TempDir::new();
+    let broker = start(
+        &dir,
+        &url,
+        &[SECRET, (alice.0, "bob=SCRAM-SHA-512=[password=test-12345]")],
+    );
+    klamm(&broker, &["recover"]).expect("it is recovered");
+    let all = users(&broker);
+    assert!(all.contains("alice") && all.contains("bob"), "{all}");
 }

@@ -18,11 +18,11 @@ use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep_until};
 
-use super::broker_log;
 use super::network::{CLIENT_PORT, PEER_PORT};
 use super::observer::Observer;
 use super::rules::{Sabotage, broker_id, place_at};
 use super::world::World;
+use super::{broker_log, mounts};
 use crate::disk::{Lie, LyingDisk};
 
 /// The true time at which a simulation begins.
@@ -127,7 +127,7 @@ impl World {
             slot.replace(Some(started));
         };
         let (config, disk) = (self.rules.config(place), self.disk_of(place));
-        let main = SimulatedBroker::run(config, disk, listeners.into(), started);
+        let main = SimulatedBroker::run(config, disk, mounts::open, listeners.into(), started);
         let tasks = Rc::new(LocalSet::new());
         let own = tasks.clone();
         let main: Main = Box::pin(async move { own.run_until(main).await });
@@ -227,6 +227,12 @@ impl World {
         if crash == Crash::PowerLoss {
             host.disk.restart(Crash::PowerLoss);
         }
+    }
+
+    /// Kills the process, and starts the next one at once.
+    pub(super) fn restart(self: &Rc<Self>, place: usize) {
+        self.stop(place, Crash::Kill);
+        self.start(place);
     }
 
     pub(super) fn drop_process(&self, place: usize) {

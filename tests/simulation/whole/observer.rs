@@ -8,11 +8,13 @@ use std::sync::Arc;
 use klamm_broker::server::SimulatedBroker;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Group;
+use klamm_data_plane::shard::Shard;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch, Timestamp};
 use klamm_storage::{Log, ReadError};
 
 use super::operator::transitions::Transition;
 use super::rules::Sabotage;
+use super::standing::METADATA;
 use super::world::World;
 
 /// What was last seen of one process.
@@ -42,7 +44,7 @@ impl Observer {
 
     pub(super) fn observe(&mut self, world: &Rc<World>, broker: &SimulatedBroker) {
         for partition in broker.shard().all_partitions() {
-            self.observe_replica(world, &partition);
+            self.observe_replica(world, broker.shard(), &partition);
         }
         let applied = broker.applied();
         if std::mem::replace(&mut self.applied, applied) != applied {
@@ -63,7 +65,7 @@ impl Observer {
         }
     }
 
-    fn observe_replica(&mut self, world: &Rc<World>, partition: &Rc<Partition>) {
+    fn observe_replica(&mut self, world: &Rc<World>, shard: &Shard, partition: &Rc<Partition>) {
         let (place, group, id) = (self.place, partition.group(), partition.id());
         let new = || SeenReplica {
             partition: Rc::downgrade(partition),
@@ -76,19 +78,23 @@ impl Observer {
         if seen.partition.as_ptr() != Rc::as_ptr(partition) {
             *seen = new();
         }
+        let visible = match group {
+            METADATA => shard.metadata_end(),
+            _ => partition.driver().high_watermark(),
+        };
         let mut driver = partition.driver_mut();
         if driver.offline().is_some() {
             return;
         }
-        let (visible, end) = (driver.high_watermark(), driver.log_end_offset());
+        let end = driver.log_end_offset();
         assert!(
             visible >= seen.shown,
             "{}: {id} hides records again",
             place + 1
         );
-        let shown = visible.min(end);
-        if shown > seen.shown
-            && let Ok(batches) = batches(driver.log_mut(), seen.shown, shown)
+        let (from, shown) = (seen.shown.max(driver.log_start_offset()), visible.min(end));
+        if shown > from
+            && let Ok(batches) = batches(driver.log_mut(), from, shown)
         {
             world.oracle.borrow_mut().shows(group, &batches);
             seen.shown = shown;

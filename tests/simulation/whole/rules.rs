@@ -1,12 +1,14 @@
 //! Settings for all brokers of a simulation, including an optional sabotage.
 
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use klamm_model::BrokerId;
 use klamm_settings::{BrokerConfig, Sources};
 use klamm_simulation::Random;
 use klamm_simulation::history::event::Partition;
 
+use super::mounts;
 use super::network::{CLIENT_PORT, PEER_PORT};
 
 /// The topic with the records of all producers.
@@ -46,6 +48,8 @@ pub(super) struct Rules {
     has_racks: bool,
     /// Whether a majority loses power, so that visible records may be missing at the end.
     pub(super) loses_majority: bool,
+    /// Whether [`DATA`] is archived.
+    pub(super) is_archived: bool,
     settings: Vec<(&'static str, String)>,
 }
 
@@ -104,6 +108,7 @@ impl Rules {
             is_operated: false,
             has_racks: false,
             loses_majority: false,
+            is_archived: false,
             settings,
         }
     }
@@ -129,6 +134,28 @@ impl Rules {
         }
     }
 
+    /// Adds an archive. All records have the timestamp of the beginning, so they leave the disks once
+    /// `local_retention` has passed.
+    pub(super) fn archived(mut self, local_retention: Duration) -> Self {
+        let settings = [
+            ("klamm.archive.interval.ms", "500"),
+            ("klamm.archive.cache.bytes", "0"),
+            ("log.initial.task.delay.ms", "0"),
+            ("log.retention.check.interval.ms", "300"),
+            ("log.segment.delete.delay.ms", "0"),
+        ];
+        self.settings
+            .extend(settings.map(|(name, value)| (name, value.to_owned())));
+        self.settings.push((
+            "log.local.retention.ms",
+            local_retention.as_millis().to_string(),
+        ));
+        Self {
+            is_archived: true,
+            ..self
+        }
+    }
+
     pub(super) fn rack(&self, place: usize) -> Option<&'static str> {
         self.has_racks.then_some(["a", "b", "c"][place % 3])
     }
@@ -147,6 +174,10 @@ impl Rules {
         settings.extend(
             self.rack(place)
                 .map(|rack| ("broker.rack", rack.to_owned())),
+        );
+        settings.extend(
+            self.is_archived
+                .then(|| ("klamm.archive.url", mounts::url(place))),
         );
         settings.extend(
             FIXED

@@ -40,6 +40,8 @@ impl PartitionArchive {
                 None
             }
         };
+        let extended_to = head.as_ref().map(|head| (head.end, head.leader_epoch));
+        let extended_to = extended_to.filter(|(end, _)| *end > range.end);
         let start = head.as_ref().map(|head| head.start.min(range.end));
         let shortened_to = start.filter(|start| *start > range.start);
         let range = shortened_to.unwrap_or(range.start)..range.end;
@@ -53,6 +55,7 @@ impl PartitionArchive {
         };
         let mut archive = Self::new(store, owner, view);
         archive.shortened_to = shortened_to;
+        archive.extended_to = extended_to;
         *archive.published.get_mut() = published;
         Ok(archive)
     }

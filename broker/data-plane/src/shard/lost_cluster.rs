@@ -3,6 +3,8 @@
 //! The archive may hold the topics of a cluster that has lost its disks. Until an operator decides
 //! whether to recover them, clients get errors that they retry. Otherwise, producers would create
 //! the same topics again.
+//!
+//! A broker whose disks are older than its archive waits for a decision, too.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -32,6 +34,9 @@ pub enum Obstacle {
     Found(Found),
     /// The archive cannot be read, for this reason.
     Unknown(String),
+    /// The archive is this cluster's, but was written after the disks were copied. It has later records
+    /// of this many partitions.
+    NewerArchive(usize),
 }
 
 /// The archive of another cluster, or one whose recovery was interrupted.
@@ -55,6 +60,10 @@ impl Obstacle {
                 "`klamm recover` restores the topics, `klamm recover --start-fresh` starts without them"
             }
             Self::Unknown(_) => "`klamm recover --start-fresh` starts without the archive",
+            Self::NewerArchive(_) => {
+                "`klamm recover` continues from the archive, `klamm recover --keep-disks` gives up what only \
+                 the archive has; a copy beside its original needs klamm.archive.url=none"
+            }
         }
     }
 
@@ -63,6 +72,7 @@ impl Obstacle {
         match self {
             Self::Found(_) => Phase::FoundLostCluster,
             Self::Unknown(_) => Phase::SeeksLostCluster,
+            Self::NewerArchive(_) => Phase::BehindArchive,
         }
     }
 }
@@ -78,6 +88,11 @@ impl fmt::Display for Obstacle {
             Self::Unknown(reason) => write!(
                 f,
                 "the archive may hold the topics of a lost cluster, but cannot be checked: {reason}"
+            ),
+            Self::NewerArchive(partitions) => write!(
+                f,
+                "the disks are a backup or a copy, and the archive was used since it was made \
+                 (partitions with later records: {partitions})"
             ),
         }
     }
@@ -98,14 +113,13 @@ pub fn has_begun(image: &MetadataImage) -> bool {
 
 /// Whether clients have to retry, because the topics that they ask for may be restored.
 pub fn is_awaited(shard: &Shard) -> bool {
-    let lost = &shard.lost_cluster;
-    lost.is_recovering.get() || lost.obstacle.borrow().is_some() && !has_begun(&shard.image())
+    shard.lost_cluster.is_recovering.get() || obstacle(shard).is_some()
 }
 
 /// Why clients have to wait; `None` if they do not.
 pub fn obstacle(shard: &Shard) -> Option<Obstacle> {
     let obstacle = shard.lost_cluster.obstacle.borrow().clone();
-    obstacle.filter(|_| !has_begun(&shard.image()))
+    obstacle.filter(|one| matches!(one, Obstacle::NewerArchive(_)) || !has_begun(&shard.image()))
 }
 
 /// Makes clients wait during a recovery, until this is dropped.

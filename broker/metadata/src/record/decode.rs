@@ -87,6 +87,15 @@ impl MetadataRecord {
             format::BALANCING => Self::Balancing {
                 is_active: input.one_of("balancing", [false, true])?,
             },
+            format::ARCHIVE_CLAIM => Self::ArchiveClaim {
+                generation: input.long()?,
+                keeps_disks: input.one_of("keeps disks", [false, true])?,
+            },
+            format::SNAPSHOT => Self::Snapshot {
+                part: u32::from_be_bytes(input.array()?),
+                parts: u32::from_be_bytes(input.array()?),
+                records: input.list(Input::inner_record)?,
+            },
             format::BROKER_NUMBER => Self::BrokerNumber {
                 id: input.broker()?,
             },

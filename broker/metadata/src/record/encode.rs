@@ -54,6 +54,24 @@ impl MetadataRecord {
                 output.byte(format::BALANCING);
                 output.byte(u8::from(*is_active));
             }
+            Self::ArchiveClaim {
+                generation,
+                keeps_disks,
+            } => {
+                output.byte(format::ARCHIVE_CLAIM);
+                output.array(generation.to_be_bytes());
+                output.byte(u8::from(*keeps_disks));
+            }
+            Self::Snapshot {
+                part,
+                parts,
+                records,
+            } => {
+                output.byte(format::SNAPSHOT);
+                output.array(part.to_be_bytes());
+                output.array(parts.to_be_bytes());
+                output.list(records, |output, record| output.blob(&record.encode()));
+            }
             Self::BrokerNumber { id } => {
                 output.byte(format::BROKER_NUMBER);
                 output.broker(id);

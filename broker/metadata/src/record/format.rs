@@ -33,6 +33,8 @@
 //!         21 replay         as 15, then user text
 //!         22 broker duty    id i32, duty u8, since i64, reason text
 //!         23 balancing      u8 (0 stops, 1 starts)
+//!         24 archive claim  generation u64, keeps disks u8
+//!         25 snapshot       part u32, parts u32, count, count x bytes: records of other kinds
 //! listeners                 count, count x (name text, host text, port u16)
 //! ```
 //! - Counts and lengths are LEB128 (at most 5 bytes). Other numbers have a fixed width and are
@@ -78,6 +80,8 @@ pub(super) const ADDRESS_QUOTA: u8 = 20;
 pub(super) const REPLAY_OF_USER: u8 = 21;
 pub(super) const BROKER_DUTY: u8 = 22;
 pub(super) const BALANCING: u8 = 23;
+pub(super) const ARCHIVE_CLAIM: u8 = 24;
+pub(super) const SNAPSHOT: u8 = 25;
 
 pub(super) const NO_NAME: u8 = 0;
 pub(super) const DEFAULT_NAME: u8 = 1;

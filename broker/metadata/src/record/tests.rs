@@ -135,6 +135,15 @@ fn examples() -> Vec<MetadataRecord> {
         MetadataRecord::BrokerNumber { id: BrokerId(8) },
         duty(),
         MetadataRecord::Balancing { is_active: true },
+        MetadataRecord::ArchiveClaim {
+            generation: 7,
+            keeps_disks: true,
+        },
+        MetadataRecord::Snapshot {
+            part: 1,
+            parts: 2,
+            records: vec![duty()],
+        },
         MetadataRecord::Feature {
             name: "klamm.version".into(),
             level: 1,

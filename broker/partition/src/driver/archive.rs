@@ -64,6 +64,13 @@ impl PartitionDriver {
         self.step(now, Event::Archive(state), outcomes);
     }
 
+    /// Proposes to archive the records from `end` on again, because the archive has lost them. Repeat
+    /// it like [`plan_archive`](Self::plan_archive).
+    pub fn rewind_archive(&mut self, now: Instant, end: Offset, outcomes: &mut Vec<Outcome>) {
+        let state = self.archive_or_new().ending_at(end);
+        self.step(now, Event::Archive(state), outcomes);
+    }
+
     /// A new archive begins with the log, or after the records that compaction has processed.
     fn archive_or_new(&self) -> ArchiveState {
         let new = ArchiveState::beginning_at(self.archivable_from());

@@ -6,7 +6,27 @@ use klamm_storage::{AppendError, DeleteTicket};
 
 use super::PartitionDriver;
 
+/// The entries without records that are kept for followers, at least. Each archived object has two.
+const METAS_KEPT: usize = 1_024;
+
 impl PartitionDriver {
+    /// Drops old entries without records, which would otherwise stay in memory as long as the records
+    /// around them stay on the disk.
+    ///
+    /// # Errors
+    /// As for [`apply_retention`](Self::apply_retention).
+    pub fn forget_old_entries(&mut self) -> Result<(), AppendError> {
+        let metas = self.log.metas();
+        let (Some(archive), Some(kept)) = (self.archive, metas.len().checked_sub(METAS_KEPT))
+        else {
+            return Ok(());
+        };
+        // Only the rest of the log can be archived.
+        let bound = metas[kept].at_offset.min(archive.end());
+        self.log
+            .forget_entries(bound.min(self.watermarks.commit.offset))
+    }
+
     /// Deletes the oldest segments that have expired
     /// ([`Log::apply_retention`](klamm_storage::Log::apply_retention)), as far as they are committed
     /// and, if the topic is archived, in the archive. Only a leader deletes the active segment,
@@ -29,11 +49,22 @@ impl PartitionDriver {
         before: Offset,
         wall: Timestamp,
     ) -> Result<Option<DeleteTicket>, AppendError> {
-        if before == self.log.log_end_offset() && self.is_at_rest() {
-            self.log.roll(wall)?;
+        if before == self.log.log_end_offset() {
+            self.end_segment(wall)?;
         }
         self.log
             .delete_records(before, self.watermarks.commit.offset)
+    }
+
+    /// Ends the active segment, unless entries are waiting to be written.
+    ///
+    /// # Errors
+    /// As for [`apply_retention`](Self::apply_retention).
+    pub fn end_segment(&mut self, wall: Timestamp) -> Result<(), AppendError> {
+        if self.is_at_rest() {
+            self.log.roll(wall)?;
+        }
+        Ok(())
     }
 
     /// Drops all closed segments that are archived, regardless of local retention.
@@ -44,12 +75,22 @@ impl PartitionDriver {
         if !self.log.config().keeps_until_archived {
             return Ok(None);
         }
-        let archived = self.removable_before();
+        self.drop_closed_segments(self.removable_before())
+    }
+
+    /// Drops the closed segments that end at or before `bound`, which must be committed.
+    ///
+    /// # Errors
+    /// As for [`apply_retention`](Self::apply_retention).
+    pub fn drop_closed_segments(
+        &mut self,
+        bound: Offset,
+    ) -> Result<Option<DeleteTicket>, AppendError> {
         let mut before = self.log.log_start_offset();
-        while let Some(end) = self.log.closed_segment_end(before, archived) {
+        while let Some(end) = self.log.closed_segment_end(before, bound) {
             before = end;
         }
-        self.log.delete_records(before, archived)
+        self.log.delete_records(before, bound)
     }
 
     /// Retention may remove records below this offset. They are committed and, if the topic is

@@ -13,7 +13,7 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.peer.advertised", "")
         .says("Address that other brokers connect to, as `host:port`. Empty: the host of `klamm.peer.listener` or, if that means all addresses, of the first of `advertised.listeners`, and the port of the peer listener."),
     unset("klamm.cluster.secret", Kind::Password)
-        .says("Lets brokers recognise each other, and encrypts their connections. All brokers need the same: the output of `openssl rand -base64 32`, or at least 32 hexadecimal digits, 22 characters of base64 or 52 of other text, without a comma. To replace it, restart the brokers with `new,old`, and then with `new`."),
+        .says("Lets brokers recognise each other, and encrypts their connections, and the users in the archive. All brokers need the same: the output of `openssl rand -base64 32`, or at least 32 hexadecimal digits, 22 characters of base64 or 52 of other text, without a comma. To replace it, restart the brokers with `new,old`, and then with `new`."),
     unset("klamm.peer.security", Kind::String)
         .valid(Valid::OneOf(&["open", "accept", "require"]))
         .says("Protection of the connections between brokers. `require`: encrypted, and only with brokers that have `klamm.cluster.secret`; the default if that is set. `accept`: the same, but unencrypted with brokers that do not support it yet; for the time until all have the secret. `open`: never encrypted, and anybody who reaches `klamm.peer.listener` can read and change everything; the default without a secret. Has to be set explicitly if clients are encrypted or authenticated, but brokers listen beyond this machine without a secret."),

@@ -160,3 +160,27 @@ fn killed_leaders_cause_no_gaps_or_duplicates_in_the_archive() {
     });
     assert_eq!(cluster.values("t", 0), numbers(sent));
 }
+
+#[test]
+fn a_broker_without_the_archives_mount_archives_nothing() {
+    let (directory, empty) = (TempDir::new(), TempDir::new());
+    let mut cluster = with_archive(&directory);
+    cluster.create_topic_with("t", 1, ARCHIVED);
+    eventually("the archive exists", || {
+        directory.join("cluster/topics.json").exists().then_some(())
+    });
+    cluster.stop(1);
+    let url = format!("dir:{}", empty.path().display());
+    cluster.start_one_with(1, &[("klamm.archive.url", &url)]);
+    let id = cluster.id_of(1);
+    eventually("the health check names the broker", || {
+        let health = cluster.run(0, "cluster health");
+        let said = health.out + &health.err;
+        (health.code == 1 && said.contains(&format!("broker {id}: the archive cannot be used")))
+            .then_some(())
+    });
+    let entries = std::fs::read_dir(empty.path()).expect("it exists");
+    let names = entries.map(|entry| entry.expect("it can be read").file_name());
+    // A store keeps its unfinished objects in this folder.
+    assert_eq!(names.collect::<Vec<_>>(), [".klamm"]);
+}

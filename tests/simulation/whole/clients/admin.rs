@@ -6,7 +6,7 @@ use std::time::Duration;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, FindCoordinatorRequest,
     MetadataRequest,
@@ -89,7 +89,13 @@ fn creation((name, partitions): (&str, i32)) -> CreateTopicsRequest {
 
 /// Creates a topic with three replicas, as soon as there are three brokers.
 async fn create(client: &mut Client, topic: (&str, i32)) {
-    let request = creation(topic);
+    let mut request = creation(topic);
+    if client.world.rules.is_archived {
+        let archived = CreatableTopicConfig::default().with_name(text("remote.storage.enable"));
+        request.topics[0]
+            .configs
+            .push(archived.with_value(Some(text("true"))));
+    }
     loop {
         let response = client.call_any(5, &request).await;
         match response.map(|response| error(response.topics[0].error_code)) {

@@ -1,0 +1,209 @@
+//! Checks that the location in a broker's settings is the cluster's own archive.
+//!
+//! Replicas delete what their group regards as archived. So an object that was written to another place,
+//! such as the empty directory under a missing mount, is as good as lost. There are three checks:
+//!
+//! 1. The location has the cluster's mark. Only the controller creates one, and only once.
+//! 2. The mark is not of a later generation than the metadata knows.
+//! 3. Another broker finds a token that this one has put there.
+//!
+//! The first two are repeated before and after each write, and only then does the group agree on it.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_data_plane::entropy;
+use klamm_data_plane::peer::{Answer, Request};
+use klamm_data_plane::shard::Shard;
+use klamm_model::{BrokerId, TopicId};
+use klamm_protocol::ErrorCode;
+use klamm_tiering::{ArchiveMark, ArchiveMarkError, ObjectStore, StoreError, archive_mark, layout};
+use tokio::task::JoinSet;
+
+use crate::opening::{OpenError, connect};
+use crate::{Archiver, Opened};
+
+/// How long another broker may take to look for a token.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a location is not the cluster's archive, or is not known to be.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WrongLocation {
+    /// The cluster has an archive, but not here.
+    #[error(
+        "the location has no klamm.json, although this cluster has an archive: mount it, or correct \
+         klamm.archive.url; if the archive is lost for good, `klamm recover --keep-disks` starts a new one"
+    )]
+    Unmarked,
+    /// The cluster has no archive yet.
+    #[error(
+        "the controller has not started an archive in this location: all brokers need the same \
+         klamm.archive.url, and a directory has to be shared"
+    )]
+    NotStarted,
+    /// Another process with this broker's data has used the archive.
+    #[error(
+        "the archive was used by a later or a second copy of this broker's disks: stop that copy and \
+         run `klamm recover --keep-disks`, or restart this broker and run `klamm recover`"
+    )]
+    Newer,
+    /// Both locations have the cluster's mark.
+    #[error("broker {} has another copy of the archive: all brokers need the same location", .0.0)]
+    NotShared(BrokerId),
+    /// No other broker has confirmed a new archive.
+    #[error(
+        "no other broker finds the new archive in its location: all brokers need the same \
+         klamm.archive.url, and a directory has to be shared"
+    )]
+    Unconfirmed,
+}
+
+/// Whether the cluster has an archive. The metadata records that only from level 11 of `klamm.version`
+/// on, so the replicas on this broker count, too.
+pub(crate) fn is_established(shard: &Shard) -> bool {
+    let topics = shard.topics.borrow();
+    let mut states = topics.partitions().filter_map(|one| one.driver().archive());
+    shard.image().archive_generation().is_some() || states.any(|state| state.plan_number() > 0)
+}
+
+/// Checks a location's mark, and returns it if it is that of the cluster's archive.
+///
+/// # Errors
+/// The mark is missing, another cluster's, or of a later generation.
+pub fn check_mark(shard: &Shard, mark: Option<ArchiveMark>) -> Result<ArchiveMark, OpenError> {
+    let known = shard.image().archive_generation().unwrap_or(u64::MAX);
+    match mark {
+        None if is_established(shard) => Err(WrongLocation::Unmarked.into()),
+        None => Err(WrongLocation::NotStarted.into()),
+        Some(ArchiveMark { cluster_id, .. }) if cluster_id != shard.cluster_id() => {
+            Err(ArchiveMarkError::OtherCluster { cluster_id }.into())
+        }
+        Some(mark) if mark.generation > known => Err(WrongLocation::Newer.into()),
+        Some(mark) => Ok(mark),
+    }
+}
+
+impl Archiver {
+    /// Reads the mark of a location.
+    ///
+    /// # Errors
+    /// The mark is invalid, or the store does not answer.
+    pub async fn read_mark(
+        &self,
+        store: &Arc<dyn ObjectStore>,
+    ) -> Result<Option<ArchiveMark>, ArchiveMarkError> {
+        let store = store.clone();
+        self.run(async move { archive_mark(&*store).await }).await
+    }
+
+    /// Connects to the location in the settings without changing it; `None` if there is none.
+    ///
+    /// # Errors
+    /// The settings are invalid, or the directory cannot be read.
+    pub async fn connect(&self) -> Result<Option<Arc<dyn ObjectStore>>, OpenError> {
+        let Some(place) = self.place.clone() else {
+            return Ok(None);
+        };
+        let requests = self.shard.counters().archive_requests.clone();
+        self.run(connect(place, self.open_bucket, requests)).await
+    }
+}
+
+/// Checks that an open archive is still the cluster's. If it is not, it is closed until it is again.
+pub(crate) async fn confirm(archiver: &Rc<Archiver>, archive: &Opened) -> Result<(), OpenError> {
+    let mark = archiver.read_mark(&archive.store).await?;
+    let checked = check_mark(&archiver.shard, mark);
+    checked.map(drop).inspect_err(|error| archiver.close(error))
+}
+
+/// Checks that other brokers have the same location.
+pub(crate) async fn check_shared(
+    archiver: &Archiver,
+    store: &Arc<dyn ObjectStore>,
+) -> Result<(), OpenError> {
+    let shard = &archiver.shard;
+    if shard.is_only_broker() {
+        return Ok(());
+    }
+    let token = entropy::uuid();
+    let (key, target) = (layout::token_key(token), store.clone());
+    let put = async move {
+        target
+            .put_if_absent(&key, Arc::new(Bytes::from_static(b"\n")))
+            .await
+    };
+    match archiver.run(put).await {
+        // The first attempt may have succeeded without a response.
+        Ok(_) | Err(StoreError::ConditionFailed(_)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let mut asking = JoinSet::new();
+    for broker in shard.peers.alive() {
+        let shard = shard.clone();
+        asking.spawn_local(async move {
+            let request = Request::FindToken(token);
+            let asked = tokio::time::timeout(TOKEN_TIMEOUT, shard.peers.ask(broker, &request));
+            (broker, asked.await.ok().flatten())
+        });
+    }
+    // A broker that cannot tell is no reason to doubt an archive that the cluster has used before.
+    let mut result = is_established(shard)
+        .then_some(())
+        .ok_or(WrongLocation::Unconfirmed);
+    while let Some(Ok((broker, answer))) = asking.join_next().await {
+        match answer {
+            Some(Answer::Done) => {
+                result = Ok(());
+                break;
+            }
+            Some(Answer::Refused { code, .. }) if code == DIFFERS.code() => {
+                result = Err(WrongLocation::NotShared(broker));
+            }
+            Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {
+                result = result
+                    .or_else(|why| (why == WrongLocation::Unconfirmed).then_some(()).ok_or(why));
+            }
+            _ => {}
+        }
+    }
+    let (key, target) = (layout::token_key(token), store.clone());
+    // A token that stays does no harm.
+    archiver
+        .run(async move { target.delete(&key).await })
+        .await
+        .ok();
+    Ok(result?)
+}
+
+/// The answer of a broker whose location has the cluster's mark, but not the token.
+const DIFFERS: ErrorCode = ErrorCode::ResourceNotFound;
+
+/// The answer to [`Request::FindToken`].
+pub async fn find_token(archiver: &Archiver, token: TopicId) -> Answer {
+    let find = async {
+        let store = match archiver.opened() {
+            Some(archive) => archive.store.clone(),
+            None => archiver.connect().await.ok()??,
+        };
+        let mark = archiver.read_mark(&store).await.ok()??;
+        let key = layout::token_key(token);
+        match archiver.run(async move { store.head(&key).await }).await {
+            Ok(_) => Some(true),
+            Err(StoreError::NotFound(_)) if mark.cluster_id == archiver.shard.cluster_id() => {
+                Some(false)
+            }
+            Err(_) => None,
+        }
+    };
+    let code = match find.await {
+        Some(true) => return Answer::Done,
+        Some(false) => DIFFERS,
+        None => ErrorCode::KafkaStorageError,
+    };
+    Answer::Refused {
+        code: code.code(),
+        reason: "the token was not found".to_owned(),
+    }
+}

@@ -1,0 +1,170 @@
+//! Earlier offsets of consumer groups, so that a recovery never skips work. Pure.
+//!
+//! An application commits an offset after it has written its results, often to another topic. If these
+//! results are not archived yet, its latest offsets would skip them. So each broker keeps a few earlier
+//! offsets, and a recovery takes the last ones from a time up to which all topics are archived.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+/// A group that this broker no longer coordinates is kept for this long, in ms. Its new coordinator has
+/// no earlier offsets.
+const KEPT_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// The offsets of groups at some times, the oldest first. Offsets are lists of topic, partition and offset.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct History(BTreeMap<String, Vec<(i64, Value)>>);
+
+/// The offsets with which a group continues.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Position {
+    pub(super) offsets: Value,
+    /// When the group had them; `None` if it starts at the beginning of its partitions.
+    pub(super) as_of: Option<i64>,
+    /// By how many offsets they are behind the last known ones.
+    pub(super) repeated: i64,
+}
+
+impl History {
+    /// Reads an object with a broker's groups. Earlier versions wrote no history.
+    pub(super) fn read(object: &Value) -> Self {
+        let sample = |sample: &Value| Some((sample[0].as_i64()?, sample[1].clone()));
+        let groups = object["history"].as_object().into_iter().flatten();
+        let samples = |all: &Value| {
+            all.as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(sample)
+                .collect()
+        };
+        let mut history = Self(
+            groups
+                .map(|(group, all)| (group.clone(), samples(all)))
+                .collect(),
+        );
+        if let (Some(groups), Some(at)) = (object["groups"].as_object(), object["written"].as_i64())
+            && history.0.is_empty()
+        {
+            history.note(groups, at);
+        }
+        history
+    }
+
+    pub(super) fn json(&self) -> Value {
+        json!(self.0)
+    }
+
+    /// Adds the current offsets. Of earlier ones, about two are kept for each doubling of the age.
+    pub(super) fn note(&mut self, groups: &Map<String, Value>, now: i64) {
+        self.0.retain(|group, samples| {
+            groups.contains_key(group) || samples.last().is_some_and(|(at, _)| now - at < KEPT_MS)
+        });
+        for (group, offsets) in groups {
+            let samples = self.0.entry(group.clone()).or_default();
+            if samples.last().is_some_and(|(_, last)| last == offsets) {
+                continue;
+            }
+            samples.push((now, offsets.clone()));
+            for at in (1..samples.len() - 1).rev() {
+                let (earlier, later) = (samples[at - 1].0, samples[at + 1].0);
+                if later - earlier <= now - later {
+                    samples.remove(at);
+                }
+            }
+        }
+    }
+
+    /// Adds the history of another broker.
+    pub(super) fn merge(&mut self, other: Self) {
+        for (group, samples) in other.0 {
+            self.0.entry(group).or_default().extend(samples);
+        }
+    }
+
+    /// The last offsets that a group had at `safe_until`. `start` gives the first offset of a partition,
+    /// for those that the group had not committed then.
+    pub(super) fn position(
+        &self,
+        group: &str,
+        latest: &Value,
+        safe_until: i64,
+        start: impl Fn(&str, u64) -> i64,
+    ) -> Position {
+        let samples = self.0.get(group).into_iter().flatten();
+        let safe = samples
+            .filter(|(at, _)| *at <= safe_until)
+            .max_by_key(|(at, _)| *at);
+        let earlier = safe.into_iter().flat_map(|(_, offsets)| entries(offsets));
+        let earlier: BTreeMap<_, _> = earlier.collect();
+        let mut repeated = 0;
+        let offsets = entries(latest).map(|((topic, partition), latest)| {
+            let start = start(topic, partition);
+            // An operator may have moved the group back since.
+            let offset = latest.min(earlier.get(&(topic, partition)).copied().unwrap_or(start));
+            repeated += (latest - offset.max(start)).max(0);
+            json!([topic, partition, offset])
+        });
+        Position {
+            offsets: offsets.collect(),
+            as_of: safe.map(|(at, _)| *at),
+            repeated,
+        }
+    }
+}
+
+fn entries(offsets: &Value) -> impl Iterator<Item = ((&str, u64), i64)> {
+    let all = offsets.as_array().into_iter().flatten();
+    all.filter_map(|one| Some(((one[0].as_str()?, one[1].as_u64()?), one[2].as_i64()?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: i64 = 60_000;
+
+    fn offsets(offset: i64) -> Value {
+        json!([["in", 0, offset]])
+    }
+
+    fn note(history: &mut History, offset: i64, now: i64) {
+        history.note(&Map::from_iter([("app".to_owned(), offsets(offset))]), now);
+    }
+
+    #[test]
+    fn a_group_continues_where_it_was_when_everything_was_archived() {
+        let mut history = History::default();
+        for (offset, at) in [(100, 10), (200, 20), (200, 30), (300, 40)] {
+            note(&mut history, offset, at);
+        }
+        let history = History::read(&json!({ "history": history.json() }));
+        let check = |latest, safe_until, expected: (i64, Option<i64>, i64)| {
+            let found = history.position("app", &offsets(latest), safe_until, |_, _| 7);
+            let expected = (offsets(expected.0), expected.1, expected.2);
+            assert_eq!((found.offsets, found.as_of, found.repeated), expected);
+        };
+        check(300, 40, (300, Some(40), 0));
+        check(300, 39, (200, Some(20), 100));
+        check(300, 9, (7, None, 293));
+        check(50, 39, (50, Some(20), 0));
+    }
+
+    #[test]
+    fn a_year_of_offsets_stays_small_and_never_goes_back_much_too_far() {
+        const END: i64 = 365 * 24 * 12;
+        let mut history = History::default();
+        for step in 0..=END {
+            note(&mut history, step, step * 5 * MINUTE);
+        }
+        assert!(history.0["app"].len() <= 36, "{}", history.0["app"].len());
+        for age in [0, 1, 2, 3, 10, 100, 5_000] {
+            let safe_until = (END - age) * 5 * MINUTE;
+            let found = history.position("app", &offsets(END), safe_until, |_, _| 0);
+            assert!(
+                (age..=2 * age).contains(&found.repeated),
+                "{age}: {found:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Notices at the start that the disks are older than the archive: they are a backup, or a copy of a
+//! broker that has run since. New records would get the offsets of archived ones, so clients have to
+//! wait for an operator's order.
+//!
+//! Only partitions with one replica are compared. The others catch up from their leaders, and a leader
+//! [stops archiving](klamm_archive::reconciling) if its whole group is behind.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_archive::location::{self, WrongLocation};
+use klamm_archive::opening::OpenError;
+use klamm_archive::reconciling::is_given_up;
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::shard::hosting;
+use klamm_data_plane::shard::lost_cluster::{Obstacle, obstacle};
+use klamm_metadata::Decision;
+use klamm_model::archive::ArchiveState;
+use klamm_model::{PartitionIndex, ProducerId};
+use klamm_tiering::{ArchiveOwner, ObjectStore, PartitionArchive, Survivor};
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use super::report::report;
+use super::rows::Unfinished;
+use super::survey::{AT_ONCE, FoundTopic, survey};
+use super::{Recovery, RecoveryError, claim, restore, store};
+use crate::controller::{self, PRODUCER_IDS_SKIPPED};
+
+/// How long the start waits for the archive's first response. Producers must not depend on the archive.
+const FIRST_RESPONSE: Duration = Duration::from_secs(3);
+/// How long it may take to compare all partitions.
+const COMPARISON_TIME: Duration = Duration::from_secs(60);
+/// How often to check whether the order has been carried out.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Compares the disks with the archive, and makes clients wait if the archive is newer.
+pub(crate) async fn check(recovery: &Rc<Recovery>) {
+    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let mut partitions = shard.partitions();
+    partitions.retain(|one| one.holder_count() == 1 && one.config().remote.is_enabled);
+    let has_generations = shard.peers.is_alone() && shard.image().archive_generation().is_some();
+    if partitions.is_empty() && !has_generations {
+        return;
+    }
+    let connecting = async {
+        let store = archiver.connect().await.ok()??;
+        let mark = archiver.read_mark(&store).await.ok()??;
+        Some((store, mark))
+    };
+    // The archiver reports why it cannot use the location.
+    let Ok(Some((store, mark))) = tokio::time::timeout(FIRST_RESPONSE, connecting).await else {
+        return;
+    };
+    let founder = mark.founder.clone();
+    let is_newer = match location::check_mark(shard, Some(mark)) {
+        Ok(_) => false,
+        Err(OpenError::Location(WrongLocation::Newer)) => true,
+        Err(_) => return,
+    };
+    let mut behind = 0;
+    let comparing = async {
+        for some in partitions.chunks(AT_ONCE) {
+            behind += count_behind(recovery, &store, &founder, some).await;
+        }
+    };
+    tokio::time::timeout(COMPARISON_TIME, comparing).await.ok();
+    if is_newer || behind > 0 {
+        shard
+            .lost_cluster
+            .set_obstacle(Some(Obstacle::NewerArchive(behind)));
+    }
+}
+
+async fn count_behind(
+    recovery: &Rc<Recovery>,
+    store: &Arc<dyn ObjectStore>,
+    founder: &str,
+    partitions: &[Rc<Partition>],
+) -> usize {
+    let mut looking = JoinSet::new();
+    for partition in partitions {
+        let owner = ArchiveOwner {
+            cluster_id: founder.to_owned(),
+            topic: partition.id().topic.clone(),
+            group: partition.group(),
+        };
+        let (archiver, store, partition) =
+            (recovery.archiver.clone(), store.clone(), partition.clone());
+        looking.spawn_local(async move {
+            let found =
+                archiver.run(async move { PartitionArchive::survivor(&*store, &owner).await });
+            matches!(found.await, Ok(Some(found)) if is_behind(&partition, &found))
+        });
+    }
+    let behind = looking.join_all().await.into_iter();
+    behind.filter(|is_behind| *is_behind).count()
+}
+
+/// Objects are planned in the log before they are written, so it knows all that are its own.
+fn is_behind(partition: &Partition, found: &Survivor) -> bool {
+    let driver = partition.driver();
+    let is_later =
+        |state: ArchiveState| found.range.end > state.end() && found.plans > state.plan_number();
+    driver.archive().is_none_or(is_later) && !is_given_up(&driver, found.epoch)
+}
+
+/// Whether clients wait because of [`check`].
+pub(super) fn are_awaited(recovery: &Recovery) -> bool {
+    matches!(obstacle(&recovery.shard), Some(Obstacle::NewerArchive(_)))
+}
+
+/// Waits until an order has ended the waiting. Calls `report` if there is any.
+pub(crate) async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle)) {
+    if are_awaited(recovery) {
+        obstacle(&recovery.shard).inspect(report);
+    }
+    while are_awaited(recovery) {
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Lets the partitions that are behind continue at the end of their archive, and restores the topics that
+/// were created later. Groups keep the offsets on the disks, so they skip nothing.
+pub(super) async fn continue_from_archive(
+    recovery: &Rc<Recovery>,
+    is_trial: bool,
+) -> Result<Value, RecoveryError> {
+    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let store = store(recovery).await?;
+    let defaults = shard.config().topic_defaults.clone();
+    let mut found = archiver.run(survey(store.clone(), defaults)).await?;
+    found.groups.clear();
+    found.positions.clear();
+    let image = shard.image();
+    found.topics.retain(|topic| {
+        image.topic_by_id(topic.id).is_none() || !behind(recovery, topic).is_empty()
+    });
+    if is_trial {
+        return Ok(report(&found, &[], &[]));
+    }
+    let (unfinished, settled) = (Unfinished::of(&found.topics), store.clone());
+    archiver
+        .run(async move { unfinished.settle(&*settled).await })
+        .await?;
+    found
+        .topics
+        .sort_by_key(|topic| image.topic_by_id(topic.id).is_none());
+    let (known, later) = found.topics.split_at(
+        found
+            .topics
+            .partition_point(|topic| image.topic_by_id(topic.id).is_some()),
+    );
+    for topic in known {
+        for partition in behind(recovery, topic) {
+            replace_log(recovery, &store, topic, &partition).await?;
+        }
+    }
+    let refused = restore::bring_back(recovery, &store, later, None).await?;
+    claim::catch_up(recovery, &store).await?;
+    release(recovery, found.next_producer_id).await?;
+    tracing::info!(
+        topics = found.topics.len(),
+        "the broker continues with its archive"
+    );
+    Ok(report(&found, &refused, &[]))
+}
+
+/// The partitions of a topic that are only on this broker, and behind their archive.
+fn behind(recovery: &Recovery, topic: &FoundTopic) -> Vec<Rc<Partition>> {
+    let topics = recovery.shard.topics.borrow();
+    let hosted = topics.by_id(topic.id);
+    let partitions = (0..).zip(&topic.partitions).filter_map(|(index, found)| {
+        let partition = hosted?.partition(index)?;
+        let is_behind =
+            partition.holder_count() == 1 && is_behind(partition, found.records.as_ref()?);
+        is_behind.then(|| partition.clone())
+    });
+    partitions.collect()
+}
+
+/// The old log is kept under another name: it may have records that the archive lacks.
+async fn replace_log(
+    recovery: &Rc<Recovery>,
+    store: &Arc<dyn ObjectStore>,
+    topic: &FoundTopic,
+    partition: &Rc<Partition>,
+) -> Result<(), RecoveryError> {
+    let (shard, id) = (&recovery.shard, partition.id());
+    let PartitionIndex(index) = id.partition;
+    let found = topic.partitions[index.unsigned_abs() as usize].clone();
+    let manifest = restore::manifest(recovery, store, partition.group(), found).await?;
+    shard.hosting.begin_replacing(id);
+    hosting::retire(shard, partition);
+    partition.at_rest().await;
+    partition.driver_mut().retire();
+    let replace = || {
+        shard.log_dirs.set_aside(id, topic.id)?;
+        Ok(restore::begin_log(
+            &shard.log_dirs.place(id),
+            id,
+            topic.id,
+            &manifest,
+        )?)
+    };
+    let replaced = replace();
+    hosting::reopen(shard, id, topic.id).await;
+    replaced
+}
+
+/// Lets clients in. Their producer ids lie above those that the later run can have assigned.
+pub(super) async fn release(
+    recovery: &Rc<Recovery>,
+    next_producer_id: i64,
+) -> Result<(), RecoveryError> {
+    let skipped = controller::change(&recovery.controller, |decider| {
+        let next = decider.image.next_producer_id().0.max(next_producer_id);
+        let next = ProducerId(next.saturating_add(PRODUCER_IDS_SKIPPED));
+        Decision {
+            records: Vec::from_iter(decider.skip_producer_ids(next)),
+            reply: (),
+        }
+    });
+    skipped.await.map_err(RecoveryError::Metadata)?;
+    recovery.shard.lost_cluster.set_obstacle(None);
+    Ok(())
+}

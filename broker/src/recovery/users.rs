@@ -1,0 +1,108 @@
+//! Saves and restores the users with passwords, together with the settings.
+//!
+//! Passwords can be guessed from their credentials, so these are encrypted with `klamm.cluster.secret`, and
+//! left out if there is none. Delegation tokens are always left out.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_data_plane::shard::Shard;
+use klamm_metadata::{Decision, MetadataRecord};
+use klamm_model::ScramMechanism;
+use klamm_protocol::ErrorCode;
+use klamm_settings::LostClusterPolicy;
+use klamm_tiering::layout;
+use serde_json::Value;
+
+use super::Recovery;
+use super::snapshot::TOPICS_BYTES_MAX;
+use crate::controller;
+
+/// How long the founding of a cluster waits for the archive.
+const READING_TIME: Duration = Duration::from_secs(10);
+
+/// The encrypted credentials; null if there are no users or no secret.
+pub(super) fn written(shard: &Shard) -> Value {
+    let records: Vec<_> = shard.image().users().records().collect();
+    match &shard.config().identity.secrets {
+        Some(secrets) if !records.is_empty() => {
+            let (part, parts) = (0, 1);
+            secrets
+                .seal(
+                    &MetadataRecord::Snapshot {
+                        part,
+                        parts,
+                        records,
+                    }
+                    .encode(),
+                )
+                .into()
+        }
+        _ => Value::Null,
+    }
+}
+
+/// The records that create the users in `written`; `None` if this broker lacks their secret.
+fn read(shard: &Shard, written: &Value) -> Option<Vec<MetadataRecord>> {
+    let bytes = shard
+        .config()
+        .identity
+        .secrets
+        .as_ref()?
+        .unseal(written.as_str()?)?;
+    match MetadataRecord::decode(&bytes) {
+        Ok(MetadataRecord::Snapshot { records, .. }) => Some(records),
+        _ => None,
+    }
+}
+
+/// Whether the users can be restored, for the report.
+pub(super) fn state(shard: &Shard, settings: &Value) -> &'static str {
+    match read(shard, &settings["users"]) {
+        Some(_) => "restored",
+        None if settings["users"].is_null() => "not_archived",
+        None => "other_secret",
+    }
+}
+
+/// Restores the users that do not exist yet. The others are those with which the operator has logged in.
+pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
+    let mut records = read(&recovery.shard, written).unwrap_or_default();
+    let restoring = controller::change(&recovery.controller, |decider| {
+        let users = decider.image.users();
+        let is_new = |user: &str| {
+            ScramMechanism::ALL
+                .iter()
+                .all(|one| users.credential(user, *one).is_none())
+        };
+        records.retain(
+            |record| matches!(record, MetadataRecord::ScramCredential { user, .. } if is_new(user)),
+        );
+        Decision { records, reply: () }
+    });
+    restoring.await
+}
+
+/// The users of a lost cluster, for a new one that has no first users: somebody has to log in to order the
+/// recovery. `None` if the archive has none that this broker can read.
+pub(crate) async fn of_lost_cluster(recovery: &Recovery) -> Option<Vec<MetadataRecord>> {
+    let (config, archiver) = (recovery.shard.config(), &recovery.archiver);
+    if config.identity.secrets.is_none() || config.archive.lost_cluster == LostClusterPolicy::Leave
+    {
+        return None;
+    }
+    let reading = async {
+        let store = archiver.connect().await.ok()??;
+        let read = async move {
+            store
+                .get_range(&layout::topics_key(), 0..TOPICS_BYTES_MAX)
+                .await
+        };
+        archiver.run(read).await.ok()
+    };
+    let bytes = tokio::time::timeout(READING_TIME, reading).await.ok()??;
+    let listed: Value = serde_json::from_slice(&bytes).ok()?;
+    let users = read(&recovery.shard, &listed["settings"]["users"])?;
+    tracing::info!("the first users of this new cluster are those in the archive");
+    Some(users)
+}

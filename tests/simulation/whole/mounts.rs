@@ -1,0 +1,170 @@
+//! The locations that brokers have as their archive. Each broker's URL names a mount point, and a
+//! simulation can put another location there at any time.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_broker::server::OpeningBucket;
+use klamm_tiering::{
+    Completion, Crc64Nvme, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectStore, ObjectTag,
+    S3Settings, StoreError,
+};
+
+/// The time that each request takes.
+const LATENCY: Duration = Duration::from_millis(5);
+
+/// The objects of a location.
+pub(super) type Location = BTreeMap<ObjectKey, Bytes>;
+
+#[derive(Default)]
+struct Mounts {
+    /// The cluster's archive, which is at every mount point unless `wrong` has another location there.
+    archive: Location,
+    wrong: BTreeMap<usize, Location>,
+}
+
+thread_local! {
+    // Brokers open their archive through a plain function, and each simulation has a thread.
+    static MOUNTS: RefCell<Mounts> = RefCell::default();
+}
+
+/// Empties the archive, and mounts it everywhere.
+pub(super) fn reset() {
+    MOUNTS.take();
+}
+
+/// A copy of the cluster's archive.
+pub(super) fn copy() -> Location {
+    MOUNTS.with_borrow(|mounts| mounts.archive.clone())
+}
+
+/// Puts another location at a broker's mount point, or the archive if it is `None`.
+pub(super) fn mount(place: usize, location: Option<Location>) {
+    MOUNTS.with_borrow_mut(|mounts| match location {
+        Some(location) => mounts.wrong.insert(place, location),
+        None => mounts.wrong.remove(&place),
+    });
+}
+
+/// The value of `klamm.archive.url` for a broker.
+pub(super) fn url(place: usize) -> String {
+    format!("s3://mounts/{place}")
+}
+
+pub(super) fn open(settings: S3Settings) -> OpeningBucket {
+    let place = settings.prefix.parse().expect("the prefix is a place");
+    Box::pin(async move { Ok(Arc::new(MountPoint(place)) as Arc<dyn ObjectStore>) })
+}
+
+#[derive(Debug)]
+struct MountPoint(usize);
+
+impl MountPoint {
+    fn run<'a, T: Send + 'a>(
+        &'a self,
+        work: impl FnOnce(&mut Location) -> Result<T, StoreError> + Send + 'a,
+    ) -> Completion<'a, T> {
+        Box::pin(async move {
+            tokio::time::sleep(LATENCY).await;
+            MOUNTS.with_borrow_mut(|Mounts { archive, wrong }| {
+                work(wrong.get_mut(&self.0).unwrap_or(archive))
+            })
+        })
+    }
+}
+
+fn get<'a>(location: &'a Location, key: &ObjectKey) -> Result<&'a Bytes, StoreError> {
+    location
+        .get(key)
+        .ok_or_else(|| StoreError::NotFound(key.clone()))
+}
+
+fn put(location: &mut Location, key: &ObjectKey, body: Bytes) -> ObjectTag {
+    location.insert(key.clone(), body.clone());
+    tag_of(&body)
+}
+
+fn tag_of(body: &Bytes) -> ObjectTag {
+    ObjectTag(Crc64Nvme::of(body).to_string())
+}
+
+impl ObjectStore for MountPoint {
+    fn put_if_absent<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        body: Arc<dyn ObjectBody>,
+    ) -> Completion<'a, ObjectTag> {
+        self.run(move |location| match body.read(0..body.size_bytes()) {
+            _ if location.contains_key(key) => Err(StoreError::ConditionFailed(key.clone())),
+            Ok(body) => Ok(put(location, key, body)),
+            Err(error) => Err(StoreError::Unavailable {
+                reason: error.to_string(),
+            }),
+        })
+    }
+
+    fn put_if_match<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        tag: &'a ObjectTag,
+        body: Bytes,
+    ) -> Completion<'a, ObjectTag> {
+        self.run(move |location| match tag_of(get(location, key)?) == *tag {
+            true => Ok(put(location, key, body)),
+            false => Err(StoreError::ConditionFailed(key.clone())),
+        })
+    }
+
+    fn get_range<'a>(&'a self, key: &'a ObjectKey, range: Range<u64>) -> Completion<'a, Bytes> {
+        self.run(move |location| {
+            let bytes = get(location, key)?;
+            let end = range.end.min(bytes.len() as u64) as usize;
+            Ok(bytes.slice((range.start as usize).min(end)..end))
+        })
+    }
+
+    fn head<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ObjectHead> {
+        self.run(move |location| {
+            let body = get(location, key)?;
+            Ok(ObjectHead {
+                size_bytes: body.len() as u64,
+                tag: tag_of(body),
+                checksum: Some(Crc64Nvme::of(body)),
+            })
+        })
+    }
+
+    fn list<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: Option<&'a ObjectKey>,
+        count_max: usize,
+    ) -> Completion<'a, Vec<ListedObject>> {
+        self.run(move |location| {
+            let all = location.iter();
+            let wanted =
+                all.filter(|(key, _)| key.as_str().starts_with(prefix) && Some(*key) > after);
+            let listed = wanted.map(|(key, body)| ListedObject {
+                key: key.clone(),
+                size_bytes: body.len() as u64,
+                tag: tag_of(body),
+            });
+            Ok(listed.take(count_max).collect())
+        })
+    }
+
+    fn delete<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ()> {
+        self.run(move |location| {
+            location.remove(key);
+            Ok(())
+        })
+    }
+
+    fn abort_stale<'a>(&'a self, _prefix: &'a str, _older_than: Duration) -> Completion<'a, usize> {
+        self.run(|_| Ok(0))
+    }
+}

@@ -10,10 +10,11 @@ import json
 import tarfile
 import urllib.request
 
+import fastavro
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, OffsetSpec
 
-from . import records
+from . import records, registry, transactions
 from .install import ROOT
 from .process import eventually
 from .store import Directory
@@ -36,6 +37,18 @@ WITH_PERMISSIONS = {
     "super_users": "User:ANONYMOUS",
 }
 PASSWORD = "secret"
+
+ORDER = {
+    "type": "record",
+    "name": "Order",
+    "fields": [
+        {"name": "id", "type": "long"},
+        {"name": "Note", "type": ["null", "string"]},
+        {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+        {"name": "tags", "type": {"type": "array", "items": "string"}},
+    ],
+}
+READING = {"type": "object", "properties": {"id": {"type": "integer"}, "text": {"type": "string"}}}
 
 
 def names():
@@ -62,18 +75,27 @@ def open_all(world, name):
     one = world.cluster(store, data=[folder / name for name in ONE], **KEEP_ALL, **WITH_PERMISSIONS)
     data = [folder / name for name in THREE]
     three = world.cluster(world.no_store(), size=3, data=data, **KEEP_ALL, **WITH_PERMISSIONS)
-    return {"one": survey(world, one, store), "three": survey(world, three)}
+    found = {"one": survey(world, one, store), "three": survey(world, three)}
+    for cluster, parts in [(one, found["one"]), (three, found["three"])]:
+        if transactions.TOPIC in parts["topics"]:
+            transactions.continue_after_open(cluster, read)
+    return found
 
 
 def write(world, name):
     """Creates the data of a release with its own binary."""
     store = world.shared_directory()
-    one = world.cluster(store, offsets_topic_num_partitions=50, log_cleaner_backoff_ms=200, **WITH_PERMISSIONS)
+    schemas = world.registry()
+    settings = {"offsets_topic_num_partitions": 50, "log_cleaner_backoff_ms": 200}
+    one = world.cluster(store, klamm_schema_registry_url=schemas.url, **settings, **WITH_PERMISSIONS)
     fill(one)
+    fill_typed_tables(one, schemas)
     three = world.cluster(world.no_store(), size=3, **WITH_PERMISSIONS)
     create = ["topic", "create", "three", "--partitions", 3, "--replication", 3]
     eventually("there are three brokers", lambda: three.try_klamm(*create).returncode == 0)
     records.produce(three, "three", range(3000), 3)
+    # A producer that is deleted could abort its transaction.
+    _producers = [transactions.leave_one_open(cluster) for cluster in [one, three]]
     three.klamm("cluster", "drain", 3, "--new", "--reason", "old disk")
     found = {"one": survey(world, one, store), "three": survey(world, three)}
     for cluster in [one, three]:
@@ -118,6 +140,24 @@ def fill(cluster):
     admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions("readers", offsets)])["readers"].result()
 
 
+def fill_typed_tables(cluster, schemas):
+    """Creates a table with an Avro schema from the registry, and one with a JSON schema in its settings."""
+    table = {"klamm_table_enable": "true", "klamm_table_flush_ms": 1000}
+    schemas.schemas[1] = json.dumps(ORDER)
+    schema = fastavro.parse_schema(ORDER)
+
+    def order(number):
+        fields = {"id": number, "Note": "odd" if number % 2 else None, "at": number, "tags": ["a"] * (number % 3)}
+        return registry.frame(1, registry.avro(schema, fields))
+
+    cluster.create("avro", klamm_table_value_format="avro", **table)
+    records.produce(cluster, "avro", range(300), value=order)
+    cluster.create("json", klamm_table_value_format="json-schema", klamm_table_value_schema=json.dumps(READING), **table)
+    records.produce(cluster, "json", range(300))
+    for topic in ["avro", "json"]:
+        cluster.wait_until_caught_up(topic)
+
+
 def survey(world, cluster, store=None):
     """Returns everything that clients can see: topics with their settings and records, groups with their offsets, rows
     of tables, permissions, duties of brokers, and users who can log in."""
@@ -131,7 +171,10 @@ def survey(world, cluster, store=None):
         partitions = [partition_contents(cluster, name, partition.id) for partition in topic.partitions]
         found["topics"][name] = {"id": str(topic.topic_id), "settings": settings, "partitions": partitions}
         if settings.get("klamm.table.enable") == "true":
-            found["rows"][name] = rows(world.duckdb(cluster, store, name))
+            duckdb = world.duckdb(cluster, store, name)
+            found["rows"][name] = typed_rows(duckdb) if "klamm.table.value.format" in settings else rows(duckdb)
+        if name == transactions.TOPIC:
+            found["uncommitted"] = {name: partition_contents(cluster, name, 0, **transactions.UNCOMMITTED)}
     for group in admin.list_consumer_groups().result().valid:
         offsets = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group.group_id)])
         offsets = offsets[group.group_id].result().topic_partitions
@@ -173,19 +216,19 @@ def explicit_settings(admin, topic):
     return {setting.name: setting.value for setting in settings if setting.source == of_topic}
 
 
-def partition_contents(cluster, topic, partition):
-    messages = read(cluster, topic, partition)
+def partition_contents(cluster, topic, partition, **settings):
+    messages = read(cluster, topic, partition, **settings)
     lines = (f"{m.offset()} {m.timestamp()} {m.headers()} {m.key()} {m.value()}" for m in messages)
     return {"records": len(messages), "sha256": records.digest(lines)}
 
 
-def read(cluster, topic, partition):
+def read(cluster, topic, partition, **settings):
     """Reads all records of a partition. In a compacted topic, their offsets have gaps."""
     admin = client(cluster)
     partition = TopicPartition(topic, partition)
     end = admin.list_offsets({partition: OffsetSpec.latest()})[partition].result().offset
     with_end = {"enable.partition.eof": True, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
-    consumer = records.reader(cluster, topic, [partition.partition], **with_end)
+    consumer = records.reader(cluster, topic, [partition.partition], **with_end, **settings)
     messages = []
     while end > 0:
         message = consumer.poll(60)
@@ -201,3 +244,9 @@ def rows(duckdb):
     columns = "kafka_partition, kafka_offset, kafka_timestamp, kafka_key, value"
     found = duckdb.rows(f"SELECT {columns} FROM {{table}} ORDER BY kafka_partition, kafka_offset")
     return {"rows": len(found), "sha256": records.digest(map(str, found))}
+
+
+def typed_rows(duckdb):
+    columns = {name: kind for name, kind, *_ in duckdb.rows("DESCRIBE {table}")}
+    found = duckdb.rows("SELECT COLUMNS(*)::VARCHAR FROM {table} ORDER BY kafka_partition, kafka_offset")
+    return {"columns": columns, "rows": len(found), "sha256": records.digest(map(str, found))}

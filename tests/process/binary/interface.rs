@@ -5,19 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use kafka_protocol::messages::ApiVersionsRequest;
+use serde_json::Value;
 
 use crate::binary::admin_port::{SOMEWHERE, port_of};
+use crate::binary::http_api::{Api, CONSOLE};
 use crate::broker::Broker;
 use crate::http::ask;
 use crate::process::binary;
 use crate::support::TempDir;
 
-/// One line for each API with its versions, and for each command, flag, metric, route and setting.
-const INTERFACE: &str = include_str!("../../released/1ce8539.interface.txt");
+/// For each release, one line for each API with its versions, and for each command, flag, metric
+/// and setting. A `route` responds to `GET` with 200. A `request` needs more than its path to
+/// succeed.
+const INTERFACES: [&str; 2] = [
+    include_str!("../../released/1ce8539.interface.txt"),
+    include_str!("../../released/c623bfd8.interface.txt"),
+];
 
 /// Returns the lines of a kind, each as words without the kind.
 fn lines(kind: &str) -> Vec<Vec<&'static str>> {
-    let lines = INTERFACE.lines().map(|line| line.split(' '));
+    let lines = INTERFACES.iter().flat_map(|interface| interface.lines());
+    let lines = lines.map(|line| line.split(' '));
     let of_kind =
         lines.filter_map(|mut words| (words.next() == Some(kind)).then(|| words.collect()));
     let of_kind: Vec<_> = of_kind.collect();
@@ -59,7 +67,7 @@ fn every_released_command_and_flag_exists() {
 }
 
 #[test]
-fn every_released_api_version_metric_and_route_exists() {
+fn every_released_api_version_and_metric_exists() {
     let dir = TempDir::new();
     let broker = Broker::start(&dir, &[SOMEWHERE]);
     let served = broker.client().call(2, &ApiVersionsRequest::default());
@@ -82,15 +90,42 @@ fn every_released_api_version_metric_and_route_exists() {
     }
 
     let port = port_of(&broker.process);
-    let get = |path: &str| ask(port, "GET", path, "").expect("an answer");
-    let metrics = get("/metrics").body;
+    let metrics = ask(port, "GET", "/metrics", "").expect("an answer").body;
     for metric in lines("metric") {
         let line = format!("\n# TYPE {} ", metric[0]);
         assert!(metrics.contains(&line), "metric {metric:?}");
     }
+    broker.stop();
+}
+
+#[test]
+fn every_released_route_exists() {
+    let dir = TempDir::new();
+    let broker = Broker::start(&dir, &[SOMEWHERE, CONSOLE]);
+    let (port, console) = (port_of(&broker.process), Api::of(&broker));
+    let send = |method: &str, path: &str| {
+        if path.starts_with("/v1/") {
+            let reply = console.send(&format!("{method} {path}"), &Value::Null);
+            (reply.status, reply.text())
+        } else {
+            let answer = ask(port, method, path, "").expect("an answer");
+            (answer.status, answer.body)
+        }
+    };
+    let exists = |method: &str, path: &str| {
+        let (status, text) = send(method, path);
+        status != 405 && !text.contains("no such path")
+    };
     for route in lines("route") {
-        assert_eq!(get(route[0]).status, 200, "{route:?}");
+        assert_eq!(send("GET", route[0]).0, 200, "{route:?}");
     }
+    for request in lines("request") {
+        assert!(exists(request[0], request[1]), "{request:?}");
+    }
+    for path in ["/none", "/cluster/none", "/v1/none", "/v1/cluster/none"] {
+        assert!(!exists("GET", path), "{path}");
+    }
+    assert!(!exists("DELETE", "/metrics") && !exists("PUT", "/v1/topics"));
     broker.stop();
 }
 

@@ -74,6 +74,23 @@ pub(crate) fn set_topic(
     all_done(name, changed)
 }
 
+/// Gives a setting of all topics each of the values in turn, with one request for each value.
+pub(crate) fn set_topics_in_turn(
+    brokers: &dyn Brokers,
+    names: &[String],
+    key: &str,
+    values: impl Iterator<Item = String>,
+) -> Result<(), String> {
+    let admin = admin(brokers)?;
+    for value in values {
+        let changes = names.iter().map(|name| ResourceSpecifier::Topic(name));
+        let changes = changes.map(|topic| AlterConfig::new(topic).set(key, &value));
+        let changes: Vec<_> = changes.collect();
+        all_done(key, block_on(admin.alter_configs(&changes, &options())))?;
+    }
+    Ok(())
+}
+
 /// Returns an error if the request or any of its parts failed.
 fn all_done<T, W>(
     topic: &str,

@@ -10,7 +10,7 @@
 //! - memory: idle, with many partitions, and with many connections;
 //! - a large log, and a compaction;
 //! - transactions, also with three brokers;
-//! - growth of costs with the number of partitions and groups.
+//! - growth of costs with the number of partitions and groups, and with the history of the metadata.
 //!
 //! Measurements with three brokers:
 //! - latency with three replicas;
@@ -50,6 +50,7 @@ mod floor;
 mod growth;
 mod handshakes;
 mod highest_rate;
+mod history;
 mod idle;
 mod large_log;
 mod latency;

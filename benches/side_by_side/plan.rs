@@ -10,8 +10,8 @@ use crate::latency::{self, Client, Load};
 use crate::machine;
 use crate::report::{Measurement, Report};
 use crate::{
-    compaction, console, draining, failover, growth, handshakes, highest_rate, idle, large_log,
-    moving, permissions, replicated, scale, start, throughput, transactions,
+    compaction, console, draining, failover, growth, handshakes, highest_rate, history, idle,
+    large_log, moving, permissions, replicated, scale, start, throughput, transactions,
 };
 
 /// The options of a comparison.
@@ -60,6 +60,8 @@ pub(crate) enum Part {
     Growth,
     /// A log of 10 GiB, and a start after `kill -9`.
     LargeLog,
+    /// The disk, and a start, after a million changes of the metadata.
+    History,
     /// Latency during a compaction.
     Compaction,
     /// How fast clients can connect with TLS, and what another client notices of that.
@@ -108,6 +110,7 @@ impl Part {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let of_one = Self::OF_ONE.into_iter();
         let of_one = of_one.chain([
+            Self::History,
             Self::Handshakes,
             Self::Permissions,
             Self::Console,
@@ -125,6 +128,7 @@ impl Part {
             Self::Scale => "scale",
             Self::Growth => "growth",
             Self::LargeLog => "large-log",
+            Self::History => "history",
             Self::Compaction => "compaction",
             Self::Handshakes => "handshakes",
             Self::Permissions => "permissions",
@@ -267,6 +271,7 @@ impl Plan {
                 Part::Scale => scale::run(contestant, setting)?,
                 Part::Growth => growth::run(contestant, setting)?,
                 Part::LargeLog => large_log::run(contestant, setting)?,
+                Part::History => history::run(contestant, setting)?,
                 Part::Compaction => compaction::run(contestant, setting)?,
                 Part::Handshakes => handshakes::run(contestant, setting)?,
                 Part::Permissions => permissions::run(contestant, setting)?,

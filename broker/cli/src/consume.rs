@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
+use klamm_view::time::Window;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::error::KafkaError;
 use rdkafka::message::BorrowedMessage;
-use rdkafka::{Offset, TopicPartitionList};
+use rdkafka::{Message as _, Offset, TopicPartitionList};
 
 pub(crate) use self::template::Template;
 use crate::cluster::{self, Cluster, Partition, Watch};
@@ -26,7 +27,7 @@ pub struct Consume {
     /// The topic to read from
     topic: String,
     /// Where to start: beginning, end, an offset, or a time such as 2026-11-25T10:00:00Z or
-    /// 2026-11-25T11:00:00+01:00
+    /// 2026-11-25T11:00:00+01:00. With a time, records with earlier timestamps are left out
     #[arg(long, value_name = "POSITION", default_value = "beginning")]
     from: Position,
     /// Read only these partitions, such as 0,2
@@ -162,11 +163,17 @@ impl Consume {
 
     fn read(&self, reading: &mut Reading<'_>, interrupt: &Interrupt) -> Result<(), CliError> {
         let mut printer = Printer::new(self.connection.output);
+        let from = match self.from {
+            Position::Time(millis) => Some(millis),
+            _ => None,
+        };
+        let window = Window { from, until: None };
         while !interrupt.asked() && self.count.is_none_or(|count| reading.printed < count) {
             let Some(next) = reading.next(&mut printer)? else {
                 continue;
             };
             match next {
+                Ok(message) if !window.contains(message.timestamp().to_millis()) => {}
                 Ok(message) => self.print(&mut printer, reading, &message)?,
                 Err(KafkaError::PartitionEOF(partition)) => {
                     reading.at_end.insert(partition);
@@ -287,7 +294,6 @@ pub(crate) fn is_lasting(error: &KafkaError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rdkafka::Message as _;
     use rdkafka::types::RDKafkaApiKey::Fetch;
 
     use super::*;

@@ -35,9 +35,14 @@ pub struct Search {
     /// partition, or a time such as 2026-11-25T10:00:00Z
     #[arg(long, value_name = "POSITION", allow_negative_numbers = true)]
     from: Option<String>,
-    /// Stop before this offset or time [default: the current end]
+    /// Only records before this offset, or with a timestamp before this time [default: the current
+    /// end]
     #[arg(long, value_name = "POSITION", conflicts_with = "follow")]
     until: Option<String>,
+    /// How long after its timestamp a record may have been written, such as 10m. With this limit,
+    /// the search does not have to read all records after the time in --until
+    #[arg(long, value_name = "DURATION", requires = "until")]
+    late_by: Option<String>,
     /// Search only these partitions, such as 0,2
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<u32>,
@@ -111,6 +116,7 @@ impl Search {
             ("events", Some("true")),
             ("from", self.from.as_deref().filter(is_new)),
             ("until", self.until.as_deref().filter(is_new)),
+            ("late_by", self.late_by.as_deref().filter(is_new)),
             ("partition", partitions.as_deref().filter(is_new)),
             ("cursor", self.cursor.as_deref()),
             ("key", self.key.as_deref()),

@@ -16,6 +16,7 @@ use std::rc::Rc;
 
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_search::{Matcher, Presentation, Query};
+use klamm_view::time::{self, Window};
 
 use self::cursor::{Cursor, Span};
 use self::plan::Plan;
@@ -111,22 +112,45 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
     if follows && until.is_some() {
         return Err(malformed("follow=true has no end: leave out until"));
     }
+    let late_by = parameters.text("late_by");
+    let late_by = late_by.map(|text| time::parse_length(&text)).transpose();
+    let late_by = late_by.map_err(|error| malformed(format!("late_by: {error}")))?;
     let mut cursor = match parameters.text("cursor") {
         Some(text) => Cursor::parse(&text)?,
         None => {
-            let from = from.unwrap_or(Position::Beginning);
+            let (span, window) = range(from.unwrap_or(Position::Beginning), until, late_by)?;
             let partitions = topic.select(partitions.as_deref())?.into_iter();
-            Cursor(
-                partitions
-                    .map(|one| (one.number(), Span { from, until }))
-                    .collect(),
-            )
+            let spans = partitions.map(|one| (one.number(), span)).collect();
+            Cursor { spans, window }
         }
     };
-    for span in cursor.0.values_mut().filter(|_| !follows) {
+    for span in cursor.spans.values_mut().filter(|_| !follows) {
         span.until.get_or_insert(Position::End);
     }
     Ok(cursor)
+}
+
+/// The offsets to read, and the timestamps to look for among them. A late record can be anywhere
+/// behind the others of its time, so only `late_by` lets a search end before the partition does.
+fn range(
+    from: Position,
+    until: Option<Position>,
+    late_by: Option<i64>,
+) -> Result<(Span, Window), ApiError> {
+    let window = Window {
+        from: from.time(),
+        until: until.and_then(Position::time),
+    };
+    let until = match (window.until, late_by) {
+        (Some(time), _) if window.from > Some(time) => {
+            return Err(malformed("until is earlier than from"));
+        }
+        (Some(time), Some(late_by)) => Some(Position::Time(time.saturating_add(late_by))),
+        (Some(_), None) => Some(Position::End),
+        (None, Some(_)) => return Err(malformed("late_by needs a time as until")),
+        (None, None) => until,
+    };
+    Ok((Span { from, until }, window))
 }
 
 /// Finds a missing permission before the response begins, and even if there is nothing to read. The

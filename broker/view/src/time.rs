@@ -12,6 +12,32 @@ const LEAST_SECONDS: i64 = 1_000_000_000;
 /// The year 10000, which the library cannot format.
 const END_MS: i64 = 253_402_300_800_000;
 
+/// A time window. It contains the records whose timestamp is at least `from` and below `until`,
+/// wherever they are in their partition: timestamps need not be in order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Window {
+    /// `None` for no limit.
+    pub from: Option<i64>,
+    /// `None` for no limit.
+    pub until: Option<i64>,
+}
+
+impl Window {
+    /// Whether a record with this timestamp belongs to the window. One without a timestamp counts as
+    /// older than all others.
+    pub fn contains(self, timestamp: Option<i64>) -> bool {
+        self.from.is_none_or(|from| timestamp >= Some(from))
+            && self.until.is_none_or(|until| timestamp < Some(until))
+    }
+}
+
+/// Parses a length of time such as `90s` or `2h`, into milliseconds.
+pub fn parse_length(text: &str) -> Result<i64, String> {
+    let length = humantime::parse_duration(text);
+    let length = length.map_err(|error| format!("{error}; examples: 10s, 500ms, 2m"))?;
+    Ok(i64::try_from(length.as_millis()).unwrap_or(i64::MAX))
+}
+
 /// Parses a date with or without a time of day, in UTC unless it names another zone; or
 /// milliseconds since 1970.
 pub fn parse(text: &str) -> Result<i64, String> {

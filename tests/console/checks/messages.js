@@ -27,7 +27,7 @@ test("order 4711 from last night is found, although it is only in S3", connected
   await openConsole(page, cluster, "/");
   await link(page, "orders").click();
   const range = { Range: "Between times", "From (UTC)": typedTime(from), "Until (UTC)": typedTime(until) };
-  await search(page, { Filter: "value.id == 4711", ...range });
+  await search(page, { Filter: "value.id == 4711", ...range, "Late records": "Up to 1 hour" });
   await status(page, /Finished: 1 record found/);
   await status(page, /480 records .*archive.* \d+ requests to the store/s);
 

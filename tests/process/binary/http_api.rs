@@ -10,7 +10,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use serde_json::Value;
 
 use crate::broker::Broker;
-use crate::process::command;
+use crate::process::{binary, command};
 use crate::support::{LIMIT, TempDir};
 
 pub(crate) const CONSOLE: (&str, &str) = ("klamm.http.listeners", "127.0.0.1:0");
@@ -42,6 +42,14 @@ fn start(dir: &TempDir, settings: &[(&str, &str)]) -> (Broker, Api) {
     let broker = Broker::start(dir, &[&[CONSOLE], settings].concat());
     let api = Api::of(&broker);
     (broker, api)
+}
+
+/// Runs a command that has to succeed. Returns its output and its notes.
+fn klamm(words: &[&str]) -> (String, String) {
+    let output = command(binary()).args(words).output().expect("it starts");
+    assert!(output.status.success(), "{words:?}: {output:?}");
+    let text = |bytes| String::from_utf8(bytes).expect("it prints text");
+    (text(output.stdout), text(output.stderr))
 }
 
 impl Api {

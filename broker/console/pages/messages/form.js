@@ -18,6 +18,9 @@ const EXAMPLES = [
   ['timestamp > "2026-12-18T18:00:00Z"', 'also partition and offset'],
 ];
 
+/** How long after its timestamp a record may have been written. With a limit, a search ends before the topic does. */
+const DELAYS = [['', 'Any delay'], ['1m', 'Up to 1 minute'], ['1h', 'Up to 1 hour'], ['24h', 'Up to 24 hours']];
+
 /**
  * The error, if it has a place in the filter.
  * @param {Error} [error]
@@ -52,7 +55,8 @@ export function SearchForm({ topic, query, invalid }) {
         <${Field} label="Range" kind="short" options=${ranges} ...${bind('range')} />
         ${fields.range === 'times' && html`
           <${Field} label="From (${zone()})" kind="time" type="datetime-local" step="1" ...${bind('fromTime')} />
-          <${Field} label="Until (${zone()})" kind="time" type="datetime-local" step="1" ...${bind('untilTime')} />`}
+          <${Field} label="Until (${zone()})" kind="time" type="datetime-local" step="1" ...${bind('untilTime')} />
+          <${Field} label="Late records" kind="short" options=${DELAYS} ...${bind('late_by')} />`}
         ${fields.range === 'offsets' && html`
           <${Field} label="From offset" kind="short" type="number" min="0" ...${bind('fromOffset')} />
           <${Field} label="Before offset" kind="short" type="number" min="0" ...${bind('untilOffset')} />`}
@@ -92,7 +96,7 @@ function mistake(filter, { message, body: { position = 0, length = 1 } }) {
 }
 
 /** @param {Query} query */
-function fieldsOf({ key = '', text = '', filter = '', partition = '', last, from = '', until = '' }) {
+function fieldsOf({ key = '', text = '', filter = '', partition = '', last, from = '', until = '', late_by = '' }) {
   const offset = (/** @type {string} */ position) => (/^\d+$/.test(position) ? position : '');
   const time = (/** @type {string} */ position) => (isTime(position) ? fieldTime(position) : '');
   let range = PRESETS.find((preset) => preset.last === last)?.last ?? '';
@@ -100,16 +104,16 @@ function fieldsOf({ key = '', text = '', filter = '', partition = '', last, from
   if (offset(from) || offset(until)) range ||= 'offsets';
   if (from === 'beginning') range ||= from;
   const bounds = { fromTime: time(from), untilTime: time(until), fromOffset: offset(from), untilOffset: offset(until) };
-  return { key, text, filter, partition, range, ...bounds };
+  return { key, text, filter, partition, range, late_by, ...bounds };
 }
 
 /**
  * @param {ReturnType<typeof fieldsOf>} fields
  * @returns {Query}
  */
-function queryOf({ range, fromTime, untilTime, fromOffset, untilOffset, ...rest }) {
+function queryOf({ range, fromTime, untilTime, fromOffset, untilOffset, late_by, ...rest }) {
   switch (range) {
-    case 'times': return { ...rest, from: isoTime(fromTime), until: isoTime(untilTime) };
+    case 'times': return { ...rest, from: isoTime(fromTime), until: isoTime(untilTime), late_by: untilTime && late_by };
     case 'offsets': return { ...rest, from: fromOffset, until: untilOffset };
     case 'beginning': return { ...rest, from: range };
     default: return { ...rest, last: range };

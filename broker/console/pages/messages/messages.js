@@ -38,7 +38,9 @@ function Browser({ topic }) {
       .catch((error) => announce(`The export failed: ${error.message}`));
   }
 
-  const command = klamm('search', [name], { ...conditions, ...range, follow: isLive, http: httpOption() });
+  const { late_by, ...bounds } = range;
+  const options = { ...conditions, ...bounds, 'late-by': late_by, follow: isLive };
+  const command = klamm('search', [name], { ...options, http: httpOption() });
   const times = isTime(range.from) && { from: range.from, until: isTime(range.until) && range.until };
   return html`
     <${SearchForm} topic=${topic} query=${query} invalid=${invalid} />

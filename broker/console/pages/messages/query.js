@@ -4,10 +4,10 @@ import { isoTime } from '../../lib/format.js';
 
 /**
  * @typedef {Record<string, string | undefined>} Query Has `key`, `text`, `filter`, `partition` and `live`, and
- *   either `last` (a preset) or `from` and `until` (offsets or times).
+ *   either `last` (a preset) or `from` and `until` (offsets or times) and `late_by`.
  * @typedef {object} Scope
  * @property {{key?: string, text?: string, filter?: string}} conditions
- * @property {{from?: string, until?: string, partition?: string}} range
+ * @property {{from?: string, until?: string, late_by?: string, partition?: string}} range
  * @property {boolean} isLive
  * @property {number} tail The offsets per partition in a view of the newest records; otherwise 0.
  */
@@ -38,15 +38,15 @@ export function isTime(position = '') {
  * @param {number} partitions The number of partitions in the topic.
  * @returns {Scope}
  */
-export function scopeOf({ key, text, filter, partition, last, from, until, live }, partitions) {
+export function scopeOf({ key, text, filter, partition, last, from, until, late_by, live }, partitions) {
   const conditions = { key, text, filter };
   const isLive = Boolean(live);
   const preset = PRESETS.find((preset) => preset.last === last);
   if (preset) from = isoTime(Math.floor(Date.now() / 1000 - preset.minutes * 60) * 1000);
-  if (isLive) until = undefined;
+  if (isLive) until = late_by = undefined;
 
   const showsNewest = !from && !until && (isLive || !hasConditions(conditions));
   const share = Math.floor((ROWS_MAX - 1) / (partition ? partition.split(',').length : partitions));
   const tail = showsNewest ? Math.max(1, Math.min(50, share)) : 0;
-  return { conditions, range: { from: tail ? `-${tail}` : from, until, partition }, isLive, tail };
+  return { conditions, range: { from: tail ? `-${tail}` : from, until, late_by, partition }, isLive, tail };
 }

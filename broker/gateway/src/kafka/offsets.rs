@@ -58,6 +58,13 @@ impl Position {
         })
     }
 
+    pub(crate) fn time(self) -> Option<i64> {
+        match self {
+            Self::Time(millis) => Some(millis),
+            _ => None,
+        }
+    }
+
     /// Refuses an offset that was obviously meant as a time. Other offsets beyond the end of all
     /// partitions mean the end.
     pub(crate) fn check_within(
@@ -103,12 +110,8 @@ impl Kafka {
         positions: &[(&Partition, Position)],
         bounds: &BTreeMap<PartitionId, Bounds>,
     ) -> BTreeMap<PartitionId, i64> {
-        let times = positions
-            .iter()
-            .filter_map(|(one, position)| match position {
-                Position::Time(time) => Some((*one, Lookup::Time(*time))),
-                _ => None,
-            });
+        let times = positions.iter();
+        let times = times.filter_map(|(one, at)| Some((*one, Lookup::Time(at.time()?))));
         // A time may have to be looked up in the archive.
         let at_times = self.list_offsets(CALL_TIME, times).await;
         let offsets = positions.iter().filter_map(|(partition, position)| {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_model::record_batch::BatchHeader;
 use klamm_view::partitioner;
+use klamm_view::time::Window;
 use serde_json::{Value, json};
 
 use super::cursor::{Cursor, Span};
@@ -20,10 +21,11 @@ const ARCHIVE_LOOKUPS: u64 = 2;
 pub(super) struct Plan {
     pub(super) topic: Topic,
     pub(super) isolation: Isolation,
+    pub(super) window: Window,
     /// The remaining range of each partition.
     pub(super) ranges: BTreeMap<i32, Range>,
     /// The partitions that have been given up, with what is left of them.
-    pub(super) skipped: Cursor,
+    pub(super) skipped: BTreeMap<i32, Span>,
     /// The reasons for them that have not been reported yet.
     pub(super) problems: Vec<(i32, ApiError)>,
 }
@@ -52,7 +54,7 @@ impl Plan {
         key: Option<&[u8]>,
     ) -> Result<Self, ApiError> {
         let kafka = &caller.kafka;
-        let spans = cursor.0.into_iter();
+        let spans = cursor.spans.into_iter();
         let spans = spans.map(|(number, span)| Ok((topic.partition(number)?, span)));
         let spans = spans.collect::<Result<Vec<(&Partition, Span)>, ApiError>>()?;
         let partitions: Vec<_> = spans.iter().map(|(partition, _)| *partition).collect();
@@ -73,11 +75,11 @@ impl Plan {
         let ends = resolve(|span| span.until.unwrap_or(Position::End)).await?;
         let likely = key.map(|key| likely_partitions(key, &topic));
         let (mut ranges, mut skipped, mut problems) =
-            (BTreeMap::new(), Cursor::default(), Vec::new());
+            (BTreeMap::new(), BTreeMap::new(), Vec::new());
         for (partition, span) in spans {
             let (id, number) = (&partition.id, partition.number());
             let (Some(&next), Some(&end)) = (starts.get(id), ends.get(id)) else {
-                skipped.0.insert(number, span);
+                skipped.insert(number, span);
                 problems.push((number, kafka.no_offset(partition)));
                 continue;
             };
@@ -95,6 +97,7 @@ impl Plan {
         Ok(Self {
             topic,
             isolation,
+            window: cursor.window,
             ranges,
             skipped,
             problems,
@@ -109,18 +112,16 @@ impl Plan {
 
     /// The cursor for the remaining ranges; `None` if there are none.
     pub(super) fn cursor(&self) -> Option<String> {
-        let mut cursor = self.skipped.clone();
+        let (mut spans, window) = (self.skipped.clone(), self.window);
         let ranges = self.ranges.iter();
-        cursor
-            .0
-            .extend(ranges.map(|(number, range)| (*number, range.span())));
-        (!cursor.0.is_empty()).then(|| cursor.to_string())
+        spans.extend(ranges.map(|(number, range)| (*number, range.span())));
+        (!spans.is_empty()).then(|| Cursor { spans, window }.to_string())
     }
 
     /// Gives up a partition.
     pub(super) fn skip(&mut self, partition: i32, reason: ApiError) {
         if let Some(range) = self.ranges.remove(&partition) {
-            self.skipped.0.insert(partition, range.span());
+            self.skipped.insert(partition, range.span());
             self.problems.push((partition, reason));
         }
     }
@@ -138,7 +139,7 @@ impl Plan {
         json!({
             "event": "plan",
             "total": self.offsets_left(),
-            "partitions": self.ranges.len() + self.skipped.0.len(),
+            "partitions": self.ranges.len() + self.skipped.len(),
             "archived": archived.iter().sum::<u64>(),
             "archive_requests": requests.sum::<u64>(),
             "cursor": self.cursor(),

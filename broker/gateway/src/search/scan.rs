@@ -9,6 +9,7 @@ use std::time::Duration;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_search::Matcher;
+use klamm_view::time::Window;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -115,7 +116,7 @@ impl Scan {
 
     fn reason_to_end(&self) -> Option<&'static str> {
         match self.plan.ranges.is_empty() {
-            true if self.plan.skipped.0.is_empty() => Some("finished"),
+            true if self.plan.skipped.is_empty() => Some("finished"),
             true => Some("incomplete"),
             false if self.matched >= self.limits.records => Some("limit"),
             false if self.bytes >= self.limits.bytes => Some("bytes"),
@@ -261,9 +262,9 @@ impl Scan {
         }
         self.bytes += part.batches.len() as u64;
         let mut matcher = self.matcher.take().expect("it is returned after each use");
-        let mut effort = self.effort;
+        let (mut effort, window) = (self.effort, self.plan.window);
         let (searched, matcher, effort) = in_background(move || {
-            let searched = effort.measure(|| search_part(part, range, share, &mut matcher));
+            let searched = effort.measure(|| search_part(part, range, window, share, &mut matcher));
             (searched, matcher, effort)
         })
         .await;
@@ -341,7 +342,13 @@ impl Scan {
 }
 
 /// Searches the records of a range in one part of a response, until `matches_max` have matched.
-fn search_part(part: Fetched, range: Range, matches_max: u64, matcher: &mut Matcher) -> Searched {
+fn search_part(
+    part: Fetched,
+    range: Range,
+    window: Window,
+    matches_max: u64,
+    matcher: &mut Matcher,
+) -> Searched {
     let (partition, mut next) = (part.partition, range.next);
     let (mut lines, mut matched) = (Vec::new(), 0);
     let mut visited = 0;
@@ -354,6 +361,9 @@ fn search_part(part: Fetched, range: Range, matches_max: u64, matcher: &mut Matc
         let is_full = matched == matches_max || lines.len() >= LINES_BYTES_MAX;
         if is_full || range.until.is_some_and(|until| offset >= until) {
             return ControlFlow::Break(());
+        }
+        if !window.contains(Some(record.timestamp.millis())) {
+            return ControlFlow::Continue(());
         }
         let is_archived = offset < range.local_begin;
         matched += u64::from(matcher.write_if_matches(partition, record, is_archived, &mut lines));

@@ -3,7 +3,7 @@
 use rdkafka::producer::Producer;
 use serde_json::{Value, json};
 
-use super::{Api, start};
+use super::{Api, klamm, start};
 use crate::broker::Broker;
 use crate::requests::batch;
 use crate::support::{TempDir, eventually};
@@ -58,8 +58,62 @@ fn a_search_reads_exactly_its_range() {
         300,
     );
     check("from=1000", &[], 0);
-    check("from=2000-01-01&until=2001-01-01", &[], 0);
+    check("from=2000-01-01&until=2001-01-01&late_by=1h", &[], 0);
     check("from=2000-01-01&until=2200-01-01&key=absent", &[], 300);
+    broker.stop();
+}
+
+#[test]
+fn a_time_window_has_the_same_records_in_searches_replays_and_consume() {
+    const MAY_1_2024: i64 = 1_714_521_600_000;
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    let topic = json!({"topic": "t", "configs": {"retention.ms": -1}});
+    api.ok("POST /v1/topics", &topic);
+    let times = [
+        "09:00", "10:30", "12:00", "10:10", "08:00", "10:20", "11:00",
+    ];
+    for time in times {
+        let [hours, minutes] =
+            [&time[..2], &time[3..]].map(|part| part.parse::<i64>().expect("digits"));
+        let timestamp = MAY_1_2024 + (hours * 60 + minutes) * 60_000;
+        let record = json!({"timestamp": timestamp, "value": time});
+        api.ok("POST /v1/topics/t/records", &record);
+    }
+    let (from, until) = ("2024-05-01T10:00", "2024-05-01T11:00");
+    let (window, expected) = (
+        format!("from={from}&until={until}"),
+        ["10:30", "10:10", "10:20"],
+    );
+    assert_eq!(api.search("t", &window).0, expected);
+    let (first, end) = api.search("t", &format!("{window}&limit=1"));
+    let cursor = end["cursor"].as_str().expect("there is more");
+    let rest = api.search("t", &format!("cursor={cursor}")).0;
+    assert_eq!([first, rest].concat(), expected);
+    assert_eq!(
+        api.search("t", &format!("{window}&late_by=1h")).0,
+        ["10:30"]
+    );
+    let reversed = format!("GET /v1/topics/t/records?from={until}&until={from}");
+    api.refuses(&reversed, &Value::Null, 400, "earlier than from");
+
+    let bootstrap = format!("127.0.0.1:{}", broker.port());
+    let values = |words: &[&str]| {
+        let (out, _) = klamm(&[words, &["--from", from, "--output", "json"]].concat());
+        let lines = serde_json::Deserializer::from_str(&out).into_iter::<Value>();
+        let values = lines.map(|line| line.expect("JSON")["value"].take());
+        values.collect::<Vec<_>>()
+    };
+    let export = ["replay", "export", "t", "--until", until, "-b", &bootstrap];
+    assert_eq!(values(&export), expected);
+    let search = ["search", "t", "--http", &api.url];
+    assert_eq!(
+        values(&[&search[..], &["--until", until]].concat()),
+        expected
+    );
+    let later = ["10:30", "12:00", "10:10", "10:20", "11:00"];
+    assert_eq!(values(&search), later);
+    assert_eq!(values(&["consume", "t", "-e", "-b", &bootstrap]), later);
     broker.stop();
 }
 

@@ -66,12 +66,15 @@ versions! {
     DescribeConfigsRequest 4;
     DescribeGroupsRequest 5;
     DescribeLogDirsRequest 4;
+    DescribeProducersRequest 0;
+    DescribeTransactionsRequest 0;
     DescribeUserScramCredentialsRequest 0;
     FetchRequest 12;
     FindCoordinatorRequest 3;
     IncrementalAlterConfigsRequest 1;
     ListGroupsRequest 4;
     ListOffsetsRequest 8;
+    ListTransactionsRequest 0;
     MetadataRequest 12;
     OffsetCommitRequest 8;
     OffsetFetchRequest 8;

@@ -17,6 +17,7 @@ use crate::cluster::{self, Cluster, Partition, Watch};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
+use crate::isolation::{self, Isolation};
 use crate::output::Printer;
 use crate::record::{self, Position};
 
@@ -43,6 +44,10 @@ pub struct Consume {
     /// Stop at the end of the partitions instead of waiting for new records
     #[arg(short, long)]
     exit_at_end: bool,
+    /// Whether to include the records of open and aborted transactions (read_uncommitted) [default:
+    /// read_committed]
+    #[arg(long, value_enum)]
+    isolation: Option<Isolation>,
     /// Format of a printed record: %s value, %k key, %h headers, %t topic, %p partition, %o offset,
     /// %T timestamp in ms, %D date, %% a percent sign; \n \t \0
     #[arg(short, long, default_value = r"%s\n")]
@@ -64,7 +69,10 @@ const EXAMPLES: &str = "Examples:\n  \
 const TURN: Duration = Duration::from_millis(100);
 
 impl Consume {
-    pub(crate) fn run(self) -> Result<(), CliError> {
+    pub(crate) fn run(mut self) -> Result<(), CliError> {
+        if let Some(isolation) = self.isolation {
+            self.connection = isolation.apply(&self.connection);
+        }
         let cluster = Cluster::connect(&self.connection)?;
         let topic = cluster.topic(&self.topic)?;
         let existing = Cluster::partitions(topic);
@@ -81,11 +89,24 @@ impl Consume {
             printed: 0,
         };
         let read = self.read(&mut reading, &interrupt);
+        if self.exit_at_end && read.is_ok() {
+            self.note_held(&reading);
+        }
         if self.group.is_some() {
             reading.commit(&self)?;
             consumer.unsubscribe();
         }
         read
+    }
+
+    /// Says so if the end that was reached is only an open transaction.
+    fn note_held(&self, reading: &Reading<'_>) {
+        let config = reading.cluster.config();
+        if config.get(isolation::PROPERTY) != Some("read_uncommitted") {
+            let partitions = reading.at_end.iter().map(|id| (self.topic.clone(), *id));
+            let effect = "--isolation read_uncommitted shows them";
+            isolation::note_held(&self.connection, &partitions.collect::<Vec<_>>(), effect);
+        }
     }
 
     /// A consumer of the chosen partitions that belongs to no group.

@@ -18,6 +18,7 @@ pub(crate) use self::reset::commit;
 use crate::cluster::{self, Bounds, Cluster, Partition, Watch};
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::isolation;
 use crate::native::topics::Refusal;
 use crate::output::{Column, Printer};
 use crate::topic::tell;
@@ -103,7 +104,7 @@ impl Group {
             Action::Describe { groups } => {
                 let described = groups
                     .iter()
-                    .map(|group| describe(&cluster, group, &mut printer));
+                    .map(|group| describe(&self.connection, &cluster, group, &mut printer));
                 described.collect()
             }
             Action::Reset(reset) => reset.run(&cluster, &mut printer),
@@ -194,7 +195,12 @@ fn find<'a>(cluster: &Cluster, list: &'a GroupList, name: &str) -> Result<&'a Gr
     })
 }
 
-fn describe(cluster: &Cluster, name: &str, printer: &mut Printer) -> Result<(), CliError> {
+fn describe(
+    connection: &Connection,
+    cluster: &Cluster,
+    name: &str,
+    printer: &mut Printer,
+) -> Result<(), CliError> {
     let list = fetch(cluster, Some(name)).or_else(|error| {
         // All brokers were asked, and the one that failed may not be this group's coordinator.
         ask_coordinator(cluster, name)?;
@@ -207,6 +213,15 @@ fn describe(cluster: &Cluster, name: &str, printer: &mut Printer) -> Result<(), 
         total,
         seconds,
     } = lags(cluster, name, &owners)?;
+    let behind = lags
+        .iter()
+        .filter(|row| row["lag"] != 0 && !row["end"].is_null());
+    let behind = behind.filter_map(|row| {
+        let partition = i32::try_from(row["partition"].as_i64()?).ok()?;
+        Some((row["topic"].as_str()?.to_owned(), partition))
+    });
+    let effect = "consumers with read_committed cannot read them yet";
+    isolation::note_held(connection, &behind.collect::<Vec<_>>(), effect);
     let members: Vec<_> = group.members().iter().map(member).collect();
     let mut object = summary(group);
     object["lag"] = json!(total);

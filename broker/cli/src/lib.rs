@@ -32,6 +32,7 @@ mod error;
 mod files;
 mod group;
 mod interrupt;
+mod isolation;
 mod lines;
 #[cfg(test)]
 mod mock;

@@ -6,7 +6,7 @@
 mod session;
 mod stream;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 
 use self::session::Session;
 use self::stream::Stream;
@@ -14,6 +14,7 @@ use crate::admin::{Client, HttpOptions, encoded, with_query};
 use crate::consume::Template;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
+use crate::isolation::Isolation;
 use crate::output::Printer;
 
 /// `klamm search`.
@@ -89,13 +90,6 @@ const EXAMPLES: &str = "Examples:\n  \
     Filters compare key, value, value.a.b[0], headers.NAME, partition, offset or timestamp with a\n\
     JSON literal: == != < <= > >= contains, and ~ for a regular expression. && || ! ( ) combine\n\
     comparisons. After Ctrl-C or --limit, the command prints the --cursor with which to continue.";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[value(rename_all = "snake_case")]
-enum Isolation {
-    ReadCommitted,
-    ReadUncommitted,
-}
 
 impl Search {
     pub(crate) fn run(self) -> Result<(), CliError> {

@@ -100,6 +100,23 @@ export interface ProgressEvent {
   reason?: 'finished' | 'limit' | 'bytes' | 'incomplete';
 }
 
+export interface Transaction {
+  topic: string;
+  partition: number;
+  first_offset: number;
+  end: number;
+  producer_id: number | null;
+  transactional_id: string | null;
+  seconds: number | null;
+  timeout_seconds: number | null;
+}
+
+export interface HeldEvent {
+  event: 'held';
+  offsets: number;
+  transactions: Transaction[];
+}
+
 export interface ProblemEvent {
   event: 'problem';
   partition: number;
@@ -125,6 +142,7 @@ export interface GroupSummary extends GroupBase {
 export interface Group extends GroupBase {
   members: Member[];
   partitions: GroupPartition[];
+  transactions: Transaction[];
   unreachable: Unreachable[];
 }
 
@@ -142,6 +160,7 @@ export interface GroupPartition {
   end: number | null;
   lag: number | null;
   lag_seconds?: number | null;
+  waits_for_transaction: boolean;
   member: string | null;
 }
 

@@ -1,4 +1,4 @@
-// A topic: its figures, and the tabs for messages, partitions, settings and consumers.
+// A topic: its figures, and the tabs for messages, partitions, settings, consumers and transactions.
 
 import { html } from '../vendor/preact.js';
 import { pathOf, request } from '../lib/api.js';
@@ -13,6 +13,7 @@ import { DeleteDialog, openDialog } from '../parts/dialog.js';
 import { LoadState } from '../parts/notices.js';
 import { Facts, Page } from '../parts/page.js';
 import { GroupList } from './group/list.js';
+import { TransactionList } from './group/transactions.js';
 import { Messages } from './messages/messages.js';
 import { Produce } from './messages/produce.js';
 import { health, rate } from './topic/health.js';
@@ -26,6 +27,7 @@ const TABS = [
   { path: 'partitions', label: 'Partitions', content: Partitions },
   { path: 'settings', label: 'Settings', content: Settings },
   { path: 'consumers', label: 'Consumers', content: Consumers },
+  { path: 'transactions', label: 'Transactions', content: Transactions },
 ];
 
 /** @param {{name: string}} props */
@@ -75,4 +77,9 @@ export default function TopicPage({ name }) {
 /** @param {{topic: Topic}} props */
 function Consumers({ topic }) {
   return html`<${GroupList} topic=${topic.topic} />`;
+}
+
+/** @param {{topic: Topic}} props */
+function Transactions({ topic }) {
+  return html`<${TransactionList} topic=${topic.topic} />`;
 }

@@ -10,6 +10,7 @@ mod records;
 mod route;
 mod session;
 mod topics;
+mod transactions;
 mod users;
 
 use std::cell::Cell;
@@ -93,6 +94,7 @@ async fn serve(
         R::Group(name) => groups::describe(caller, &name).await,
         R::Reset(name) => groups::reset(caller, &name, Fields::read(body).await?).await,
         R::DeleteGroup(name) => groups::delete(caller, &name).await,
+        R::Transactions { topic } => transactions::list(caller, topic.as_deref()).await,
         R::Users => users::list(caller).await,
         R::SetPassword(name) => users::set(caller, &name, Fields::read(body).await?).await,
         R::DeleteUser(name) => users::delete(caller, &name).await,

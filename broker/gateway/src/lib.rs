@@ -17,6 +17,7 @@ mod search;
 mod caller;
 mod kafka;
 mod sessions;
+mod transactions;
 
 pub mod acl_names;
 mod error;

@@ -4,9 +4,11 @@
 //! small steps, and the [`Report`] sends what it finds. A search has no state in the broker once its
 //! connection is closed: its [`Cursor`] says what is left.
 //!
-//! Invariant: a search ends as `finished` only if it has read every record of its ranges.
+//! Invariant: a search ends as `finished` only if it has read every record of its ranges, and
+//! says what open transactions have kept out of them.
 
 mod cursor;
+mod held;
 mod pace;
 mod plan;
 mod report;
@@ -71,6 +73,10 @@ pub(crate) async fn start(
     if is_download {
         response::offer_as_file(&mut response, &format!("{}.ndjson", plan.topic.name));
     }
+    let held = held::count(&plan.held);
+    response
+        .headers_mut()
+        .insert("klamm-held-offsets", held.into());
     let matcher = Matcher::new(
         &plan.topic.name,
         query,

@@ -117,13 +117,7 @@ export class Cluster {
 
   /** Adds a member to a group. It is stuck: it neither reads nor commits. Returns the function that removes it. */
   async join(groupId, topic, clientId) {
-    const client = new kafkajs.Kafka({
-      clientId,
-      brokers: this.brokers.map((broker) => broker.kafka),
-      sasl: this.isSecured ? { mechanism: "scram-sha-512", username: ADMIN.user, password: ADMIN.password } : undefined,
-      logLevel: kafkajs.logLevel.NOTHING,
-    });
-    const consumer = client.consumer({ groupId, sessionTimeout: 300_000, maxWaitTimeInMs: 500 });
+    const consumer = this.#client(clientId).consumer({ groupId, sessionTimeout: 300_000, maxWaitTimeInMs: 500 });
     const joined = new Promise((resolve) => consumer.on(consumer.events.GROUP_JOIN, resolve));
     await consumer.subscribe({ topic });
     await consumer.run({ autoCommit: false, eachBatch: async () => {} });
@@ -132,6 +126,25 @@ export class Cluster {
     const leave = () => consumer.disconnect();
     this.#stops.push(leave);
     return leave;
+  }
+
+  /** Writes values in a transaction that stays open. Returns the function that commits it. */
+  async begin(transactionalId, topic, values) {
+    const producer = this.#client("tests").producer({ transactionalId, transactionTimeout: 900_000 });
+    await producer.connect();
+    this.#stops.push(() => producer.disconnect());
+    const transaction = await producer.transaction();
+    await transaction.send({ topic, messages: values.map((value) => ({ partition: 0, value })) });
+    return () => transaction.commit();
+  }
+
+  #client(clientId) {
+    return new kafkajs.Kafka({
+      clientId,
+      brokers: this.brokers.map((broker) => broker.kafka),
+      sasl: this.isSecured ? { mechanism: "scram-sha-512", username: ADMIN.user, password: ADMIN.password } : undefined,
+      logLevel: kafkajs.logLevel.NOTHING,
+    });
   }
 
   async stop() {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { button, dialog, fact, fill, goTo, link, openConsole, records, rows, shows, submit } from "../bed/console.js";
+import { search, status } from "../bed/console.js";
 import { group } from "../bed/suite.js";
 import { becomes } from "../bed/wait.js";
 import { connected } from "../worlds/empty.js";
@@ -52,4 +53,34 @@ test("the page explains why a group is lagging, and a reset ends the lag", conne
   await submit(page, "Reset offsets");
   await becomes(() => fact(page, "Lag in records"), "0");
   assert.equal((await describe()).lag, 0);
+});
+
+test("an open transaction is named by searches, by the group and in a list", connected, async ({ page, cluster }) => {
+  await cluster.create("transfers", { partitions: 2 });
+  await cluster.produce("transfers", [{ partition: 0, value: "before" }]);
+  const commit = await cluster.begin("nightly-import", "transfers", ["inside"]);
+  const timestamp = Date.now() - HOUR;
+  await cluster.produce("transfers", Array(20).fill({ partition: 0, timestamp, value: "waiting" }));
+  await cluster.commit("ledger", "transfers", "end");
+  await cluster.join("ledger", "transfers", "ledger-1");
+  const named = /nightly-import has been open for \d+ s/;
+
+  await openConsole(page, cluster, "/topics/transfers");
+  await search(page, { Text: "waiting" });
+  await status(page, /Finished up to an open transaction: 0 records found.*21 offsets/s);
+  await status(page, named);
+  await button(page, "Show uncommitted records").click();
+  await status(page, /Finished: 20 records found/);
+  assert(await page.getByRole("checkbox", { name: "Include uncommitted" }).isChecked());
+
+  await goTo(page, "Groups");
+  const listed = () => rows(page, "Open transactions", "Transaction", "Partition", "Offsets held back");
+  await becomes(listed, [["nightly-import", "transfers-0", "21"]]);
+  await link(page, "ledger").click();
+  await shows(page.getByRole("main"), named);
+  assert.doesNotMatch(await page.getByRole("main").innerText(), /slow or stuck|Measuring/);
+
+  await commit();
+  await openConsole(page, cluster, "/topics/transfers/transactions");
+  await becomes(listed, [["None.", null, null]]);
 });

@@ -27,7 +27,7 @@ export const PAGES = [
   { name: "partitions", address: "/topics/payments/partitions", reach: hasTables("Partitions") },
   { name: "settings", address: "/topics/orders/settings", reach: hasTables("Settings") },
   { name: "consumers", address: "/topics/orders/consumers", reach: hasTables("Consumer groups") },
-  { name: "groups", address: "/groups", reach: hasTables("Consumer groups") },
+  { name: "groups", address: "/groups", reach: hasTables("Consumer groups", "Open transactions") },
   { name: "group", address: "/groups/billing", reach: hasTables("Partitions", "Members") },
   { name: "brokers", address: "/brokers", reach: hasTables("Brokers") },
   { name: "latency", address: "/latency", reach: (page) => heading(page, /^Fsync/).waitFor() },

@@ -36,6 +36,8 @@ pub(super) struct Session<'a> {
     problems: u64,
     /// Number of printed values that could not be decoded.
     undecoded: u64,
+    /// The partitions and first offsets of the open transactions that have been named.
+    transactions: Vec<(Value, Value)>,
     has_ended: bool,
 }
 
@@ -49,6 +51,7 @@ impl<'a> Session<'a> {
             is_past_cursor: false,
             problems: 0,
             undecoded: 0,
+            transactions: Vec::new(),
             has_ended: false,
         }
     }
@@ -137,6 +140,9 @@ impl<'a> Session<'a> {
                 let why = printable(&text(fields, "error").unwrap_or_default());
                 self.note(&format!("partition {}: {why}", number("partition")));
             }
+            Some("held") => {
+                self.name_transactions(number("offsets"), &field(fields, "transactions"))
+            }
             Some("end") => self.has_ended = true,
             // Newer brokers may have more events.
             _ => {}
@@ -146,6 +152,32 @@ impl<'a> Session<'a> {
             self.is_past_cursor = false;
         }
         Ok(())
+    }
+
+    /// A search that follows hears of the same transactions again and again, but names them once.
+    fn name_transactions(&mut self, offsets: u64, transactions: &Value) {
+        let all = transactions.as_array().map_or(&[][..], Vec::as_slice);
+        let place = |one: &Value| (one["partition"].clone(), one["first_offset"].clone());
+        let named = std::mem::replace(&mut self.transactions, all.iter().map(place).collect());
+        if offsets == 0 || (!named.is_empty() && named == self.transactions) {
+            return;
+        }
+        self.note(&format!(
+            "{offsets} offsets are not searched, because they wait behind open transactions; \
+             --isolation read_uncommitted includes them"
+        ));
+        for one in all {
+            let name = match one["transactional_id"].as_str() {
+                Some(id) => format!("the transaction {}", printable(id)),
+                None => "a transaction".to_owned(),
+            };
+            let age = one["seconds"].as_u64();
+            let age = age.map_or_else(String::new, |seconds| format!(" for {seconds} s"));
+            let (partition, offset) = place(one);
+            self.note(&format!(
+                "partition {partition}, from offset {offset}: {name} has been open{age}"
+            ));
+        }
     }
 
     fn print(&mut self, line: &[u8], fields: &Fields<'_>) -> Result<(), CliError> {

@@ -5,15 +5,20 @@ import { count, decimal, duration, plural, sum } from '../../lib/format.js';
 import { link } from '../../lib/route.js';
 import { text } from '../../parts/text.js';
 import { isRebalancing } from './list.js';
+import { openTransactions } from './transactions.js';
 
 /**
  * @import { View } from '../../vendor/preact.js'
  * @import { Group, GroupPartition } from '../../lib/types.js'
  * @typedef {{data: Group, seconds: number}} Earlier
+ * @typedef {{topic: string, partition: number}} Place
  */
 
 /** Consumers commit every 5 seconds by default, so shorter times show no trend, and a smaller lag is normal. */
 const SETTLED_SECONDS = 10;
+
+/** A transaction that has been open for less time is not worth a warning. */
+const BRIEF_SECONDS = 3;
 
 /** The share of the lag from which one partition stands out. */
 const SKEWED_SHARE = 0.6;
@@ -25,10 +30,19 @@ const SKEWED_SHARE = 0.6;
  */
 export function diagnose(group, earlier) {
   const lag = sum(group.partitions, (row) => row.lag);
-  const isBehind = lag > 0 && (group.lag_seconds ?? Infinity) > SETTLED_SECONDS;
-  const causes = [membership(group, lag), lostRecords(group), unknownLag(group), isBehind && skew(group, lag)];
-  const findings = [headline(group, lag), ...causes, idleMembers(group), isBehind && trend(group, lag, earlier)];
-  return { tone: isBehind || causes.some(Boolean) ? 'warn' : 'good', findings: findings.filter(Boolean) };
+  // Consumers are not to blame for the part of the lag that they cannot read.
+  const isSlow = group.partitions.some((row) => (
+    row.lag && !row.waits_for_transaction && (row.lag_seconds ?? Infinity) > SETTLED_SECONDS
+  ));
+  const causes = [
+    transactions(group),
+    membership(group, lag),
+    lostRecords(group),
+    unknownLag(group),
+    isSlow && skew(group, lag),
+  ];
+  const findings = [headline(group, lag), ...causes, idleMembers(group), isSlow && trend(group, lag, earlier)];
+  return { tone: isSlow || causes.some(Boolean) ? 'warn' : 'good', findings: findings.filter(Boolean) };
 }
 
 /**
@@ -67,6 +81,19 @@ function membership(group, lag) {
   return orphans.length > 0 && `No member is assigned to ${names(orphans)}.`;
 }
 
+/**
+ * Consumers of a busy transactional topic always wait for a moment, so only longer waits are named.
+ * @param {Group} group
+ */
+function transactions({ partitions, transactions }) {
+  const waiting = new Set(partitions.filter((row) => row.waits_for_transaction).map(nameOf));
+  const open = transactions.filter((row) => waiting.has(nameOf(row)) && (row.seconds ?? Infinity) >= BRIEF_SECONDS);
+  const held = [...new Map(open.map((row) => [nameOf(row), row])).values()];
+  return open.length > 0 && html`
+    The group has consumed everything before an open transaction in ${names(held)}. With read_committed, it cannot
+    continue until that ends.${openTransactions(open)}`;
+}
+
 /** @param {Group} group */
 function lostRecords({ partitions }) {
   const skipped = (/** @type {GroupPartition} */ row) => Math.max(0, (row.begin ?? 0) - (row.committed ?? Infinity));
@@ -87,7 +114,7 @@ function unknownLag({ partitions }) {
  * @param {number} total
  */
 function skew(group, total) {
-  const worst = group.partitions.find(({ lag }) => (lag ?? 0) >= total * SKEWED_SHARE);
+  const worst = group.partitions.find((row) => !row.waits_for_transaction && (row.lag ?? 0) >= total * SKEWED_SHARE);
   if (!worst || group.partitions.length < 2) return null;
   const { topic, partition, committed, member, lag } = worst;
   const share = `Partition ${topic}-${partition} holds ${count((100 * (lag ?? 0)) / total)} % of the lag. `;
@@ -130,8 +157,13 @@ function hasUnknownLag({ lag, begin, end }) {
   return lag === null && (end === null || end !== begin);
 }
 
-/** @param {GroupPartition[]} rows */
+/** @param {Place} place */
+function nameOf({ topic, partition }) {
+  return `${topic}-${partition}`;
+}
+
+/** @param {Place[]} rows */
 function names(rows) {
-  const first = rows.slice(0, 3).map(({ topic, partition }) => `${topic}-${partition}`).join(', ');
+  const first = rows.slice(0, 3).map(nameOf).join(', ');
   return rows.length > 3 ? `${first} and ${count(rows.length - 3)} more` : first;
 }

@@ -3,7 +3,7 @@
 import { html, useMemo, useState } from '../../vendor/preact.js';
 import { httpOption, klamm } from '../../lib/command.js';
 import { exactTime, size, zone } from '../../lib/format.js';
-import { link } from '../../lib/route.js';
+import { link, route } from '../../lib/route.js';
 import { denial } from '../../lib/session.js';
 import { Button } from '../../parts/controls.js';
 import { Command, Copy } from '../../parts/copy.js';
@@ -38,6 +38,9 @@ export function RecordDetail({ topic, records, first }) {
   const record = loaded.record ?? records[index];
   const { partition, offset, timestamp, key, key_base64, value, value_base64, headers } = record;
   const place = { partition, from: offset, until: offset + 1 };
+  const { uncommitted } = route.value.query;
+  const isolation = uncommitted && 'read_uncommitted';
+  const address = new URL(link(['topics', topic.topic], { ...place, uncommitted }), location.href);
   const exported = { topic: topic.topic, partition, offset, timestamp, key, key_base64, value, value_base64, headers };
   const isLoading = !loaded.record && !loaded.error;
   const step = (/** @type {string} */ label, /** @type {number} */ to) => html`
@@ -49,7 +52,7 @@ export function RecordDetail({ topic, records, first }) {
           <${Button} kind="small" denied=${denial(topic, 'write', 'this topic')}
             onClick=${() => openDialog(Resend, { topic, original: record })}>Edit and resend<//>
           <${Copy} what="record" content=${JSON.stringify(exported)} denied=${record.truncated ? CUT : undefined} />
-          <${Copy} what="link" content=${new URL(link(['topics', topic.topic], place), location.href).href} />
+          <${Copy} what="link" content=${address.href} />
           <div class="row last">${step('Previous', index - 1)}${step('Next', index + 1)}</div>
         </div>
         <${Facts} of=${{
@@ -66,7 +69,7 @@ export function RecordDetail({ topic, records, first }) {
           ${headers.length ? html`<${Table} caption="Headers" columns=${HEADER_COLUMNS} rows=${headers} />` : html`
             <p class="hint">None.</p>`}
         <//>
-        <${Command} line=${klamm('search', [topic.topic], { ...place, decode: true, http: httpOption() })} />
+        <${Command} line=${klamm('search', [topic.topic], { ...place, isolation, decode: true, http: httpOption() })} />
       </div>
     <//>`;
 }

@@ -32,7 +32,8 @@ export function useRecord(record, preview) {
  * @returns {Promise<KafkaRecord>}
  */
 async function read({ topic, partition, offset }, preview, signal) {
-  const query = queryString({ partition, from: offset, until: offset + 1, preview, decode: Boolean(preview) });
+  const place = { partition, from: offset, until: offset + 1, isolation: 'read_uncommitted' };
+  const query = queryString({ ...place, preview, decode: Boolean(preview) });
   const records = [];
   for await (const lines of streamLines(pathOf('topics', topic, '/records') + query, signal)) records.push(...lines);
   if (records[0]?.offset !== offset) throw new Error('the record has not arrived; it may have expired');

@@ -4,7 +4,7 @@ import { html, useLayoutEffect, useState } from '../../vendor/preact.js';
 import { ApiError } from '../../lib/api.js';
 import { escapeControls, fieldTime, isoTime, sentence, zone } from '../../lib/format.js';
 import { link, navigate } from '../../lib/route.js';
-import { Field, submits, useFields } from '../../parts/controls.js';
+import { Checkbox, Field, submits, useFields } from '../../parts/controls.js';
 import { text } from '../../parts/text.js';
 import { PRESETS, hasConditions, isTime } from './query.js';
 
@@ -71,6 +71,7 @@ export function SearchForm({ topic, query, invalid }) {
           <button type="button" class="quiet" aria-expanded=${showsHelp} onClick=${() => setShowsHelp(!showsHelp)}>
             Filter help
           </button>
+          <${Checkbox} label="Include uncommitted" ...${bind('uncommitted')} />
         </div>
       </div>
       ${showsHelp && html`
@@ -96,7 +97,8 @@ function mistake(filter, { message, body: { position = 0, length = 1 } }) {
 }
 
 /** @param {Query} query */
-function fieldsOf({ key = '', text = '', filter = '', partition = '', last, from = '', until = '', late_by = '' }) {
+function fieldsOf(query) {
+  const { key = '', text = '', filter = '', partition = '', last, from = '', until = '', late_by = '' } = query;
   const offset = (/** @type {string} */ position) => (/^\d+$/.test(position) ? position : '');
   const time = (/** @type {string} */ position) => (isTime(position) ? fieldTime(position) : '');
   let range = PRESETS.find((preset) => preset.last === last)?.last ?? '';
@@ -104,12 +106,12 @@ function fieldsOf({ key = '', text = '', filter = '', partition = '', last, from
   if (offset(from) || offset(until)) range ||= 'offsets';
   if (from === 'beginning') range ||= from;
   const bounds = { fromTime: time(from), untilTime: time(until), fromOffset: offset(from), untilOffset: offset(until) };
-  return { key, text, filter, partition, range, late_by, ...bounds };
+  return { key, text, filter, partition, range, late_by, uncommitted: Boolean(query.uncommitted), ...bounds };
 }
 
 /**
  * @param {ReturnType<typeof fieldsOf>} fields
- * @returns {Query}
+ * @returns {import('../../lib/api.js').Params}
  */
 function queryOf({ range, fromTime, untilTime, fromOffset, untilOffset, late_by, ...rest }) {
   switch (range) {

@@ -30,16 +30,16 @@ function Browser({ topic }) {
   const search = useMemo(() => new Search(name, scopeOf(query, topic.partitions.length)), [query]);
   useLayoutEffect(() => search.start(), [search]);
   const state = useStore(search.shown);
-  const { conditions, range, isLive } = search.scope;
+  const { conditions, range, isolation, isLive } = search.scope;
   const invalid = conditions.filter ? filterError(state.error) : undefined;
 
   function exportAll() {
-    download(name, `/records${queryString({ ...conditions, ...range, download: true })}`)
+    download(name, `/records${queryString({ ...conditions, ...range, isolation, download: true })}`)
       .catch((error) => announce(`The export failed: ${error.message}`));
   }
 
   const { late_by, ...bounds } = range;
-  const options = { ...conditions, ...bounds, 'late-by': late_by, follow: isLive };
+  const options = { ...conditions, ...bounds, 'late-by': late_by, isolation, follow: isLive };
   const command = klamm('search', [name], { ...options, http: httpOption() });
   const times = isTime(range.from) && { from: range.from, until: isTime(range.until) && range.until };
   return html`

@@ -2,9 +2,10 @@
 
 import { html } from '../../vendor/preact.js';
 import { count, plural, sum } from '../../lib/format.js';
-import { navigate } from '../../lib/route.js';
+import { changeQuery, navigate } from '../../lib/route.js';
 import { Failure, Notice } from '../../parts/notices.js';
 import { text } from '../../parts/text.js';
+import { openTransactions } from '../group/transactions.js';
 import { hasConditions } from './query.js';
 
 /**
@@ -26,7 +27,7 @@ const ACTIONS = {
 
 /** @param {{search: Search, state: SearchState, topic: Topic, children: unknown}} props */
 export function Progress({ search, state, topic, children }) {
-  const { phase, plan, found, searched, records, problems } = state;
+  const { phase, plan, found, searched, records, problems, held } = state;
   const { isLive, tail } = search.scope;
   const isRunning = phase === 'running';
   const showsShare = plan && !isLive && !tail;
@@ -63,6 +64,12 @@ export function Progress({ search, state, topic, children }) {
         This search covers about ${plural(plan.archived, 'record')} that only the archive has. That takes
         about ${plural(plan.archive_requests, 'request')} to the store.
       <//>`}
+    ${!!held?.offsets && html`
+      <${Notice} tone="warn" role="status">
+        <b>Not searched: ${plural(held.offsets, 'offset')} behind an open transaction.</b>
+        ${openTransactions(held.transactions)}${' '}
+        <button class="small" onClick=${() => changeQuery({ uncommitted: true })}>Show uncommitted records</button>
+      <//>`}
     ${problems.length > 0 && html`
       <${Notice} tone="warn" role="status">
         ${problems.slice(0, 5).map(({ partition, broker, error }) => html`
@@ -78,7 +85,7 @@ export function Progress({ search, state, topic, children }) {
  * @param {Search} search
  * @param {SearchState} state
  */
-function status({ scope }, { phase, found, plan }) {
+function status({ scope }, { phase, found, plan, held }) {
   const records = plural(found, 'record');
   switch (phase) {
     case 'running': return scope.isLive ? 'Live: waiting for new records' : 'Searching…';
@@ -89,6 +96,7 @@ function status({ scope }, { phase, found, plan }) {
     case 'bytes': return `Paused after reading 1 GiB: ${records} so far`;
     case 'incomplete': return `Incomplete: ${records} in the partitions that could be read`;
   }
+  if (held?.offsets) return `Finished up to an open transaction: ${records} found`;
   if (found) return scope.tail ? `Newest ${records}` : `Finished: ${records} found`;
   if (hasConditions(scope.conditions)) return 'Finished: no records match';
   return scope.tail && !plan?.total ? 'No records yet' : 'Finished: no records in this range';

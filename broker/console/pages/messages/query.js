@@ -3,11 +3,12 @@
 import { isoTime } from '../../lib/format.js';
 
 /**
- * @typedef {Record<string, string | undefined>} Query Has `key`, `text`, `filter`, `partition` and `live`, and
- *   either `last` (a preset) or `from` and `until` (offsets or times) and `late_by`.
+ * @typedef {Record<string, string | undefined>} Query Has `key`, `text`, `filter`, `partition`, `uncommitted` and
+ *   `live`, and either `last` (a preset) or `from` and `until` (offsets or times) and `late_by`.
  * @typedef {object} Scope
  * @property {{key?: string, text?: string, filter?: string}} conditions
  * @property {{from?: string, until?: string, late_by?: string, partition?: string}} range
+ * @property {string} [isolation]
  * @property {boolean} isLive
  * @property {number} tail The offsets per partition in a view of the newest records; otherwise 0.
  */
@@ -38,7 +39,7 @@ export function isTime(position = '') {
  * @param {number} partitions The number of partitions in the topic.
  * @returns {Scope}
  */
-export function scopeOf({ key, text, filter, partition, last, from, until, late_by, live }, partitions) {
+export function scopeOf({ key, text, filter, partition, last, from, until, late_by, uncommitted, live }, partitions) {
   const conditions = { key, text, filter };
   const isLive = Boolean(live);
   const preset = PRESETS.find((preset) => preset.last === last);
@@ -48,5 +49,6 @@ export function scopeOf({ key, text, filter, partition, last, from, until, late_
   const showsNewest = !from && !until && (isLive || !hasConditions(conditions));
   const share = Math.floor((ROWS_MAX - 1) / (partition ? partition.split(',').length : partitions));
   const tail = showsNewest ? Math.max(1, Math.min(50, share)) : 0;
-  return { conditions, range: { from: tail ? `-${tail}` : from, until, late_by, partition }, isLive, tail };
+  const range = { from: tail ? `-${tail}` : from, until, late_by, partition };
+  return { conditions, range, isolation: uncommitted && 'read_uncommitted', isLive, tail };
 }

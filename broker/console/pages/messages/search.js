@@ -6,7 +6,7 @@ import { Store } from '../../lib/store.js';
 import { ROWS_MAX } from './query.js';
 
 /**
- * @import { KafkaRecord, PlanEvent, ProblemEvent, ProgressEvent } from '../../lib/types.js'
+ * @import { HeldEvent, KafkaRecord, PlanEvent, ProblemEvent, ProgressEvent } from '../../lib/types.js'
  * @typedef {object} SearchState
  * @property {'running' | 'hidden' | 'stopped' | 'failed' | NonNullable<ProgressEvent['reason']>} phase
  * @property {KafkaRecord[]} records The last `ROWS_MAX`, in the order of their arrival.
@@ -14,6 +14,7 @@ import { ROWS_MAX } from './query.js';
  * @property {number} searched Offsets, in all runs.
  * @property {ProblemEvent[]} problems Those of the last run.
  * @property {PlanEvent} [plan] That of the first run.
+ * @property {HeldEvent} [held]
  * @property {boolean} [hasSkipped]
  * @property {Error} [error]
  */
@@ -120,11 +121,12 @@ export class Search {
   }
 
   #nextRequest() {
-    const { conditions, range, isLive, tail } = this.scope;
+    const { conditions, range, isolation, isLive, tail } = this.scope;
     const from = this.#state.hasSkipped ? `-${tail || 1}` : range.from;
     return this.path + queryString({
       ...conditions,
       ...(this.#cursor ? { cursor: this.#cursor } : { ...range, from }),
+      isolation,
       follow: isLive,
       limit: isLive ? LIVE_RECORDS_PER_RUN : ROWS_MAX,
       max_bytes: BYTES_PER_RUN,
@@ -136,7 +138,7 @@ export class Search {
 
   /**
    * Returns the end event, if it is among the lines.
-   * @param {(KafkaRecord | PlanEvent | ProgressEvent | ProblemEvent)[]} lines
+   * @param {(KafkaRecord | PlanEvent | ProgressEvent | ProblemEvent | HeldEvent)[]} lines
    */
   #receive(lines) {
     const state = { ...this.#state };
@@ -149,7 +151,11 @@ export class Search {
         fresh.push(line);
       } else if (line.event === 'problem') {
         state.problems = [...state.problems.filter(({ partition }) => partition !== line.partition), line];
+      } else if (line.event === 'held') {
+        state.held = line;
       } else if (line.event === 'plan') {
+        // A live view hears again of what still holds it up.
+        if (this.scope.isLive) state.held = undefined;
         this.#cursor = line.cursor;
         state.plan ??= line;
       } else {

@@ -24,6 +24,7 @@ use self::lag::Lags;
 use crate::caller::Caller;
 use crate::error::{ApiError, Unreachable, code_of};
 use crate::kafka::{PART_TIME, PartitionId, group_id};
+use crate::transactions;
 
 /// A group, as its coordinator describes it.
 struct Group {
@@ -66,6 +67,10 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
         return Err(ApiError::NotFound(format!("there is no group {name}")));
     }
     let lags = Lags::measure(caller, std::slice::from_ref(&group)).await?;
+    let partitions = lags.partitions();
+    let unstable = transactions::unstable(caller, &partitions).await;
+    let open = transactions::describe(caller, &partitions, &unstable).await;
+    let waiting = lags.waiting(caller, &group, &unstable).await;
     let rows = lags.of(&group).into_iter().map(|lag| {
         json!({
             "topic": *lag.id.0,
@@ -75,12 +80,14 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
             "end": lag.bounds.map(|bounds| bounds.end),
             "lag": lag.records(),
             "lag_seconds": lag.seconds,
+            "waits_for_transaction": waiting.contains(lag.id),
             "member": group.owners.get(lag.id),
         })
     });
     let mut described = group.summary(caller, &lags);
     described["members"] = group.described.members.iter().map(member).collect();
     described["partitions"] = rows.collect();
+    described["transactions"] = open.into();
     described["unreachable"] = caller.kafka.unreachable();
     Ok(described)
 }

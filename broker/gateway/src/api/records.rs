@@ -18,7 +18,7 @@ use crate::error::ApiError;
 use crate::gateway::in_background;
 use crate::http::response::{self, Response};
 use crate::input::{BODY_BYTES_MAX, malformed, read_body};
-use crate::kafka::{CHANGE_MS, Partition, Topic, topic_name};
+use crate::kafka::{CHANGE_MS, Isolation, Partition, Topic, topic_name};
 
 /// The largest record in its JSON form.
 const RECORD_BYTES_MAX: usize = 32 << 20;
@@ -99,7 +99,10 @@ pub(super) async fn download(caller: &Caller, part: RecordPart) -> Result<Respon
     let topic = caller.kafka.topic(&part.topic).await?;
     let (partition, offset) = (topic.partition(part.partition)?, part.offset);
     let name = partition.name();
-    let record = caller.kafka.first_record(partition, offset).await?;
+    let record = caller
+        .kafka
+        .first_record(partition, offset, Isolation::Uncommitted)
+        .await?;
     let record = record.filter(|record| record.offset.get() == offset);
     let absent = |what| ApiError::NotFound(format!("{name} has no {what} at offset {offset}"));
     let record = record.ok_or_else(|| absent("record"))?;

@@ -64,6 +64,7 @@ pub(super) enum JsonRoute {
     Group(String),
     Reset(String),
     DeleteGroup(String),
+    Transactions { topic: Option<String> },
     Users,
     SetPassword(String),
     DeleteUser(String),
@@ -140,6 +141,9 @@ impl JsonRoute {
             ("GET", ["groups", group]) => Self::Group(name(group)?),
             ("DELETE", ["groups", group]) => Self::DeleteGroup(name(group)?),
             ("POST", ["groups", group, "reset"]) => Self::Reset(name(group)?),
+            ("GET", ["transactions"]) => Self::Transactions {
+                topic: parameters.text("topic"),
+            },
             ("GET", ["users"]) => Self::Users,
             ("PUT", ["users", user]) => Self::SetPassword(name(user)?),
             ("DELETE", ["users", user]) => Self::DeleteUser(name(user)?),
@@ -161,7 +165,7 @@ fn methods(path: &[&str]) -> Option<&'static str> {
         ["topics", _, "configs"] => "PATCH",
         ["groups", _, "reset"] => "POST",
         ["users", _] => "PUT, DELETE",
-        ["groups" | "users" | "archive" | "latency"]
+        ["groups" | "transactions" | "users" | "archive" | "latency"]
         | ["tables", _]
         | ["acls", "check"]
         | ["topics", _, "partitions", _, "records", _, KEY | VALUE] => "GET, HEAD",

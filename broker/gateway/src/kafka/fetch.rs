@@ -42,6 +42,8 @@ pub(crate) struct Fetched {
     pub(crate) error: ErrorCode,
     pub(crate) batches: Bytes,
     high_watermark: i64,
+    /// The first offset of the oldest open transaction, or the high watermark.
+    stable_end: i64,
     /// The first offset and the producer of each aborted transaction.
     aborted: BTreeSet<(i64, i64)>,
 }
@@ -61,16 +63,18 @@ impl Kafka {
         self.send_fetch(leader, &request).await
     }
 
-    /// The first record at or after an offset, whether its transaction is committed or not.
+    /// The first record at or after an offset.
     pub(crate) async fn first_record(
         &self,
         partition: &Partition,
         mut offset: i64,
+        isolation: Isolation,
     ) -> Result<Option<Record>, ApiError> {
         let (leader, name) = (partition.leader()?, partition.name());
         for _ in 0..ATTEMPTS_MAX {
             // One batch is enough, and the first one is returned whatever its size.
             let request = request(&partition.id.0, &[(partition.number(), offset)], 1);
+            let request = request.with_isolation_level(isolation as i8);
             let Some(fetched) = self.send_fetch(leader, &request).await?.pop() else {
                 continue;
             };
@@ -78,7 +82,11 @@ impl Kafka {
                 ErrorCode::OffsetOutOfRange => return Ok(None),
                 error => ApiError::check(&name, error.code(), None)?,
             }
-            if offset >= fetched.high_watermark {
+            let end = match isolation {
+                Isolation::Committed => fetched.stable_end,
+                Isolation::Uncommitted => fetched.high_watermark,
+            };
+            if offset >= end {
                 return Ok(None);
             }
             let (first, walked) = in_background(move || {
@@ -137,6 +145,7 @@ impl Fetched {
             partition: data.partition_index,
             error: code_of(data.error_code),
             high_watermark: data.high_watermark,
+            stable_end: data.last_stable_offset,
             aborted: aborted
                 .map(|one| (one.first_offset, one.producer_id.0))
                 .collect(),
@@ -233,6 +242,7 @@ mod tests {
             error: code_of(0),
             batches: batches.into(),
             high_watermark: next.get(),
+            stable_end: next.get(),
             aborted: aborted.iter().copied().collect(),
         }
     }

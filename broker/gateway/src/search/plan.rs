@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use super::cursor::{Cursor, Span};
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{Isolation, Lookup, Partition, Position, Topic};
+use crate::kafka::{Bounds, Isolation, Kafka, Lookup, Partition, PartitionId, Position, Topic};
+use crate::transactions::Unstable;
 
 /// The archive is read in pieces of this size, with one request each.
 const ARCHIVE_CHUNK_BYTES: u64 = 8 << 20;
@@ -26,7 +27,9 @@ pub(super) struct Plan {
     pub(super) ranges: BTreeMap<i32, Range>,
     /// The partitions that have been given up, with what is left of them.
     pub(super) skipped: BTreeMap<i32, Span>,
-    /// The reasons for them that have not been reported yet.
+    /// The offsets that were asked for, but are not in the ranges because of open transactions.
+    pub(super) held: Unstable,
+    /// The reasons for skipped partitions that have not been reported yet.
     pub(super) problems: Vec<(i32, ApiError)>,
 }
 
@@ -58,7 +61,12 @@ impl Plan {
         let spans = spans.map(|(number, span)| Ok((topic.partition(number)?, span)));
         let spans = spans.collect::<Result<Vec<(&Partition, Span)>, ApiError>>()?;
         let partitions: Vec<_> = spans.iter().map(|(partition, _)| *partition).collect();
+        // Before the bounds, so that records that arrive in between do not look like a transaction.
+        let written = kafka
+            .look_up(&partitions, Lookup::End(Isolation::Uncommitted))
+            .await;
         let bounds = kafka.bounds(&partitions, isolation).await;
+        let held = held(kafka, &spans, &bounds, &written).await;
         let local_begins = kafka.look_up(&partitions, Lookup::LocalBegin).await;
         let resolve = async |position: fn(&Span) -> Position| {
             let positions: Vec<_> = spans
@@ -100,6 +108,7 @@ impl Plan {
             window: cursor.window,
             ranges,
             skipped,
+            held,
             problems,
         })
     }
@@ -116,6 +125,16 @@ impl Plan {
         let ranges = self.ranges.iter();
         spans.extend(ranges.map(|(number, range)| (*number, range.span())));
         (!spans.is_empty()).then(|| Cursor { spans, window }.to_string())
+    }
+
+    /// Whether the search continues with new records.
+    pub(super) fn follows(&self) -> bool {
+        self.ranges.values().any(|range| range.until.is_none())
+    }
+
+    /// The partitions with these numbers.
+    pub(super) fn partitions(&self, numbers: impl Iterator<Item = i32>) -> Vec<&Partition> {
+        numbers.flat_map(|one| self.topic.partition(one)).collect()
     }
 
     /// Gives up a partition.
@@ -163,6 +182,39 @@ impl Plan {
         }
         None
     }
+}
+
+/// The parts of the spans between the ends of their `bounds` and the ends of what is `written`.
+async fn held(
+    kafka: &Kafka,
+    spans: &[(&Partition, Span)],
+    bounds: &BTreeMap<PartitionId, Bounds>,
+    written: &BTreeMap<PartitionId, i64>,
+) -> Unstable {
+    let unstable = bounds.iter().filter_map(|(id, stable)| {
+        let (begin, end) = (stable.end, *written.get(id)?);
+        (begin < end).then(|| (id.clone(), Bounds { begin, end }))
+    });
+    let unstable: BTreeMap<_, _> = unstable.collect();
+    let spans = spans
+        .iter()
+        .filter(|(one, _)| unstable.contains_key(&one.id));
+    let (froms, untils): (Vec<_>, Vec<_>) = spans
+        .map(|(one, span)| {
+            (
+                (*one, span.from),
+                (*one, span.until.unwrap_or(Position::End)),
+            )
+        })
+        .unzip();
+    let starts = kafka.resolve(&froms, &unstable).await;
+    let ends = kafka.resolve(&untils, &unstable).await;
+    let ranges = unstable.into_iter().map(|(id, all)| {
+        let start = starts.get(&id).copied().unwrap_or(all.begin);
+        let end = ends.get(&id).copied().unwrap_or(all.end);
+        (id, start..end)
+    });
+    ranges.filter(|(_, range)| !range.is_empty()).collect()
 }
 
 /// The partitions that Java's client and librdkafka choose for a key.

@@ -13,13 +13,14 @@ use klamm_view::time::Window;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::held::{self, Watch};
 use super::pace::Effort;
 use super::plan::{Plan, Range};
 use super::report::{Aborted, Report};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::kafka::{Fetched, Lookup};
+use crate::kafka::{Fetched, Isolation, Lookup};
 
 /// Partitions in one fetch.
 const PARTITIONS_MAX: usize = 64;
@@ -60,6 +61,8 @@ pub(super) struct Scan {
     failing: BTreeMap<i32, Instant>,
     login_checked: Instant,
     effort: Effort,
+    /// For a live view of committed records that has events.
+    transactions: Option<Watch>,
 }
 
 /// The result of searching one partition's part of a response.
@@ -78,8 +81,10 @@ impl Scan {
         limits: Limits,
         report: Report,
     ) -> Self {
+        let watches = report.has_events && plan.isolation == Isolation::Committed && plan.follows();
         Self {
             total: plan.offsets_left(),
+            transactions: watches.then(|| Watch::new(&plan.held)),
             caller,
             plan,
             matcher: Some(matcher),
@@ -98,6 +103,11 @@ impl Scan {
         if self.report.has_events {
             let announcement = self.plan.announcement(&self.caller).await;
             self.report.event(&announcement).await?;
+            if !self.plan.held.is_empty() {
+                let partitions = self.plan.partitions(self.plan.held.keys().map(|id| id.1));
+                let held = held::event(&self.caller, &partitions, &self.plan.held).await;
+                self.report.event(&held).await?;
+            }
         }
         let mut round = 0;
         let reason = loop {
@@ -322,6 +332,12 @@ impl Scan {
                 "error": error.to_string(),
             });
             self.report.event(&problem).await?;
+        }
+        if let Some(watch) = self.transactions.as_mut().filter(|watch| watch.is_due()) {
+            let partitions = self.plan.partitions(self.plan.ranges.keys().copied());
+            if let Some(held) = watch.check(&self.caller, &partitions).await {
+                self.report.event(&held).await?;
+            }
         }
         if self.report.is_progress_due() {
             self.report.event(&self.progress("progress")).await?;

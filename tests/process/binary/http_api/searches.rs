@@ -152,7 +152,7 @@ fn a_key_is_found_first_where_producers_put_it_and_then_anywhere() {
 }
 
 #[test]
-fn only_committed_transactions_are_found_unless_all_are_wanted() {
+fn only_committed_transactions_are_found_unless_all_are_wanted_and_open_ones_are_named() {
     let dir = TempDir::new();
     let (broker, api) = start(&dir, &[("transaction.state.log.num.partitions", "1")]);
     let producer = transactional::producer(&[broker.port()], "id");
@@ -168,6 +168,54 @@ fn only_committed_transactions_are_found_unless_all_are_wanted() {
     assert_eq!(api.search("a", "").0, ["committed"]);
     let all = api.search("a", "isolation=read_uncommitted").0;
     assert_eq!(all, ["aborted", "committed", "open"]);
+
+    // Each transaction has a record and a marker, so the open one begins at offset 4.
+    api.ok("POST /v1/topics/a/records", &json!({"value": "behind"}));
+    let held = |query| api.stream("a", query).find(|line| line["event"] == "held");
+    let all = held("text=behind").expect("the search names what it has left out");
+    let open = &all["transactions"][0];
+    assert_eq!(
+        (&all["offsets"], &open["first_offset"]),
+        (&json!(2), &json!(4))
+    );
+    assert!(
+        open["transactional_id"] == "id" && open["seconds"].is_u64(),
+        "{open}"
+    );
+    assert_eq!(held("from=5").expect("one is left")["offsets"], 1);
+    assert_eq!(held("until=4"), None);
+    assert_eq!(held("isolation=read_uncommitted"), None);
+    let live = held("from=end&follow=true").expect("the live view names it, too");
+    assert_eq!(live["transactions"][0]["transactional_id"], "id");
+    let listed = api.get("/v1/transactions")["transactions"].take();
+    assert_eq!([&listed[0]["topic"], &listed[1]["topic"]], ["a", "b"]);
+
+    let (_, notes) = klamm(&["search", "a", "--http", &api.url]);
+    assert!(
+        notes.contains("from offset 4: the transaction id has been open for"),
+        "{notes}"
+    );
+    let bootstrap = format!("127.0.0.1:{}", broker.port());
+    let consume = ["consume", "a", "-e", "-b", &bootstrap];
+    assert!(klamm(&consume).1.contains("a-0: offsets 4 to 5 wait"));
+    let (out, notes) = klamm(&[&consume[..], &["--isolation", "read_uncommitted"]].concat());
+    assert_eq!((out.lines().count(), notes.as_str()), (4, ""));
+
+    // At offset 3, only a marker is left before the transaction.
+    for (to, waits) in [(0, false), (2, false), (3, true), (4, true)] {
+        let order = json!({"topics": ["a"], "to": to, "execute": true});
+        eventually("the coordinator", || {
+            (api.send("POST /v1/groups/g/reset", &order).status == 200).then_some(())
+        });
+        let group = api.get("/v1/groups/g");
+        assert_eq!(
+            group["partitions"][0]["waits_for_transaction"], waits,
+            "{to}"
+        );
+        assert_eq!(group["transactions"][0]["transactional_id"], "id");
+    }
+    let (_, notes) = klamm(&["group", "describe", "g", "-b", &bootstrap]);
+    assert!(notes.contains("a-0: offsets 4 to 5 wait"), "{notes}");
     broker.stop();
 }
 

@@ -14,7 +14,8 @@ use tokio::time::{Instant, timeout_at};
 use super::Group;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{Bounds, Isolation, PartitionId, Topic};
+use crate::kafka::{Bounds, Isolation, Partition, PartitionId, Topic};
+use crate::transactions::Unstable;
 
 /// How long records are read for one response. The ages of the others stay unknown.
 const READING_TIME: Duration = Duration::from_secs(3);
@@ -78,13 +79,57 @@ impl Lags {
             return None;
         }
         let partition = self.topics.get(&id.0)?.partition(id.1).ok()?;
-        let record = timeout_at(deadline, caller.kafka.first_record(partition, next)).await;
+        let record = caller
+            .kafka
+            .first_record(partition, next, Isolation::Uncommitted);
+        let record = timeout_at(deadline, record).await;
         let Some(record) = record.ok()?.ok()? else {
             return Some(0);
         };
         // A record without a timestamp has -1.
         let written = Some(record.timestamp.millis()).filter(|millis| *millis >= 0)?;
         Some((caller.gateway().clock.wall().millis() - written).max(0) / 1_000)
+    }
+
+    /// All partitions of the groups' topics.
+    pub(super) fn partitions(&self) -> Vec<&Partition> {
+        let topics = self.topics.values();
+        topics.flat_map(|topic| &topic.partitions).collect()
+    }
+
+    /// The partitions in which a group has consumed every record before an open transaction, and
+    /// none from there on. Markers and aborted records may lie in between.
+    pub(super) async fn waiting(
+        &self,
+        caller: &Caller,
+        group: &Group,
+        unstable: &Unstable,
+    ) -> BTreeSet<PartitionId> {
+        let deadline = Instant::now() + READING_TIME;
+        let mut waiting = BTreeSet::new();
+        for partition in self.partitions() {
+            let id = &partition.id;
+            let held = unstable.get(id).filter(|range| !range.is_empty());
+            let Some((held, bounds)) = held.zip(self.bounds.get(id)) else {
+                continue;
+            };
+            let next = group
+                .committed
+                .get(id)
+                .map_or(0, |at| *at)
+                .max(bounds.begin);
+            let has_reached = match next < held.start {
+                true if caller.may(Operation::Read, Resource::topic(&id.0)) => {
+                    let record = caller
+                        .kafka
+                        .first_record(partition, next, Isolation::Committed);
+                    matches!(timeout_at(deadline, record).await, Ok(Ok(None)))
+                }
+                _ => next == held.start,
+            };
+            waiting.extend(has_reached.then(|| id.clone()));
+        }
+        waiting
     }
 
     /// The lags of a group in all partitions of its topics.

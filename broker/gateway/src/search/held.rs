@@ -1,0 +1,66 @@
+//! Tells the client of a search about the offsets that open transactions keep from it.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::caller::Caller;
+use crate::kafka::Partition;
+use crate::transactions::{self, Unstable};
+
+/// How often a live view looks for transactions.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// The number of offsets in all partitions.
+pub(super) fn count(held: &Unstable) -> i64 {
+    held.values().map(|one| (one.end - one.start).max(0)).sum()
+}
+
+/// The event that names the transactions.
+pub(super) async fn event(caller: &Caller, partitions: &[&Partition], held: &Unstable) -> Value {
+    let transactions = transactions::describe(caller, partitions, held).await;
+    json!({ "event": "held", "offsets": count(held), "transactions": transactions })
+}
+
+/// Finds the transactions that hold up a live view. Most end within moments, so one counts only
+/// when it is seen twice.
+pub(super) struct Watch {
+    checked: Instant,
+    seen: Unstable,
+    /// Whether the client was last told of any.
+    has_told: bool,
+}
+
+impl Watch {
+    /// `held` is what the client has been told.
+    pub(super) fn new(held: &Unstable) -> Self {
+        Self {
+            checked: Instant::now(),
+            seen: held.clone(),
+            has_told: !held.is_empty(),
+        }
+    }
+
+    /// The next event, if one is due.
+    pub(super) async fn check(
+        &mut self,
+        caller: &Caller,
+        partitions: &[&Partition],
+    ) -> Option<Value> {
+        let mut held = transactions::unstable(caller, partitions).await;
+        held.retain(|_, range| !range.is_empty());
+        let before = std::mem::replace(&mut self.seen, held.clone());
+        held.retain(|id, range| before.get(id).is_some_and(|one| one.start == range.start));
+        self.checked = Instant::now();
+        let had_told = std::mem::replace(&mut self.has_told, !held.is_empty());
+        match had_told || self.has_told {
+            true => Some(event(caller, partitions, &held).await),
+            false => None,
+        }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.checked.elapsed() >= INTERVAL
+    }
+}

@@ -1,0 +1,132 @@
+//! Finds the open transactions of partitions, with their names and ages.
+//!
+//! The partitions are asked first, and the coordinators only for the names. So a transaction is
+//! found even if its coordinator is down or has forgotten it, or the user may not describe it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use klamm_metadata::acl::{Operation, Resource};
+use klamm_protocol::messages::ProducerId;
+use klamm_protocol::messages::describe_producers_request::{
+    DescribeProducersRequest, TopicRequest,
+};
+use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
+use klamm_protocol::messages::describe_transactions_response::TransactionState;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use serde_json::{Value, json};
+
+use crate::caller::Caller;
+use crate::kafka::{Isolation, Lookup, PART_TIME, Partition, PartitionId, topic_name};
+
+/// The offsets of each partition from its oldest open transaction to its end. Consumers with
+/// `read_committed` do not get them yet.
+pub(crate) type Unstable = BTreeMap<PartitionId, Range<i64>>;
+
+/// The unstable offsets of those partitions whose leaders respond.
+pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> Unstable {
+    let ends = |isolation| caller.kafka.look_up(partitions, Lookup::End(isolation));
+    // In this order, so that records that arrive in between do not look like a transaction.
+    let all = ends(Isolation::Uncommitted).await;
+    let stable = ends(Isolation::Committed).await.into_iter();
+    let ranges = stable.filter_map(|(id, stable)| Some((id.clone(), stable..*all.get(&id)?)));
+    ranges.collect()
+}
+
+/// One object for each open transaction in each partition with unstable offsets.
+pub(crate) async fn describe(
+    caller: &Caller,
+    partitions: &[&Partition],
+    unstable: &Unstable,
+) -> Vec<Value> {
+    let held = partitions.iter();
+    let held = held.filter_map(|one| Some((*one, unstable.get(&one.id)?)));
+    let held: Vec<_> = held.filter(|(_, range)| !range.is_empty()).collect();
+    let starts = starts(caller, held.iter().map(|(one, _)| *one)).await;
+    let producers = starts.values().flatten().map(|(_, producer)| *producer);
+    let states = states(caller, producers.collect()).await;
+    let now = caller.gateway().clock.wall().millis();
+    let mut rows = Vec::new();
+    for (partition, range) in held {
+        let open = match starts.get(&partition.id) {
+            Some(starts) => starts.iter().map(|(at, by)| (*at, Some(*by))).collect(),
+            None => vec![(range.start, None)],
+        };
+        for (first_offset, producer) in open.into_iter().filter(|(at, _)| *at < range.end) {
+            let state = producer.and_then(|producer| states.get(&producer));
+            let started = state.and_then(|state| start_time(state, &partition.id));
+            rows.push(json!({
+                "topic": *partition.id.0,
+                "partition": partition.number(),
+                "first_offset": first_offset,
+                "end": range.end,
+                "producer_id": producer,
+                "transactional_id": state.map(|state| state.transactional_id.as_str()),
+                "seconds": started.map(|started| (now - started).max(0) / 1_000),
+                "timeout_seconds": state.map(|state| state.transaction_timeout_ms / 1_000),
+            }));
+        }
+    }
+    rows
+}
+
+/// When a transaction began; `None` if the coordinator's current one is not about this partition.
+fn start_time(state: &TransactionState, (topic, number): &PartitionId) -> Option<i64> {
+    let mut topics = state.topics.iter();
+    let is_same =
+        topics.any(|one| one.topic.as_str() == &**topic && one.partitions.contains(number));
+    Some(state.transaction_start_time_ms).filter(|time| is_same && *time >= 0)
+}
+
+/// The first offset and the producer of each open transaction, in the partitions that the caller
+/// may read.
+async fn starts(
+    caller: &Caller,
+    partitions: impl Iterator<Item = &Partition>,
+) -> BTreeMap<PartitionId, BTreeSet<(i64, i64)>> {
+    let mut requests: BTreeMap<_, DescribeProducersRequest> = BTreeMap::new();
+    for one in partitions.filter(|one| caller.may(Operation::Read, Resource::topic(&one.id.0))) {
+        if let Some(leader) = one.leader {
+            let topic = TopicRequest::default()
+                .with_name(topic_name(&one.id.0))
+                .with_partition_indexes(vec![one.number()]);
+            requests.entry(leader).or_default().topics.push(topic);
+        }
+    }
+    let responses = caller.kafka.gather(PART_TIME, requests).await;
+    let mut starts = BTreeMap::new();
+    for topic in responses.into_iter().flat_map(|(_, one)| one.topics) {
+        for partition in topic.partitions.iter().filter(|one| one.error_code == 0) {
+            let producers = partition.active_producers.iter();
+            let open = producers.map(|one| (one.current_txn_start_offset, one.producer_id.0));
+            let id = (topic.name.as_str().into(), partition.partition_index);
+            starts.insert(id, open.filter(|(start, _)| *start >= 0).collect());
+        }
+    }
+    starts
+}
+
+/// What the coordinators know about these producers, as far as the caller may see it.
+async fn states(caller: &Caller, producers: BTreeSet<i64>) -> BTreeMap<i64, TransactionState> {
+    if producers.is_empty() {
+        return BTreeMap::new();
+    }
+    let producers = producers.into_iter().map(ProducerId).collect();
+    let request = ListTransactionsRequest::default().with_producer_id_filters(producers);
+    let brokers = caller.brokers().into_iter();
+    let requests = brokers.map(|broker| (broker, request.clone()));
+    let mut listed = caller.kafka.gather(PART_TIME, requests).await;
+    listed.retain(|(_, list)| !list.transaction_states.is_empty());
+    let requests = listed.into_iter().map(|(broker, list)| {
+        let ids = list.transaction_states.into_iter();
+        let ids = ids.map(|one| one.transactional_id).collect();
+        (
+            broker,
+            DescribeTransactionsRequest::default().with_transactional_ids(ids),
+        )
+    });
+    let described = caller.kafka.gather(PART_TIME, requests).await.into_iter();
+    let states = described.flat_map(|(_, one)| one.transaction_states);
+    let states = states.filter(|state| state.error_code == 0);
+    states.map(|state| (state.producer_id.0, state)).collect()
+}

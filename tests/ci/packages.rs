@@ -38,6 +38,7 @@ pub(crate) const JQ: Package = Package("jq", "command -v jq");
 pub(crate) const KCAT: Package = Package("kcat", "command -v kcat");
 pub(crate) const MAVEN: Package = Package("maven", "command -v mvn");
 pub(crate) const NFT: Package = Package("nftables", "command -v nft");
+pub(crate) const NGINX: Package = Package("nginx-light", "test -x /usr/sbin/nginx");
 pub(crate) const NODE: Package = Package("npm", "command -v node && command -v npm");
 pub(crate) const OPENSSL: Package = Package("openssl", "command -v openssl");
 pub(crate) const PIP: Package = Package("python3-pip", "python3 -c 'import pip'");

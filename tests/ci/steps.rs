@@ -4,8 +4,8 @@ use crate::command::words;
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages::{
-    CHROMIUM, CURL, EXT4, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT, MAVEN, NFT, NODE, OPENSSL,
-    PIP, PROMTOOL, PYTHON, Package, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
+    CHROMIUM, CURL, EXT4, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT, MAVEN, NFT, NGINX, NODE,
+    OPENSSL, PIP, PROMTOOL, PYTHON, Package, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
 };
 use crate::step::Lane::{Alone, Background, Main, Side};
 use crate::step::Scope::{Always, Full, Named, Short};
@@ -22,6 +22,8 @@ const BUILD_AND_S3: &[&str] = &["build", "versitygw"];
 const JAVA_AND_PYTHON: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL];
 const ALL_CLIENTS: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, NODE, KCAT];
 const BROWSER: &[Package] = &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX];
+const BROWSER_AND_PROXY: &[Package] =
+    &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX, NGINX, OPENSSL];
 
 /// All steps. A step depends only on earlier ones.
 #[rustfmt::skip]
@@ -144,7 +146,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("console", Full, Main, Tests("node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
         .after(BUILD_AND_S3)
-        .needs(BROWSER)
+        .needs(BROWSER_AND_PROXY)
         .download("node tests/console/run.js --list"),
     conformance("conformance", ONE_BROKER).what("real clients and Kafka's tools against one broker"),
     conformance("conformance-3", THREE_BROKERS).what("real clients against three brokers"),

@@ -24,6 +24,7 @@ import "./checks/brokers.js";
 import "./checks/content.js";
 import "./checks/keyboard.js";
 import "./checks/origins.js";
+import "./checks/proxies.js";
 import "./checks/types.js";
 
 const unknown = names.filter((name) => !tests.some((test) => test.name.includes(name)));

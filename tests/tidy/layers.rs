@@ -195,6 +195,7 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "klamm-broker",
             "klamm-data-plane",
+            "klamm-gateway",
             "klamm-tests",
             "klamm-benches",
         ],

@@ -6,6 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::io;
 use std::net::TcpListener;
+use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +16,14 @@ use hyper::body::Incoming;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Method, Request, StatusCode};
+use hyper::{Method, Request, StatusCode, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use klamm_data_plane::background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::tasks::Running;
 use klamm_search::Schemas;
+use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::LocalSet;
@@ -166,11 +168,23 @@ impl Server {
     }
 
     async fn serve(&self, stream: TcpStream, has_user: &Cell<bool>) -> Result<(), ConnectionError> {
+        let tcp = stream.as_fd().try_clone_to_owned()?;
+        let tcp = SockRef::from(&tcp);
         let accepting = http::accept(stream, self.tls.as_deref());
         let accepted = tokio::time::timeout(HANDSHAKE_TIME, accepting).await;
         match accepted.map_err(io::Error::from)?? {
             Accepted::Ready(socket, peer) => {
-                serve_requests(socket, |request| self.respond(request, &peer, has_user)).await
+                serve_requests(socket, |request| {
+                    // With HTTP/1.0, as nginx speaks by default, a stream ends with its connection.
+                    // Only a reset tells the client that it is incomplete. Without lingering, the
+                    // kernel sends one however the socket is closed, even if the process is killed.
+                    if request.version() == Version::HTTP_10 {
+                        tcp.set_linger(Some(Duration::ZERO)).ok();
+                    }
+                    self.respond(request, &peer, has_user)
+                })
+                .await?;
+                Ok(tcp.set_linger(None)?)
             }
             Accepted::WithoutTls(socket) => {
                 let refusal =

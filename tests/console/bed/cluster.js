@@ -147,6 +147,11 @@ export class Cluster {
     });
   }
 
+  /** Stops a server of a test together with the cluster. */
+  beforeStop(stop) {
+    this.#stops.push(stop);
+  }
+
   async stop() {
     for (const stop of this.#stops.reverse()) await stop();
     await Promise.all(this.brokers.map((broker) => broker.server.kill()));

@@ -57,6 +57,14 @@ export function pathOf(kind, name, rest = '') {
 }
 
 /**
+ * The address of a path such as `/v1/topics`. A proxy may serve the console under a prefix.
+ * @param {string} path
+ */
+export function addressOf(path) {
+  return new URL(`.${path}`, location.href).href;
+}
+
+/**
  * @param {string} method
  * @param {string} path
  * @param {Options} [options]
@@ -98,7 +106,9 @@ async function send(method, path, options = {}) {
   const headers = { 'Klamm-Console': '1', ...(body ? { 'Content-Type': 'application/json' } : {}) };
   // A broker that hangs is reported too. Changes are exempt, because they may take long.
   const timer = method === 'GET' ? setTimeout(reportLost, 10_000) : undefined;
-  const response = await fetch(path, { method, headers, signal, body: JSON.stringify(body), cache: 'no-store' })
+  const content = JSON.stringify(body);
+  const response = await fetch(addressOf(path), { method, headers, signal, body: content, cache: 'no-store' })
+    .then((response) => (isFromProxy(response) ? Promise.reject(response) : response))
     .catch(() => {
       if (!signal?.aborted) reportLost();
       throw new ApiError(0, { error: 'the broker does not answer' });
@@ -109,6 +119,14 @@ async function send(method, path, options = {}) {
   const error = new ApiError(response.status, await response.json().catch(() => ({})));
   if (response.status === 401 && prompt && (await askToSignIn())) return send(method, path, options);
   throw error;
+}
+
+/**
+ * Whether a proxy says that it cannot reach the broker, whose own errors are JSON.
+ * @param {Response} response
+ */
+function isFromProxy({ status, headers }) {
+  return [502, 503, 504].includes(status) && !headers.get('Content-Type')?.includes('json');
 }
 
 function reportLost() {

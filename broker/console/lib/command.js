@@ -24,6 +24,7 @@ export function klamm(words, names = [], options = {}) {
 
 /** The value of `--http` for the broker that serves this console; empty if it is the default. */
 export function httpOption() {
+  if (location.pathname !== '/') return location.origin + location.pathname.replace(/\/$/, '');
   if (location.protocol === 'https:') return `https://${location.hostname}:${location.port || 443}`;
   return location.host === '127.0.0.1:8080' ? '' : `${location.hostname}:${location.port || 80}`;
 }

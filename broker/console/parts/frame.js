@@ -20,7 +20,7 @@ export function Header() {
   return html`
     <header>
       <a class="skip" href="#/" onClick=${skip}>Skip to content</a>
-      <a class="brand" href="#/topics"><img src="/console/icon.svg" alt="" width="22" height="22" />Klamm</a>
+      <a class="brand" href="#/topics"><img src="console/icon.svg" alt="" width="22" height="22" />Klamm</a>
       <nav class="tabs" aria-label="Main">
         ${SECTIONS.map((label) => {
           const path = label.toLowerCase();

@@ -26,8 +26,8 @@ use self::route::{CallerRoute, JsonRoute, Route};
 use crate::caller::{Caller, Visitor};
 use crate::error::ApiError;
 use crate::gateway::Gateway;
-use crate::http::Peer;
 use crate::http::response::{self, Response};
+use crate::http::{Peer, proxy};
 use crate::input::{Fields, Parameters};
 use crate::search;
 
@@ -60,7 +60,9 @@ pub(crate) async fn respond(
     let caller = Rc::new(visitor.identify(&head.headers).await?);
     has_user.set(true);
     let response = match route {
-        CallerRoute::Search(topic) => search::start(&caller, &topic, parameters).await,
+        CallerRoute::Search(topic) => {
+            search::start(&caller, &topic, parameters, proxy::is_proxied(&head)).await
+        }
         CallerRoute::Download(part) => match parameters.end() {
             Ok(()) => records::download(&caller, part).await,
             Err(error) => Err(error),

@@ -1,5 +1,8 @@
 //! Identifies the sender of a request: by its `Authorization` header, its cookie or its
 //! certificate, in this order.
+//!
+//! The header may be meant for a proxy that has a password of its own. So for browsers, which have
+//! a dialog for our login, the cookie comes first, and a header that is refused counts as none.
 
 mod cookie;
 
@@ -17,7 +20,7 @@ use crate::acl_names::Named;
 use crate::error::ApiError;
 use crate::gateway::{Gateway, not_serving};
 use crate::host::{ClusterState, LoginError};
-use crate::http::Peer;
+use crate::http::{Peer, proxy};
 use crate::kafka::Kafka;
 use crate::sessions::{Anonymous, Session, Token};
 
@@ -50,17 +53,38 @@ const SESSION_ENDED: &str = "the session has ended: sign in again";
 
 impl Visitor {
     pub(crate) async fn identify(self, headers: &HeaderMap) -> Result<Caller, ApiError> {
-        if let Some(header) = headers.get(AUTHORIZATION) {
-            let wrong = || needs_login("the Authorization header must be Basic or Bearer");
-            let login = HttpLogin::parse(header.as_bytes()).ok_or_else(wrong)?;
-            let session = self.log_in(login).await?;
-            return Ok(self.serve_as(session.principal.clone(), Proof::Header(session)));
+        let (token, is_browser) = (
+            Cookie::of(headers).token(headers),
+            proxy::is_browser(headers),
+        );
+        if let Some(header) = headers.get(AUTHORIZATION)
+            && (self.has_accounts() || !self.peer.can_log_in())
+            && !(is_browser && token.is_some())
+        {
+            let login = match HttpLogin::parse(header.as_bytes()) {
+                Some(login) => self.log_in(login).await,
+                None => Err(needs_login(
+                    "the Authorization header must be Basic or Bearer",
+                )),
+            };
+            match login {
+                Ok(session) => {
+                    return Ok(self.serve_as(session.principal.clone(), Proof::Header(session)));
+                }
+                Err(ApiError::NeedsLogin(_) | ApiError::Forbidden(_)) if is_browser => {}
+                Err(error) => return Err(error),
+            }
         }
-        match Cookie::of(headers).token(headers) {
+        match token {
             // The user must not continue as anonymous without noticing.
             Some(token) => self.with_session(token),
             None => self.without_login(),
         }
+    }
+
+    /// Whether any password or token could be right.
+    fn has_accounts(&self) -> bool {
+        self.gateway.has_sasl || !self.cluster.image.users().describe([]).is_empty()
     }
 
     /// The caller with this cookie.
@@ -128,7 +152,8 @@ impl Visitor {
 }
 
 const NEEDS_TLS: &str = "To log in from other machines, set \
-    listener.name.http.ssl.keystore.location on the broker";
+    listener.name.http.ssl.keystore.location on the broker, or klamm.http.trusted.proxies if TLS \
+    ends at a proxy";
 
 fn needs_login(text: &str) -> ApiError {
     ApiError::NeedsLogin(text.to_owned())

@@ -100,8 +100,6 @@ impl ApiError {
         }
     }
 
-    /// A 401 has no `WWW-Authenticate`: browsers would ask for a password themselves, and then add
-    /// it to all requests for this port.
     pub(crate) fn response(&self) -> Response {
         let mut body = json!({ "error": self.to_string() });
         if let Self::Filter(error) = self {

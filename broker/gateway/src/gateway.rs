@@ -23,6 +23,8 @@ pub(crate) struct Gateway {
     pub(crate) clock: Clock,
     pub(crate) schemas: Arc<dyn Schemas>,
     pub(crate) anonymous: Anonymous,
+    /// Whether a listener for Kafka clients has logins.
+    pub(crate) has_sasl: bool,
     pub(crate) sessions: RefCell<Sessions>,
     pub(crate) pool: Pool,
     /// Limits the number of searches.

@@ -1,6 +1,7 @@
 //! HTTP itself: connections and responses. The admin port uses [`accept`] and [`WebGuard`], too.
 
 mod connection;
+pub(crate) mod proxy;
 pub(crate) mod response;
 mod web_guard;
 

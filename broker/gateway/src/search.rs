@@ -22,7 +22,7 @@ use klamm_view::time::{self, Window};
 
 use self::cursor::{Cursor, Span};
 use self::plan::Plan;
-use self::report::Report;
+use self::report::{Report, silence_max};
 use self::scan::{Limits, Scan};
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -39,6 +39,7 @@ pub(crate) async fn start(
     caller: &Rc<Caller>,
     topic: &str,
     mut parameters: Parameters,
+    is_proxied: bool,
 ) -> Result<Response, ApiError> {
     let [key, text, filter] = ["key", "text", "filter"].map(|name| parameters.text(name));
     let presentation = Presentation {
@@ -83,7 +84,11 @@ pub(crate) async fn start(
         presentation,
         gateway.schemas.clone(),
     );
-    let report = Report::new(parts.clone(), has_events);
+    let report = Report::new(
+        parts.clone(),
+        has_events,
+        silence_max(plan.follows(), is_proxied),
+    );
     let scan = Scan::new(caller.clone(), plan, matcher, limits, report);
     tokio::task::spawn_local(async move {
         tokio::select! {

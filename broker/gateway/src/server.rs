@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hyper::body::Incoming;
-use hyper::header::{CACHE_CONTROL, HeaderValue};
+use hyper::header::{CACHE_CONTROL, HeaderValue, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, StatusCode, Version};
@@ -22,6 +22,7 @@ use klamm_data_plane::background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::tasks::Running;
+use klamm_metadata::acl;
 use klamm_search::Schemas;
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -33,7 +34,7 @@ use crate::gateway::Gateway;
 use crate::host::Host;
 use crate::http::response::{self, Response};
 use crate::http::{
-    self, Accepted, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard,
+    self, Accepted, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard, proxy,
 };
 use crate::pool::Pool;
 use crate::sessions::Anonymous;
@@ -43,8 +44,9 @@ use crate::{api, assets, search};
 const CONNECTIONS_MAX: usize = 128;
 /// How long the TLS handshake may take.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
-/// How long a connection may wait for the head of its next request.
-const IDLE_TIME: Duration = Duration::from_secs(30);
+/// How long a connection may wait for the head of its next request. Proxies have to close theirs
+/// first, or a request may meet a connection that is just ending; most do so after a minute.
+const IDLE_TIME: Duration = Duration::from_secs(120);
 /// The longest head of a request. Hyper limits its target to 64 KiB.
 const HEAD_BYTES_MAX: usize = 128 << 10;
 /// How long accepting pauses when the process has no file descriptor left.
@@ -76,6 +78,10 @@ pub struct Config {
     pub tls: Option<Arc<TlsListener>>,
     /// From where clients need no login.
     pub anonymous: Anonymous,
+    /// Whether a listener for Kafka clients has logins.
+    pub has_sasl: bool,
+    /// The proxies that may name their clients.
+    pub trusted_proxies: Vec<acl::Host>,
     /// The schema registry.
     pub schemas: Arc<dyn Schemas>,
     /// The broker's clock.
@@ -105,12 +111,14 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
                 clock: config.clock,
                 schemas: config.schemas,
                 anonymous: config.anonymous,
+                has_sasl: config.has_sasl,
                 sessions: RefCell::default(),
                 pool: Pool::default(),
                 large_record: Mutex::default(),
                 searches: Arc::new(Semaphore::new(search::RUNNING_MAX)),
             }),
             guard: WebGuard::new(config.hosts),
+            trusted_proxies: config.trusted_proxies,
             tls: config.tls,
             open: RefCell::default(),
         });
@@ -125,6 +133,7 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
 struct Server {
     gateway: Rc<Gateway>,
     guard: WebGuard,
+    trusted_proxies: Vec<acl::Host>,
     tls: Option<Arc<TlsListener>>,
     /// Oldest first.
     open: RefCell<Vec<Connection>>,
@@ -200,14 +209,26 @@ impl Server {
         peer: &Peer,
         has_user: &Cell<bool>,
     ) -> Response {
+        let peer = &match proxy::client(peer, request.headers(), &self.trusted_proxies) {
+            Ok(client) => client,
+            Err(error) => return error.response(),
+        };
         // Browsers also reach ports that are not on loopback, such as that of a container. With TLS,
         // the certificate decides which names are ours.
         if let Err(rejection) = self.guard.check(request.headers(), !peer.has_tls) {
             return ApiError::Forbidden(explain(rejection)).response();
         }
         if request.uri().path().starts_with(api::PREFIX) {
+            let is_browser = proxy::is_browser(request.headers());
             let response = api::respond(&self.gateway, peer, request, has_user).await;
-            return response.unwrap_or_else(|error| error.response());
+            let mut response = response.unwrap_or_else(|error| error.response());
+            // Some programs send their password only when asked for it. A browser would open a
+            // dialog of its own, and then add the password to all requests for this port.
+            if response.status() == StatusCode::UNAUTHORIZED && !is_browser {
+                let challenge = HeaderValue::from_static("Basic realm=\"klamm\"");
+                response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+            }
+            return response;
         }
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         match assets::serve(request.uri().path(), request.headers()) {
@@ -241,7 +262,9 @@ fn explain(rejection: Rejection) -> String {
             "this broker does not know the name in the address: use its IP address, or add the name \
              to klamm.http.host.names host={host:?}"
         ),
-        Rejection::ForeignOrigin(_) => rejection.to_string(),
+        Rejection::ForeignOrigin(_) => {
+            format!("{rejection}; a proxy has to pass the header Host on unchanged")
+        }
     }
 }
 

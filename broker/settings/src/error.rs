@@ -89,6 +89,11 @@ pub enum Impossible {
         "klamm.http.listeners must look like 127.0.0.1:8080, or be empty for none klamm.http.listeners={0}"
     )]
     HttpListener(String),
+    /// A proxy of the console is named in another way.
+    #[error(
+        "klamm.http.trusted.proxies must list IP addresses, or ranges such as 10.0.1.0/28 value={0}"
+    )]
+    TrustedProxy(String),
     /// An address of another broker, or for other brokers, is malformed.
     #[error("the address of a broker must look like host:9192 setting={setting} value={text}")]
     PeerAddress {

@@ -337,7 +337,18 @@ impl Resolver<'_> {
             None => Err(Impossible::HttpListener(text)),
         };
         let addresses = self.list(NAME).into_iter().map(address);
+        let proxy = |text: String| {
+            let is_address = text.contains('/') || text.parse::<std::net::IpAddr>().is_ok();
+            let host = klamm_metadata::acl::Host::parse(&text).ok();
+            host.filter(|_| is_address)
+                .ok_or(Impossible::TrustedProxy(text))
+        };
+        let proxies = self
+            .list("klamm.http.trusted.proxies")
+            .into_iter()
+            .map(proxy);
         Ok(HttpListeners {
+            trusted_proxies: proxies.collect::<Result<_, _>>()?,
             addresses: addresses.collect::<Result<_, _>>()?,
             host_names: self.list("klamm.http.host.names"),
             is_given: self.layers.fixed.contains_key(NAME),

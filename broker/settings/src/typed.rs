@@ -194,6 +194,8 @@ pub struct HttpListeners {
     pub addresses: Vec<(String, u16)>,
     /// `klamm.http.host.names`.
     pub host_names: Vec<String>,
+    /// `klamm.http.trusted.proxies`.
+    pub trusted_proxies: Vec<klamm_metadata::acl::Host>,
     /// Whether the addresses were configured. If the default port is in use, the broker starts
     /// without a console.
     pub is_given: bool,

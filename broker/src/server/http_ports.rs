@@ -47,7 +47,7 @@ pub(super) fn serve(
     let is_exposed = addresses.iter().any(|one| !one.ip().is_loopback());
     let anonymous = anonymous(&settings.listeners);
     let has_logins = settings.authorizer.is_some() || anonymous != Anonymous::Everywhere;
-    if is_exposed && has_logins && tls.is_none() {
+    if is_exposed && has_logins && tls.is_none() && settings.http.trusted_proxies.is_empty() {
         tracing::warn!(
             "users can sign in to the console only from this machine, because it has no TLS: set \
              listener.name.http.ssl.keystore.location"
@@ -60,6 +60,11 @@ pub(super) fn serve(
         hosts: host_names(&settings),
         tls,
         anonymous,
+        has_sasl: settings
+            .listeners
+            .iter()
+            .any(|one| one.security.sasl.is_some()),
+        trusted_proxies: settings.http.trusted_proxies.clone(),
         schemas: Arc::new(RegistrySchemas { registry, clock }),
         clock,
     };

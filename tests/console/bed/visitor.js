@@ -24,7 +24,7 @@ export class Visitor {
   /** @param {import("playwright-core").Browser} browser */
   static async create(browser) {
     const visitor = new Visitor();
-    const options = { viewport: DESKTOP, locale: "en-US", timezoneId: "UTC" };
+    const options = { viewport: DESKTOP, locale: "en-US", timezoneId: "UTC", ignoreHTTPSErrors: true };
     const context = await browser.newContext({ ...options, colorScheme: "light", reducedMotion: "reduce" });
     visitor.context = context;
     context.setDefaultTimeout(PATIENCE_MS);
@@ -61,14 +61,14 @@ export class Visitor {
 }
 
 function isPage({ pathname }) {
-  return pathname === "/" || pathname.startsWith("/console/");
+  return /^(\/kafka)?\/($|console\/)/.test(pathname);
 }
 
 const TYPES = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml" };
 
 /** Responds with the file in `broker/console`, under the headers of the broker's response. */
 async function fromSources(route) {
-  const name = new URL(route.request().url()).pathname.replace(/^\/(console\/)?/, "") || "index.html";
+  const name = new URL(route.request().url()).pathname.replace(/^(\/kafka)?\/(console\/)?/, "") || "index.html";
   const headers = (await route.fetch()).headers();
   for (const header of ["content-encoding", "content-length", "etag"]) delete headers[header];
   headers["content-type"] = `${TYPES[path.extname(name)]}; charset=utf-8`;

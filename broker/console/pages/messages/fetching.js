@@ -1,7 +1,7 @@
 // Gets more of a record than a search has sent, and saves responses as files.
 
 import { useLayoutEffect, useState } from '../../vendor/preact.js';
-import { pathOf, queryString, request, streamLines } from '../../lib/api.js';
+import { addressOf, pathOf, queryString, request, streamLines } from '../../lib/api.js';
 
 /** @import { KafkaRecord } from '../../lib/types.js' */
 
@@ -48,5 +48,5 @@ async function read({ topic, partition, offset }, preview, signal) {
 export async function download(topic, rest) {
   // A download cannot open the sign-in dialog, so this request renews an expired login first.
   await request('GET', pathOf('topics', topic));
-  Object.assign(document.createElement('a'), { href: pathOf('topics', topic, rest), download: '' }).click();
+  Object.assign(document.createElement('a'), { href: addressOf(pathOf('topics', topic, rest)), download: '' }).click();
 }

@@ -11,6 +11,7 @@ use serde_json::json;
 use super::route::SessionAction;
 use crate::caller::{Caller, Cookie, Visitor};
 use crate::error::ApiError;
+use crate::http::proxy;
 use crate::http::response::{self, Response};
 use crate::input::{Fields, read_body};
 
@@ -29,7 +30,9 @@ pub(super) async fn serve(
     let (mut response, token) = match action {
         SessionAction::Show => match visitor.clone().identify(headers).await {
             Ok(caller) => return Ok(describe(&visitor, Some(&caller))),
-            Err(error) if headers.contains_key(AUTHORIZATION) => return Err(error),
+            Err(error) if headers.contains_key(AUTHORIZATION) && !proxy::is_browser(headers) => {
+                return Err(error);
+            }
             // The page learns here that the session has ended, so its cookie can go.
             Err(_) => {
                 let caller = visitor.clone().without_login().ok();

@@ -32,16 +32,16 @@ impl Cookie {
         BASE64.decode(value).ok()?.try_into().ok()
     }
 
-    /// The `Set-Cookie` header that stores a token, or deletes the cookie.
+    /// The `Set-Cookie` header that stores a token, or deletes the cookie. Without `Path`, it is for
+    /// the folder of `/v1/session`, including the prefix that a proxy has removed.
     pub(crate) fn header(&self, token: Option<&Token>, has_tls: bool) -> HeaderValue {
         let (value, seconds) = match token {
             Some(token) => (BASE64.encode(token), LIFETIME_SECONDS),
             None => (String::new(), 0),
         };
         let (name, secure) = (&self.name, if has_tls { "; Secure" } else { "" });
-        let header = format!(
-            "{name}={value}; Max-Age={seconds}; Path=/v1; HttpOnly; SameSite=Strict{secure}"
-        );
+        let header =
+            format!("{name}={value}; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
         HeaderValue::try_from(header).expect("all parts are plain text")
     }
 }

@@ -63,7 +63,10 @@ pub(crate) fn json(status: StatusCode, body: &Value) -> Response {
 pub(crate) fn lines() -> (Response, mpsc::Sender<Part>) {
     let (sender, parts) = mpsc::channel(1);
     let body = Either::Right(Stream(parts));
-    let response = with_body(StatusCode::OK, "application/x-ndjson", body);
+    let mut response = with_body(StatusCode::OK, "application/x-ndjson", body);
+    // Otherwise nginx collects the lines until its buffer is full.
+    let at_once = HeaderValue::from_static("no");
+    response.headers_mut().insert("x-accel-buffering", at_once);
     (response, sender)
 }
 

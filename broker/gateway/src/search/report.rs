@@ -13,11 +13,24 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a client may read nothing before its search makes room for others.
 const UNREAD_TIME: Duration = Duration::from_secs(300);
 
+/// How long a response without events may be silent, since proxies cut it after a while. It then gets
+/// a space, which JSON allows before the next record. A search that ends may have no next record, and
+/// a last line of spaces could confuse its reader; so it gets them only where they are needed.
+pub(super) fn silence_max(follows: bool, is_proxied: bool) -> Duration {
+    match (follows, is_proxied) {
+        (true, _) => Duration::from_secs(2),
+        (false, true) => Duration::from_secs(20),
+        (false, false) => Duration::MAX,
+    }
+}
+
 /// See the [module](self).
 pub(super) struct Report {
     parts: mpsc::Sender<Part>,
     pub(super) has_events: bool,
     last_event: Instant,
+    last_sent: Instant,
+    silence_max: Duration,
 }
 
 /// The search cannot continue. Its client sees a broken connection.
@@ -25,15 +38,17 @@ pub(super) struct Report {
 pub(super) struct Aborted;
 
 impl Report {
-    pub(super) fn new(parts: mpsc::Sender<Part>, has_events: bool) -> Self {
+    pub(super) fn new(parts: mpsc::Sender<Part>, has_events: bool, silence_max: Duration) -> Self {
         Self {
             parts,
             has_events,
             last_event: Instant::now(),
+            last_sent: Instant::now(),
+            silence_max,
         }
     }
 
-    pub(super) async fn records(&self, lines: Vec<u8>) -> Result<(), Aborted> {
+    pub(super) async fn records(&mut self, lines: Vec<u8>) -> Result<(), Aborted> {
         match lines.is_empty() {
             true => Ok(()),
             false => self.send(Part::Data(lines.into())).await,
@@ -53,13 +68,22 @@ impl Report {
         self.has_events && self.last_event.elapsed() >= PROGRESS_INTERVAL
     }
 
+    /// Sends a space if the response has been silent for too long.
+    pub(super) async fn keep_alive(&mut self) -> Result<(), Aborted> {
+        match !self.has_events && self.last_sent.elapsed() >= self.silence_max {
+            true => self.send(Part::Data(" ".into())).await,
+            false => Ok(()),
+        }
+    }
+
     /// Marks the response as complete.
-    pub(super) async fn finish(&self) -> Result<(), Aborted> {
+    pub(super) async fn finish(&mut self) -> Result<(), Aborted> {
         self.send(Part::End).await
     }
 
-    async fn send(&self, part: Part) -> Result<(), Aborted> {
+    async fn send(&mut self, part: Part) -> Result<(), Aborted> {
         let sent = self.parts.send_timeout(part, UNREAD_TIME).await;
+        self.last_sent = Instant::now();
         sent.map_err(|_| Aborted)
     }
 }

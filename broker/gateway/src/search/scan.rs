@@ -342,7 +342,7 @@ impl Scan {
         if self.report.is_progress_due() {
             self.report.event(&self.progress("progress")).await?;
         }
-        Ok(())
+        self.report.keep_alive().await
     }
 
     fn progress(&self, event: &str) -> Value {

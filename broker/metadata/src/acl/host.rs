@@ -69,7 +69,7 @@ impl Host {
 
     /// Whether the host stands for the client with this address, which is canonical: an IPv4
     /// address is not in its IPv6 form.
-    pub(super) fn matches(&self, address: IpAddr) -> bool {
+    pub fn matches(&self, address: IpAddr) -> bool {
         match &self.clients {
             Clients::All => true,
             Clients::At(host) => *host == address,

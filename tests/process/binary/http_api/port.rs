@@ -86,3 +86,38 @@ fn port_of(api: &Api) -> u16 {
     let (_, port) = api.url.rsplit_once(':').expect("it ends with the port");
     port.parse().expect("a port")
 }
+
+#[test]
+fn a_password_for_a_proxy_is_ignored_where_nobody_can_log_in() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    let behind_proxy = api.with(&["--user", "operator:of-the-proxy"]);
+    assert_eq!(behind_proxy.get("/v1/session")["user"], "User:ANONYMOUS");
+    broker.stop();
+    let names = [("klamm.http.trusted.proxies", "proxy.example")];
+    refuses(serve(&dir, &names), &["must list IP addresses"]);
+}
+
+#[test]
+fn programs_are_asked_for_their_password_and_browsers_are_not() {
+    let dir = TempDir::new();
+    let (broker, api) = start(
+        &dir,
+        &[
+            ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+            ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+            (
+                "klamm.initial.users",
+                "alice=SCRAM-SHA-512=[password=secret]",
+            ),
+        ],
+    );
+    // With `--anyauth`, curl waits for the challenge, as wget does.
+    let waiting = api.with(&["--anyauth", "--user", "alice:secret"]);
+    assert_eq!(waiting.get("/v1/topics")["topics"], json!([]));
+    let browser = waiting.with(&["--header", "Sec-Fetch-Site: same-origin"]);
+    browser.refuses("GET /v1/topics", &Value::Null, 401, "sign in");
+    let wrong = api.with(&["--user", "alice:wrong"]);
+    wrong.refuses("GET /v1/session", &Value::Null, 401, "wrong name");
+    broker.stop();
+}

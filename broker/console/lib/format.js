@@ -94,6 +94,17 @@ export function escapeControls(text) {
 }
 
 /**
+ * The reverse of `escapeControls`, for text whose backslashes are doubled.
+ * @param {string} text
+ */
+export function unescapeControls(text) {
+  /** @type {Record<string, string>} */
+  const short = { 'n': '\n', 'r': '\r', 't': '\t', '0': '\0', '\\': '\\' };
+  const character = (/** @type {string} */ code) => short[code] ?? String.fromCharCode(parseInt(code.slice(1), 16));
+  return text.replace(/\\([nrt0\\]|u[\da-fA-F]{4})/g, (_, code) => character(code));
+}
+
+/**
  * Turns a message of the broker, which is in lower case, into a sentence.
  * @param {string} text
  */

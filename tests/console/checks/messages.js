@@ -106,6 +106,22 @@ test("a record is copied, edited and sent again", laptop, async ({ page, cluster
   assert.deepEqual(copy, { ...original, offset: 1, timestamp: copy.timestamp, value: '{"total": 2.50}' });
 });
 
+test("line breaks and backslashes survive the editing of a record", laptop, async ({ page, cluster }) => {
+  await cluster.create("multiline");
+  const headers = [{ key: "a\nb", value: "c\r\n" }];
+  const sent = { key: "C:\\new\nline", value: "one\r\ntwo\\r\u001b", headers };
+  await cluster.produce("multiline", [sent]);
+  await openConsole(page, cluster, "/topics/multiline");
+  await button(await openRecord(page, { partition: 0, offset: 0 }), "Edit and resend").click();
+  for (const label of ["Key", "Value", "Header 1 name", "Header 1 value"]) {
+    const input = field(page.getByRole("dialog", { name: "Edit and resend" }), label);
+    await input.fill(`${await input.inputValue()}!`);
+  }
+  await submit(page, "Edit and resend", {}, "Produce");
+  const { key, value, headers: copied } = (await cluster.consume("multiline"))[1];
+  assert.deepEqual([key, value, copied], [`${sent.key}!`, `${sent.value}!`, [{ key: "a\nb!", value: "c\r\n!" }]]);
+});
+
 test("an Avro value is decoded and searched, and an unknown schema is named", connected, async ({ page, cluster }) => {
   await cluster.create("payments");
   const payments = [1, 2, 3].map((order) => ({ order, method: "card", cents: order * 1999 }));

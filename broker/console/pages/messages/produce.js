@@ -3,6 +3,7 @@
 import { html, useState } from '../../vendor/preact.js';
 import { pathOf, request } from '../../lib/api.js';
 import { klamm, quote } from '../../lib/command.js';
+import { escapeControls, unescapeControls } from '../../lib/format.js';
 import { navigate } from '../../lib/route.js';
 import { Field } from '../../parts/controls.js';
 import { Dialog, FormDialog } from '../../parts/dialog.js';
@@ -21,7 +22,13 @@ const EDITABLE_LENGTH = 100_000;
 /** Longer records are left out of the command. */
 const COMMAND_LENGTH = 1000;
 
-const ENCODINGS = [['text', 'Text'], ['base64', 'Base64'], ['null', 'Null']];
+const ENCODINGS = [['text', 'Text'], ['escaped', 'Escaped'], ['base64', 'Base64'], ['null', 'Null']];
+
+const ESCAPES_HINT = '\\n, \\r, \\t, \\0 and \\u001b stand for characters, and \\\\ for a backslash.';
+
+/** Fields drop or change these characters: one with a single line all line breaks, and others carriage returns. */
+const LOST_IN_LINE = /[\n\r]/;
+const LOST_IN_LINES = /\r/;
 
 /**
  * Offers the form only when the complete record has arrived, so that a cut one is never sent.
@@ -39,19 +46,19 @@ export function Resend({ topic, original }) {
 /** @param {{topic: Topic, original?: KafkaRecord}} props */
 export function Produce({ topic, original }) {
   const [key, setKey] = useState(draftOf(original?.key, original?.key_base64));
-  const [value, setValue] = useState(original ? draftOf(original.value, original.value_base64) : draftOf(''));
+  const [value, setValue] = useState(draftOf(original ? original.value : '', original?.value_base64, LOST_IN_LINES));
   const [headers, setHeaders] = useState(() => (original?.headers ?? []).map((header) => (
-    { name: header.key, draft: draftOf(header.value, header.value_base64) }
+    { name: draftOf(header.key), draft: draftOf(header.value, header.value_base64) }
   )));
   const [chosen, choose] = useState(/** @type {string?} */ (null));
   // A copy stays in the partition of its original, unless it has another key.
-  const hasSameKey = original && key.content === draftOf(original.key, original.key_base64).content;
+  const hasSameKey = original && JSON.stringify(key) === JSON.stringify(draftOf(original.key, original.key_base64));
   const partition = chosen ?? (hasSameKey ? String(original.partition) : '');
 
   const body = {
     ...fieldOf('key', key),
     ...fieldOf('value', value),
-    headers: headers.length ? headers.map(({ name, draft }) => ({ key: name, ...fieldOf('value', draft) })) : undefined,
+    headers: headers.length ? headers.map(headerOf) : undefined,
     partition: partition ? Number(partition) : undefined,
   };
   const drafts = [key, value, ...headers.map(({ draft }) => draft)];
@@ -73,10 +80,12 @@ export function Produce({ topic, original }) {
   const headerFields = headers.map((header, index) => {
     const label = `Header ${index + 1}`;
     const change = (/** @type {object} */ changes) => setHeaders(headers.with(index, { ...header, ...changes }));
+    const rename = (/** @type {FieldEvent} */ event) => {
+      change({ name: { ...header.name, content: event.currentTarget.value } });
+    };
     return html`
       <div class="fields">
-        <${Field} label="${label} name" kind="mono short" value=${header.name}
-          onInput=${(/** @type {FieldEvent} */ event) => change({ name: event.currentTarget.value })} />
+        <${Field} label="${label} name" kind="mono short" value=${header.name.content} onInput=${rename} />
         <${DraftFields} label="${label} value" draft=${header.draft}
           onChange=${(/** @type {Draft} */ draft) => change({ draft })} />
         <div class="row">
@@ -85,6 +94,7 @@ export function Produce({ topic, original }) {
         </div>
       </div>`;
   });
+  const addHeader = () => setHeaders([...headers, { name: draftOf(''), draft: draftOf('') }]);
   const partitions = [['', 'Automatic'], ...topic.partitions.map((one) => String(one.partition))];
   return html`
     <${FormDialog} title=${original ? 'Edit and resend' : 'Produce record'} action="Produce" kind="wide"
@@ -97,9 +107,7 @@ export function Produce({ topic, original }) {
       <div class="fields"><${DraftFields} label="Value" rows="9" draft=${value} onChange=${setValue} /></div>
       ${headerFields}
       <div class="row">
-        <button type="button" class="small" onClick=${() => setHeaders([...headers, { name: '', draft: draftOf('') }])}>
-          Add header
-        </button>
+        <button type="button" class="small" onClick=${addHeader}>Add header</button>
         ${original && html`<small>The copy gets the current time. The original stays in the topic.</small>`}
       </div>
     <//>`;
@@ -110,11 +118,11 @@ function DraftFields({ label, rows, draft, onChange }) {
   if (draft.isFixed) return html`<p class="field"><b>${label}:</b> too large to edit here. It is sent unchanged.</p>`;
   const isNull = draft.encoding === 'null';
   const type = (/** @type {FieldEvent} */ event) => {
-    onChange({ encoding: isNull ? 'text' : draft.encoding, content: event.currentTarget.value });
+    onChange({ ...draft, encoding: isNull ? 'text' : draft.encoding, content: event.currentTarget.value });
   };
   return html`
     <${Field} label=${label} kind=${rows ? 'mono long' : 'mono'} rows=${rows} value=${isNull ? '' : draft.content}
-      placeholder=${isNull ? 'null' : ''} onInput=${type} />
+      placeholder=${isNull ? 'null' : ''} hint=${draft.encoding === 'escaped' && ESCAPES_HINT} onInput=${type} />
     <${Field} label=${html`<span class="unseen">${label} </span>Encoding`} kind="tiny" options=${ENCODINGS}
       value=${draft.encoding}
       onInput=${(/** @type {FieldEvent} */ event) => onChange({ ...draft, encoding: event.currentTarget.value })} />`;
@@ -123,12 +131,21 @@ function DraftFields({ label, rows, draft, onChange }) {
 /**
  * @param {string | null | undefined} plain
  * @param {string} [base64]
+ * @param {RegExp} [lost] What its field would not keep.
  * @returns {Draft}
  */
-function draftOf(plain, base64) {
+function draftOf(plain, base64, lost = LOST_IN_LINE) {
   const content = base64 ?? plain ?? '';
-  const encoding = base64 ? 'base64' : plain == null ? 'null' : 'text';
-  return { encoding, content, isFixed: content.length > EDITABLE_LENGTH };
+  const isFixed = content.length > EDITABLE_LENGTH;
+  if (!isFixed && lost.test(content)) {
+    return { encoding: 'escaped', content: escapeControls(content.replaceAll('\\', '\\\\')) };
+  }
+  return { encoding: base64 ? 'base64' : plain == null ? 'null' : 'text', content, isFixed };
+}
+
+/** @param {{name: Draft, draft: Draft}} header */
+function headerOf({ name, draft }) {
+  return { ...fieldOf('key', name), ...fieldOf('value', draft) };
 }
 
 /**
@@ -137,5 +154,6 @@ function draftOf(plain, base64) {
  */
 function fieldOf(name, { encoding, content }) {
   if (encoding === 'base64') return { [`${name}_base64`]: content.trim() };
+  if (encoding === 'escaped') return { [name]: unescapeControls(content) };
   return { [name]: encoding === 'null' ? null : content };
 }

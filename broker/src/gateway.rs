@@ -111,6 +111,7 @@ fn cluster(shard: &Shard) -> ClusterState {
             false => shard.peers.controller(),
         },
         down: others.filter(|id| !shard.peers.is_alive(*id)).collect(),
+        topic_defaults: shard.config().topic_defaults.clone(),
         authorizer: shard.authorizer(),
         image,
     }

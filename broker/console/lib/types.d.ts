@@ -55,6 +55,13 @@ export interface Config {
   source: string;
   read_only: boolean;
   sensitive: boolean;
+  description: string | null;
+}
+
+export interface Deletion {
+  cause: 'age' | 'size' | 'compaction' | 'archive';
+  limit: number | null;
+  records: number | null;
 }
 
 export interface Header {

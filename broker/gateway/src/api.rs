@@ -90,7 +90,9 @@ async fn serve(
         R::CreateTopic => topics::create(caller, Fields::read(body).await?).await,
         R::DeleteTopic(name) => topics::delete(caller, &name).await,
         R::Grow(name) => topics::grow(caller, &name, Fields::read(body).await?).await,
-        R::Configure(name) => topics::configure(caller, &name, Fields::read(body).await?).await,
+        R::Configure { topic, is_preview } => {
+            topics::configure(caller, &topic, is_preview, Fields::read(body).await?).await
+        }
         R::Produce(topic) => records::produce(caller, &topic, body).await,
         R::Groups { topic } => groups::list(caller, topic.as_deref()).await,
         R::Group(name) => groups::describe(caller, &name).await,

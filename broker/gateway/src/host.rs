@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_data_plane::channel::DetachedChannel;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
 use klamm_identity::http::HttpLogin;
-use klamm_metadata::MetadataImage;
+use klamm_metadata::{MetadataImage, TopicConfig};
 use klamm_model::{BrokerId, Principal, Timestamp};
 use klamm_settings::AuthorizerConfig;
 
@@ -51,6 +51,8 @@ pub struct ClusterState {
     pub down: Vec<BrokerId>,
     /// The metadata.
     pub image: Arc<MetadataImage>,
+    /// The settings of a topic that has none of its own.
+    pub topic_defaults: Arc<TopicConfig>,
     /// `None` if everybody may do everything.
     pub authorizer: Option<Arc<AuthorizerConfig>>,
 }

@@ -2,10 +2,11 @@
 
 import assert from "node:assert/strict";
 import { button, dialog, fact, field, fill, heading, link, openConsole, records } from "../bed/console.js";
-import { rows, shows, submit } from "../bed/console.js";
+import { rows, shows, status, submit } from "../bed/console.js";
 import { group } from "../bed/suite.js";
 import { becomes } from "../bed/wait.js";
 import { laptop } from "../worlds/empty.js";
+import { DAY } from "../worlds/orders.js";
 
 const test = group("topics");
 
@@ -16,7 +17,7 @@ test("a topic is created, written to, configured, enlarged and deleted", laptop,
   };
   await openConsole(page, cluster, "/");
   await button(page, "Create topic").click();
-  await submit(page, "Create topic", { Name: "visits", Partitions: "2", Settings: "retention.ms=86400000" });
+  await submit(page, "Create topic", { Name: "visits", Partitions: "2", Settings: "retention.ms = 1d" });
   await heading(page, "visits").waitFor();
   assert.deepEqual(await changedSettings(), ["retention.ms=86400000"]);
 
@@ -60,4 +61,30 @@ test("a refused topic says why, and the form keeps its values", laptop, async ({
   await check({ Name: "taken", Partitions: "7" }, /exists/);
   await check({ Name: "free", Settings: "retention.ms=soon" }, /retention\.ms/);
   assert.equal(await field(form, "Partitions").inputValue(), "7");
+});
+
+test("a setting has units, and one that deletes records says how many", laptop, async ({ page, cluster }) => {
+  await cluster.create("diary");
+  const days = [10, 9, 4, 2, 1];
+  await cluster.produce("diary", days.map((ago) => ({ timestamp: Date.now() - ago * DAY, value: "dear diary" })));
+  const retention = async () => {
+    return (await cluster.json("config", "get", "topic", "diary")).find(({ name }) => name === "retention.ms").value;
+  };
+  await openConsole(page, cluster, "/topics/diary/settings");
+  await button(page, "Restore default of retention.ms").click();
+  await button(dialog(page, "Restore default"), "Restore default").click();
+  await status(page, /older than 7 d\..* about 2 records/);
+  await button(page, "Cancel").click();
+
+  await button(page, "Edit retention.ms").click();
+  const form = dialog(page, "Edit setting");
+  await shows(form, /How long records are kept/);
+  for (const [typed, effect] of [["30", /older than 30 ms\..* 5 records/], ["3d", /older than 3 d\..* 3 records/]]) {
+    await fill(form, { "retention.ms": typed });
+    await button(form, "Save").click();
+    await status(page, effect);
+  }
+  assert.equal(await retention(), "-1");
+  await submit(page, "Edit setting", {}, "Save and delete");
+  assert.equal(await retention(), `${3 * DAY}`);
 });

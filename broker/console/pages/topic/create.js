@@ -6,12 +6,14 @@ import { klamm } from '../../lib/command.js';
 import { link, navigate } from '../../lib/route.js';
 import { Field, useFields } from '../../parts/controls.js';
 import { FormDialog } from '../../parts/dialog.js';
+import { withoutUnit } from './units.js';
 
 export function CreateTopic() {
   const [fields, bind] = useFields({ topic: '', partitions: '', replication: '', settings: '' });
   const { partitions, replication } = fields;
   const topic = fields.topic.trim();
-  const lines = fields.settings.split('\n').map((line) => line.trim().replace(/\s*=\s*/, '=')).filter(Boolean);
+  const lines = fields.settings.split('\n').map((line) => line.trim()).filter(Boolean)
+    .map((line) => line.replace(/^(.*?)\s*=\s*(.*)$/, (_, name, value) => `${name}=${withoutUnit(name, value)}`));
 
   async function create() {
     const body = {
@@ -35,7 +37,7 @@ export function CreateTopic() {
         <${Field} label="Replicas" ...${number} ...${bind('replication')} />
       </div>
       <${Field} label="Settings" rows="3" ...${bind('settings')}
-        hint="One name=value per line, such as retention.ms=86400000. remote.storage.enable=true archives it." />
+        hint="One name=value per line, such as retention.ms=3d. remote.storage.enable=true archives it." />
     <//>`;
 }
 

@@ -1,9 +1,9 @@
 // The settings of a topic, and the dialogs that change them.
 
-import { html } from '../../vendor/preact.js';
+import { html, useState } from '../../vendor/preact.js';
 import { pathOf, request } from '../../lib/api.js';
 import { klamm } from '../../lib/command.js';
-import { duration, size } from '../../lib/format.js';
+import { plural } from '../../lib/format.js';
 import { denial } from '../../lib/session.js';
 import { Button, Field, useFields } from '../../parts/controls.js';
 import { Command } from '../../parts/copy.js';
@@ -12,8 +12,9 @@ import { Notice } from '../../parts/notices.js';
 import { useListFilter } from '../../parts/page.js';
 import { Table, compare } from '../../parts/table.js';
 import { badge, text } from '../../parts/text.js';
+import { meaning, unitOf, withoutUnit } from './units.js';
 
-/** @import { Config, Topic } from '../../lib/types.js' */
+/** @import { Config, Deletion, Topic } from '../../lib/types.js' */
 
 const isChanged = (/** @type {Config} */ config) => config.source === 'topic';
 
@@ -41,7 +42,10 @@ export function Settings({ topic }) {
 
   /** @type {import('../../parts/table.js').Column<Config>[]} */
   const columns = [
-    { name: 'Setting', kind: 'mono', cell: ({ name }) => name },
+    {
+      name: 'Setting',
+      cell: ({ name, description }) => html`<code>${name}</code><p class="about">${describe(description, 1)}</p>`,
+    },
     {
       name: 'Value',
       kind: 'wraps',
@@ -60,43 +64,75 @@ export function Settings({ topic }) {
 }
 
 /**
- * A number of milliseconds or bytes in a unit that people can read; otherwise empty.
- * @param {string} name
- * @param {string?} value
+ * The broker's description of a setting, which has names in backticks and may have links to the manual.
+ * @param {string?} description
+ * @param {number} [sentences] How many to show; by default all.
  */
-function meaning(name, value) {
-  const number = Number(value);
-  const format = name.endsWith('.ms') ? () => duration(number / 1000) : name.endsWith('.bytes') && size;
-  if (!format) return '';
-  if (number >= 2 ** 62 || (number === -1 && name.includes('retention'))) return 'no limit';
-  return number >= 1000 ? format(number) : '';
+function describe(description, sentences) {
+  const shown = (description ?? '').split(/(?<=\.) /).slice(0, sentences).join(' ');
+  return shown.replace(/\[(.*?)\]\(.*?\)/g, '$1').replaceAll('`', '');
 }
 
 /** @param {{topic: string, config: Config}} props */
-function Edit({ topic, config: { name, value: initial } }) {
-  const [{ value }, bind] = useFields({ value: initial ?? '' });
+function Edit({ topic, config: { name, value: initial, description } }) {
+  const [fields, bind] = useFields({ value: initial ?? '' });
+  const value = withoutUnit(name, fields.value);
+  const hint = [meaning(name, value) && `This means ${meaning(name, value)}.`, unitOf(name)?.hint].join(' ').trim();
   return html`
-    <${FormDialog} title="Edit setting" action="Save" onSubmit=${() => change(topic, name, value)}
+    <${Change} title="Edit setting" action="Save" topic=${topic} name=${name} value=${value}
       command=${klamm('config set topic', [topic, `${name}=${value}`])}>
-      <${Field} label=${name} kind="mono" hint=${meaning(name, value)} ...${bind('value')} />
+      <p>${describe(description)}</p>
+      <${Field} label=${name} kind="mono" hint=${hint} ...${bind('value')} />
     <//>`;
 }
 
 /** @param {{topic: string, config: Config}} props */
 function Restore({ topic, config: { name } }) {
   return html`
-    <${FormDialog} title="Restore default" action="Restore default" onSubmit=${() => change(topic, name, null)}
+    <${Change} title="Restore default" action="Restore default" topic=${topic} name=${name} value=${null}
       command=${klamm('config unset topic', [topic, name])}>
       <p>The topic will use the cluster's value of <code>${name}</code>.</p>
     <//>`;
 }
 
 /**
- * @param {string} topic
- * @param {string} name
- * @param {string?} value
+ * A dialog that changes a setting. If the change deletes records, it first says which, and has to be confirmed.
+ * @param {{topic: string, name: string, value: string?, action: string, children: unknown}} props
  */
-async function change(topic, name, value) {
-  await request('PATCH', pathOf('topics', topic, '/configs'), { body: { [name]: value } });
-  return value === null ? `Restored the default of ${name}.` : `Saved ${name}.`;
+function Change({ topic, name, value, action, children, ...dialog }) {
+  const [preview, setPreview] = useState(/** @type {{of: string?, deletes: Deletion[]}?} */ (null));
+  const deletes = preview && preview.of === value ? preview.deletes : null;
+
+  async function submit() {
+    const [path, body] = [pathOf('topics', topic, '/configs'), { [name]: value }];
+    if (!deletes) {
+      const { deletes } = await request('PATCH', `${path}?preview=true`, { body });
+      if (deletes.length) return setPreview({ of: value, deletes });
+    }
+    await request('PATCH', path, { body });
+    return value === null ? `Restored the default of ${name}.` : `Saved ${name}.`;
+  }
+
+  return html`
+    <${FormDialog} ...${dialog} action=${deletes ? `${action} and delete` : action} isDangerous=${!!deletes}
+      onSubmit=${submit}>
+      ${children}
+      ${deletes && html`
+        <${Notice} tone="warn" role="status">
+          <p><b>Nothing has changed yet.</b></p>
+          ${deletes.map((deletion) => html`<p>${effect(deletion)}</p>`)}
+        <//>`}
+    <//>`;
+}
+
+/** @param {Deletion} deletion */
+function effect({ cause, limit, records }) {
+  const rule = {
+    age: `Records will be deleted once they are older than ${meaning('.ms', `${limit}`) || '0 ms'}.`,
+    size: `Old records will be deleted while a partition exceeds ${meaning('.bytes', `${limit}`) || '0 B'}.`,
+    compaction: 'Of the records with the same key, all but the newest will be deleted.',
+    archive: 'The records that only the archive has will be deleted.',
+  }[cause];
+  if (records === null) return `${rule} Their number is unknown.`;
+  return `${rule} At the moment, that affects ${records ? `about ${plural(records, 'record')}` : 'no records'}.`;
 }

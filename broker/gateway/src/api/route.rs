@@ -58,7 +58,7 @@ pub(super) enum JsonRoute {
     CreateTopic,
     DeleteTopic(String),
     Grow(String),
-    Configure(String),
+    Configure { topic: String, is_preview: bool },
     Produce(String),
     Groups { topic: Option<String> },
     Group(String),
@@ -133,7 +133,10 @@ impl JsonRoute {
             ("GET", ["topics", topic]) => Self::Topic(decode(topic)?),
             ("DELETE", ["topics", topic]) => Self::DeleteTopic(decode(topic)?),
             ("PUT", ["topics", topic, "partitions"]) => Self::Grow(decode(topic)?),
-            ("PATCH", ["topics", topic, "configs"]) => Self::Configure(decode(topic)?),
+            ("PATCH", ["topics", topic, "configs"]) => Self::Configure {
+                topic: decode(topic)?,
+                is_preview: parameters.flag("preview")?,
+            },
             ("POST", ["topics", topic, "records"]) => Self::Produce(decode(topic)?),
             ("GET", ["groups"]) => Self::Groups {
                 topic: parameters.text("topic"),

@@ -1,6 +1,7 @@
 //! Topics with their partitions, sizes and settings.
 
 mod changes;
+mod preview;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -148,7 +149,9 @@ async fn configs(caller: &Caller, topic: &str) -> Result<Value, ApiError> {
         .with_resource_type(TOPIC_RESOURCE)
         .with_resource_name(text_of(topic))
         .with_configuration_keys(None);
-    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let request = DescribeConfigsRequest::default()
+        .with_resources(vec![resource])
+        .with_include_documentation(true);
     let mut response = caller.kafka.call_any(&request).await?;
     let mut result = response.results.pop().unwrap_or_default();
     let subject = format!("topic {topic}");
@@ -165,6 +168,7 @@ async fn configs(caller: &Caller, topic: &str) -> Result<Value, ApiError> {
             "default": source == "default",
             "read_only": config.read_only,
             "sensitive": config.is_sensitive,
+            "description": config.documentation.as_deref(),
         })
     });
     Ok(rows.collect())

@@ -42,6 +42,43 @@ fn a_topic_is_created_changed_and_deleted() {
 }
 
 #[test]
+fn a_preview_names_each_way_in_which_settings_would_delete_records() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    api.ok("POST /v1/topics", &json!({"topic": "t"}));
+    for _ in 0..4 {
+        api.ok("POST /v1/topics/t/records", &json!({"value": "a"}));
+    }
+    let half = api.get("/v1/topics/t")["bytes"].as_i64().expect("a size") / 2;
+    let before = api.get("/v1/topics/t")["configs"].take();
+    let preview = "PATCH /v1/topics/t/configs?preview=true";
+    let check = |changes: Value, expected: Value| {
+        let deletes = api.ok(preview, &changes)["deletes"].take();
+        let deletes = deletes.as_array().expect("a list").iter();
+        let found: Value = deletes
+            .map(|one| json!([one["cause"], one["records"]]))
+            .collect();
+        assert_eq!(found, expected, "{changes}");
+    };
+    check(json!({"retention.ms": 0}), json!([["age", 4]]));
+    check(json!({"retention.ms": 3_600_000}), json!([["age", 0]]));
+    check(json!({"retention.ms": -1, "segment.ms": 1}), json!([]));
+    check(json!({"retention.bytes": half}), json!([["size", 2]]));
+    check(
+        json!({"cleanup.policy": "compact", "retention.ms": 0}),
+        json!([["compaction", null]]),
+    );
+    api.refuses(
+        preview,
+        &json!({"retention.ms": "soon"}),
+        400,
+        "retention.ms",
+    );
+    assert_eq!(api.get("/v1/topics/t")["configs"], before);
+    broker.stop();
+}
+
+#[test]
 fn a_record_keeps_its_bytes() {
     let dir = TempDir::new();
     let (broker, api) = start(&dir, &[]);

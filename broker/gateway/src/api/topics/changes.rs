@@ -13,7 +13,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 use klamm_protocol::messages::{StrBytes, text_of};
 use serde_json::{Value, json};
 
-use super::TOPIC_RESOURCE;
+use super::{TOPIC_RESOURCE, preview};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Fields, missing};
@@ -77,16 +77,19 @@ pub(crate) async fn grow(
     outcome(name, errors, &format!("has {count} partitions"))
 }
 
+/// A preview only checks the changes, and says what they would delete.
 pub(crate) async fn configure(
     caller: &Caller,
     name: &str,
+    is_preview: bool,
     fields: Fields,
 ) -> Result<Value, ApiError> {
     const SET: i8 = 0;
     const DELETE: i8 = 1;
-    let configs = fields.into_texts()?.into_iter().map(|(name, value)| {
+    let changes = fields.into_texts()?;
+    let configs = changes.iter().map(|(name, value)| {
         AlterableConfig::default()
-            .with_name(text_of(&name))
+            .with_name(text_of(name))
             .with_config_operation(if value.is_some() { SET } else { DELETE })
             .with_value(value.as_deref().map(text_of))
     });
@@ -94,11 +97,18 @@ pub(crate) async fn configure(
         .with_resource_type(TOPIC_RESOURCE)
         .with_resource_name(text_of(name))
         .with_configs(configs.collect());
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let request = IncrementalAlterConfigsRequest::default()
+        .with_resources(vec![resource])
+        .with_validate_only(is_preview);
     let response = caller.kafka.call_any(&request).await?;
     let errors = response.responses.into_iter();
     let errors = errors.map(|one| (one.error_code, one.error_message));
-    outcome(name, errors, "changed")
+    if !is_preview {
+        return outcome(name, errors, "changed");
+    }
+    let mut outcome = outcome(name, errors, "not changed")?;
+    outcome["deletes"] = preview::deletions(caller, name, &changes).await?.into();
+    Ok(outcome)
 }
 
 fn outcome(

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
 use klamm_view::assignment;
+use klamm_view::lag::Total;
 use rdkafka::TopicPartitionList;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::groups::{GroupInfo, GroupList, GroupMemberInfo};
@@ -19,8 +20,9 @@ use crate::cluster::{self, Bounds, Cluster, Partition, Watch};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::isolation;
+use crate::native::offsets;
 use crate::native::topics::Refusal;
-use crate::output::{Column, Printer};
+use crate::output::{Column, Printer, note};
 use crate::topic::tell;
 
 /// `klamm group`.
@@ -45,7 +47,7 @@ const EXAMPLES: &str = "Examples:\n  \
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Lists all groups.
+    /// Lists all groups with their lag.
     List,
     /// Shows the state, the members, and the lag of each partition.
     Describe {
@@ -75,6 +77,7 @@ const LIST: &[Column] = &[
     ("KIND", "kind"),
     ("ASSIGNOR", "assignor"),
     ("MEMBERS", "members"),
+    ("LAG", "lag"),
 ];
 const LAGS: &[Column] = &[
     ("TOPIC", "topic"),
@@ -95,7 +98,9 @@ const MEMBERS: &[Column] = &[
 impl Group {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let cluster = match self.action {
-            Action::Describe { .. } => Cluster::connect_to_describe(&self.connection)?,
+            Action::List | Action::Describe { .. } => {
+                Cluster::connect_to_describe(&self.connection)?
+            }
             _ => Cluster::connect(&self.connection)?,
         };
         let mut printer = Printer::new(self.connection.output);
@@ -117,7 +122,17 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     let list = fetch(cluster, None).map_err(|error| silent(ANY.to_owned(), error))?;
     let mut groups: Vec<_> = list.groups().iter().collect();
     groups.sort_by_key(|group| group.name());
-    let rows: Vec<_> = groups.into_iter().map(summary).collect();
+    let lags = groups.iter().zip(totals(cluster, &groups));
+    let rows = lags.map(|(group, lag)| {
+        let mut row = summary(group);
+        row["lag"] = match printer.is_json() || lag.exact.is_some() {
+            true => json!(lag.exact),
+            false => json!(in_words(lag)),
+        };
+        row["lag_at_least"] = json!(lag.at_least);
+        row
+    });
+    let rows: Vec<_> = rows.collect();
     match without_coordinator(cluster) {
         0 => printer.rows(LIST, &rows, "there are no groups"),
         missing => {
@@ -127,6 +142,40 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
                 why: format!("{missing} partitions of {OFFSETS} have no leader"),
             })
         }
+    }
+}
+
+/// The lag of each group in records. After a failure, the remaining ones stay unknown, since each
+/// could take the whole timeout.
+fn totals(cluster: &Cluster, groups: &[&GroupInfo]) -> Vec<Total> {
+    let committed = groups.iter().map_while(|group| {
+        let offsets = offsets::committed(cluster, group.name());
+        let offsets = offsets.inspect_err(|error| note(&format!("lags are missing: {error}")));
+        let offsets = offsets.ok()?;
+        Some((partitions(cluster, &offsets, &owners(group)), offsets))
+    });
+    let committed: Vec<_> = committed.collect();
+    let all: BTreeSet<_> = committed
+        .iter()
+        .flat_map(|(partitions, _)| partitions)
+        .collect();
+    let bounds = cluster.known_bounds(&all.into_iter().cloned().collect::<Vec<_>>());
+    let totals = committed
+        .iter()
+        .map(|(partitions, offsets)| total(partitions, offsets, &bounds));
+    let mut totals: Vec<_> = totals.collect();
+    totals.resize(groups.len(), Total::UNKNOWN);
+    totals
+}
+
+/// `5` or `at least 5`; `None` if nothing is known, or only that it is not negative.
+fn in_words(total: Total) -> Option<String> {
+    match total.exact {
+        Some(exact) => Some(exact.to_string()),
+        None => total
+            .at_least
+            .filter(|known| *known > 0)
+            .map(|known| format!("at least {known}")),
     }
 }
 
@@ -212,6 +261,7 @@ fn describe(
         rows: lags,
         total,
         seconds,
+        seconds_of_committed,
     } = lags(cluster, name, &owners)?;
     let behind = lags
         .iter()
@@ -224,16 +274,18 @@ fn describe(
     isolation::note_held(connection, &behind.collect::<Vec<_>>(), effect);
     let members: Vec<_> = group.members().iter().map(member).collect();
     let mut object = summary(group);
-    object["lag"] = json!(total);
-    object["lag_seconds"] = json!(seconds);
+    object["lag"] = json!(total.exact);
+    object["lag_at_least"] = json!(total.at_least);
+    object["lag_seconds"] = json!(seconds_of_committed);
+    object["lag_seconds_at_least"] = json!(seconds.at_least);
     if printer.is_json() {
         object["members"] = Value::Array(members);
         object["partitions"] = Value::Array(lags);
         return printer.say(&object, "");
     }
     let state = group.state();
-    let behind = match (total, seconds) {
-        (Some(total), Some(seconds @ 1..)) => {
+    let behind = match (in_words(total), in_words(seconds)) {
+        (Some(total), Some(seconds)) if seconds != "0" => {
             format!("{total} records behind, the oldest is {seconds} s old")
         }
         (Some(total), _) => format!("{total} records behind"),
@@ -280,14 +332,16 @@ fn owners(group: &GroupInfo) -> BTreeMap<Partition, String> {
         .collect()
 }
 
-/// How far a group is behind. `None` means unknown.
+/// How far a group is behind.
 struct Lags {
     /// One for each partition of the topics that the group reads or has committed offsets for.
     rows: Vec<Value>,
     /// Number of records in all partitions.
-    total: Option<i64>,
-    /// The largest lag in seconds among the partitions with a committed offset.
-    seconds: Option<i64>,
+    total: Total,
+    /// The largest lag in seconds among the partitions.
+    seconds: Total,
+    /// The same among the partitions with a committed offset, if it is known in all of them.
+    seconds_of_committed: Option<i64>,
 }
 
 fn lags(
@@ -295,19 +349,8 @@ fn lags(
     group: &str,
     owners: &BTreeMap<Partition, String>,
 ) -> Result<Lags, CliError> {
-    let all: Vec<Partition> = cluster
-        .topics()
-        .flat_map(|topic| {
-            let ids = Cluster::partitions(topic).into_iter();
-            ids.map(|id| (topic.name().to_owned(), id))
-        })
-        .collect();
-    let consumer = consumer_of(cluster, group)?;
-    let committed = committed(cluster, &consumer, &all)?;
-    let topics = committed.keys().chain(owners.keys());
-    let topics: BTreeSet<_> = topics.map(|(topic, _)| topic).collect();
-    let shown = all.into_iter().filter(|(topic, _)| topics.contains(topic));
-    let shown: Vec<Partition> = shown.collect();
+    let committed = offsets::committed(cluster, group)?;
+    let shown = partitions(cluster, &committed, owners);
     let bounds = cluster.known_bounds(&shown);
     let ages = age::lag_seconds(cluster, group, &committed, &bounds);
     let rows = shown.iter().map(|partition| {
@@ -324,17 +367,63 @@ fn lags(
             "member": owners.get(partition),
         })
     });
-    let unread = shown.iter().map(|partition| {
-        let bounds = bounds.get(partition).copied();
-        unread(committed.get(partition).copied(), bounds)
+    let seconds = shown.iter().map(|partition| {
+        let is_empty = bounds
+            .get(partition)
+            .is_some_and(|(begin, end)| begin == end);
+        ages.get(partition).copied().or(is_empty.then_some(0))
     });
-    let total = unread.sum::<Option<i64>>();
-    let is_complete = ages.len() == committed.len();
     Ok(Lags {
         rows: rows.collect(),
-        total: total.filter(|_| !committed.is_empty()),
-        seconds: ages.values().max().copied().filter(|_| is_complete),
+        seconds_of_committed: ages
+            .values()
+            .max()
+            .copied()
+            .filter(|_| ages.len() == committed.len()),
+        total: total(&shown, &committed, &bounds),
+        seconds: match committed.is_empty() {
+            true => Total::UNKNOWN,
+            false => Total::of(seconds, i64::max),
+        },
     })
+}
+
+/// All partitions of the topics that a group reads or has committed offsets for.
+fn partitions(
+    cluster: &Cluster,
+    committed: &BTreeMap<Partition, i64>,
+    owners: &BTreeMap<Partition, String>,
+) -> Vec<Partition> {
+    let named: BTreeSet<_> = committed.keys().chain(owners.keys()).cloned().collect();
+    let topics: BTreeSet<_> = named.iter().map(|(topic, _)| topic.as_str()).collect();
+    let topics = cluster
+        .metadata
+        .topics()
+        .iter()
+        .filter(|one| topics.contains(one.name()));
+    let all = topics.flat_map(|topic| {
+        let ids = Cluster::partitions(topic).into_iter();
+        ids.map(|id| (topic.name().to_owned(), id))
+    });
+    let mut all: BTreeSet<_> = all.collect();
+    // Members may read topics that the user cannot see. The lag in those is unknown.
+    all.extend(named);
+    all.into_iter().collect()
+}
+
+/// The lag of a group in records.
+fn total(
+    partitions: &[Partition],
+    committed: &BTreeMap<Partition, i64>,
+    bounds: &BTreeMap<Partition, Bounds>,
+) -> Total {
+    let unread = partitions
+        .iter()
+        .map(|one| unread(committed.get(one).copied(), bounds.get(one).copied()));
+    match committed.is_empty() {
+        true => Total::UNKNOWN,
+        false => Total::of(unread, i64::saturating_add),
+    }
 }
 
 fn lag(committed: Option<i64>, end: Option<i64>) -> Option<i64> {

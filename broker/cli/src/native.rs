@@ -14,6 +14,7 @@
 pub(crate) mod acls;
 #[cfg(target_env = "gnu")]
 pub(crate) mod name_service;
+pub(crate) mod offsets;
 pub(crate) mod settings;
 pub(crate) mod topics;
 pub(crate) mod users;

@@ -121,3 +121,25 @@ export function sentence(text) {
 export function sum(items, value) {
   return items.reduce((total, item) => total + (value(item) ?? 0), 0);
 }
+
+/**
+ * A figure of which only a part may be known. "At least 0" would say nothing.
+ * @param {Quantity} known
+ * @param {boolean} isComplete
+ * @param {(value: Quantity) => string} [format]
+ */
+export function atLeast(known, isComplete, format = count) {
+  if (isComplete) return format(known);
+  return known ? `at least ${format(known)}` : UNKNOWN;
+}
+
+/**
+ * The sum of values that may be unknown, as text.
+ * @template T
+ * @param {T[]} items
+ * @param {(item: T) => Quantity} value
+ * @param {(value: Quantity) => string} [format]
+ */
+export function total(items, value, format = count) {
+  return atLeast(sum(items, value), items.every((item) => value(item) != null), format);
+}

@@ -138,7 +138,9 @@ export interface GroupBase {
   assignor: string | null;
   topics: string[];
   lag: number | null;
+  lag_at_least: number | null;
   lag_seconds: number | null;
+  lag_seconds_at_least: number | null;
   may: string[];
 }
 

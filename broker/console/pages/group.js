@@ -3,7 +3,7 @@
 import { html } from '../vendor/preact.js';
 import { pathOf, request } from '../lib/api.js';
 import { klamm } from '../lib/command.js';
-import { UNKNOWN, count, duration, sum } from '../lib/format.js';
+import { UNKNOWN, count, duration, sum, total } from '../lib/format.js';
 import { useEarlier, useResource } from '../lib/resource.js';
 import { link, navigate } from '../lib/route.js';
 import { denial } from '../lib/session.js';
@@ -14,8 +14,8 @@ import { LoadState, Notice } from '../parts/notices.js';
 import { Facts, Page, Section } from '../parts/page.js';
 import { Table, numbers } from '../parts/table.js';
 import { text } from '../parts/text.js';
-import { diagnose, memberName } from './group/diagnosis.js';
-import { groupState } from './group/list.js';
+import { diagnose, knownLag, memberName } from './group/diagnosis.js';
+import { groupState, lagInRecords, lagInTime } from './group/list.js';
 import { ResetOffsets } from './group/reset.js';
 
 /**
@@ -35,8 +35,8 @@ export default function GroupPage({ name }) {
       <${LoadState} of=${resource} />
       ${diagnosis && html`
         <${Facts} of=${{
-          'Lag in records': count(group.lag),
-          'Lag in time': duration(group.lag_seconds),
+          'Lag in records': lagInRecords(group),
+          'Lag in time': lagInTime(group),
           'Members': count(group.members.length),
           'Assignor': group.assignor ? text(group.assignor) : undefined,
           'State': groupState(group),
@@ -118,7 +118,7 @@ function memberColumns(group) {
     { name: 'Client', sort: (row) => row.client_id, cell: (row) => text(row.client_id) },
     { name: 'Host', sort: (row) => row.host, cell: (row) => text(row.host) },
     numbers('Partitions', (row) => assigned(row).length),
-    numbers('Lag', (row) => sum(assigned(row), ({ lag }) => lag)),
+    { ...numbers('Lag', (row) => sum(assigned(row), knownLag)), cell: (row) => total(assigned(row), knownLag) },
     { name: 'Member id', kind: 'mono', cell: (row) => text(row.member) },
   ];
 }

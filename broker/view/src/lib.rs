@@ -11,5 +11,6 @@ pub mod record;
 
 pub mod assignment;
 pub mod json;
+pub mod lag;
 pub mod partitioner;
 pub mod time;

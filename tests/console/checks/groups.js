@@ -84,3 +84,16 @@ test("an open transaction is named by searches, by the group and in a list", con
   await openConsole(page, cluster, "/topics/transfers/transactions");
   await becomes(listed, [["None.", null, null]]);
 });
+
+test("a group without an offset in one partition has at least the lag of the others", connected, async (given) => {
+  const { page, cluster } = given;
+  await cluster.create("parcels", { partitions: 2 });
+  await cluster.produce("parcels", orders({ count: 100, start: Date.now() - 3 * HOUR, stepMs: 1, partitions: 2 }));
+  await cluster.commit("couriers", "parcels:0", 10);
+  await openConsole(page, cluster, "/topics/parcels/consumers");
+  const listed = () => rows(page, "Consumer groups", "Lag in records", "Lag in time");
+  await becomes(listed, [["at least 40", "at least 3 h"]]);
+  await link(page, "couriers").click();
+  await shows(page.getByRole("main"), /at least 40 records behind.*at least 3 h old.*parcels-1 is unknown/s);
+  assert.equal(await fact(page, "Lag in records"), "at least 40");
+});

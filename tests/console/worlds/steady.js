@@ -82,7 +82,8 @@ function steadyTopic(topic) {
 function steadyGroup(group) {
   const member = "billing-1-7bc80cc2-9304-4eb2-ae8c-178accec1e67";
   const oldestLag = { billing: 90, "fraud-check": 2 }[group.group] ?? 0;
-  replace(group, { lag_seconds: oldestLag * SECONDS_PER_OFFSET });
+  const seconds = oldestLag * SECONDS_PER_OFFSET;
+  replace(group, { lag_seconds: seconds, lag_seconds_at_least: seconds });
   for (const one of group.partitions ?? []) replace(one, { member, lag_seconds: one.lag * SECONDS_PER_OFFSET });
   for (const one of Array.isArray(group.members) ? group.members : []) replace(one, { member });
 }

@@ -4,7 +4,7 @@ import { html } from '../../vendor/preact.js';
 import { count, decimal, duration, plural, sum } from '../../lib/format.js';
 import { link } from '../../lib/route.js';
 import { text } from '../../parts/text.js';
-import { isRebalancing } from './list.js';
+import { isRebalancing, lagInTime } from './list.js';
 import { openTransactions } from './transactions.js';
 
 /**
@@ -38,6 +38,7 @@ export function diagnose(group, earlier) {
     transactions(group),
     membership(group, lag),
     lostRecords(group),
+    beyondEnd(group),
     unknownLag(group),
     isSlow && skew(group, lag),
   ];
@@ -59,11 +60,11 @@ export function memberName(group, id) {
  * @param {Group} group
  * @param {number} lag
  */
-function headline({ partitions, lag_seconds }, lag) {
-  if (!partitions.length) return 'The group has no partitions and no committed offsets.';
-  if (!lag) return !partitions.some(hasUnknownLag) && html`<b>The group has consumed everything.</b>`;
-  const age = lag_seconds !== null && ` The oldest of them is ${duration(lag_seconds)} old.`;
-  return html`<b>The group is ${plural(lag, 'record')} behind.</b>${age}`;
+function headline(group, lag) {
+  if (!group.partitions.length) return 'The group has no partitions or offsets in topics that you may see.';
+  if (!lag) return group.lag === 0 && !beyondEnd(group) && html`<b>The group has consumed everything.</b>`;
+  const age = !!(group.lag_seconds ?? group.lag_seconds_at_least) && ` The oldest of them is ${lagInTime(group)} old.`;
+  return html`<b>The group is ${group.lag === null && 'at least '}${plural(lag, 'record')} behind.</b>${age}`;
 }
 
 /**
@@ -103,8 +104,15 @@ function lostRecords({ partitions }) {
 }
 
 /** @param {Group} group */
+function beyondEnd({ partitions }) {
+  const ahead = partitions.filter(({ committed, end }) => (committed ?? 0) > (end ?? Infinity));
+  return ahead.length > 0 && `The committed offset is beyond the end of the log in ${names(ahead)}. Consumers that `
+    + 'start now follow auto.offset.reset, and later ones skip the records up to that offset.';
+}
+
+/** @param {Group} group */
 function unknownLag({ partitions }) {
-  const unknown = partitions.filter(hasUnknownLag);
+  const unknown = partitions.filter((row) => knownLag(row) === null);
   const reason = unknown.every((row) => row.committed === null) ? 'nothing is committed' : 'offsets are unavailable';
   return unknown.length > 0 && `The lag of ${names(unknown)} is unknown, because ${reason}.`;
 }
@@ -117,7 +125,8 @@ function skew(group, total) {
   const worst = group.partitions.find((row) => !row.waits_for_transaction && (row.lag ?? 0) >= total * SKEWED_SHARE);
   if (!worst || group.partitions.length < 2) return null;
   const { topic, partition, committed, member, lag } = worst;
-  const share = `Partition ${topic}-${partition} holds ${count((100 * (lag ?? 0)) / total)} % of the lag. `;
+  const known = group.lag === null ? 'known ' : '';
+  const share = `Partition ${topic}-${partition} holds ${count((100 * (lag ?? 0)) / total)} % of the ${known}lag. `;
   const owner = member && html`It is assigned to ${memberName(group, member)}, which may be slow or stuck. `;
   const next = link(['topics', topic], { partition, from: committed });
   return html`${share}${owner}<a href=${next}>Show its next record</a>`;
@@ -137,7 +146,10 @@ function idleMembers(group) {
  * @param {Earlier} [earlier]
  */
 function trend(group, lag, earlier) {
-  if (!earlier || earlier.seconds < SETTLED_SECONDS) return 'Measuring whether the lag grows or shrinks…';
+  // A partition whose lag was known only once would look like a trend.
+  const known = (/** @type {Group} */ one) => one.partitions.filter((row) => row.lag !== null).map(nameOf).join();
+  const isComparable = earlier && earlier.seconds >= SETTLED_SECONDS && known(earlier.data) === known(group);
+  if (!isComparable) return 'Measuring whether the lag grows or shrinks…';
   const { data: { partitions }, seconds } = earlier;
   const growth = (lag - sum(partitions, (row) => row.lag)) / seconds;
   const committed = (/** @type {GroupPartition[]} */ rows) => sum(rows, (row) => row.committed);
@@ -150,11 +162,11 @@ function trend(group, lag, earlier) {
 }
 
 /**
- * An empty partition needs no committed offset.
+ * The lag in a partition; `null` if it is unknown. An empty one needs no committed offset.
  * @param {GroupPartition} row
  */
-function hasUnknownLag({ lag, begin, end }) {
-  return lag === null && (end === null || end !== begin);
+export function knownLag({ lag, begin, end }) {
+  return lag ?? (end !== null && end === begin ? 0 : null);
 }
 
 /** @param {Place} place */

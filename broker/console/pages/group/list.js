@@ -3,7 +3,7 @@
 import { html } from '../../vendor/preact.js';
 import { queryString } from '../../lib/api.js';
 import { klamm } from '../../lib/command.js';
-import { duration } from '../../lib/format.js';
+import { atLeast, duration } from '../../lib/format.js';
 import { useResource } from '../../lib/resource.js';
 import { link } from '../../lib/route.js';
 import { Command } from '../../parts/copy.js';
@@ -23,8 +23,8 @@ const COLUMNS = [
     sort: ({ group }) => group,
     cell: ({ group }) => html`<a href=${link(['groups', group])}>${text(group || '(empty name)')}</a>`,
   },
-  numbers('Lag in records', (row) => row.lag),
-  numbers('Lag in time', (row) => row.lag_seconds, duration),
+  { name: 'Lag in records', kind: 'number', sort: (row) => row.lag_at_least, cell: lagInRecords },
+  { name: 'Lag in time', kind: 'number', sort: (row) => row.lag_seconds_at_least, cell: lagInTime },
   { name: 'State', sort: ({ state }) => state, cell: groupState },
   numbers('Members', (row) => row.members),
   {
@@ -36,6 +36,16 @@ const COLUMNS = [
       ${topics.length > TOPICS_SHOWN && ` and ${topics.length - TOPICS_SHOWN} more`}`,
   },
 ];
+
+/** @param {GroupBase} group */
+export function lagInRecords({ lag, lag_at_least }) {
+  return atLeast(lag_at_least, lag !== null);
+}
+
+/** @param {GroupBase} group */
+export function lagInTime({ lag_seconds, lag_seconds_at_least }) {
+  return atLeast(lag_seconds_at_least, lag_seconds !== null, duration);
+}
 
 /** @param {GroupBase} group */
 export function isRebalancing({ state }) {
@@ -50,7 +60,7 @@ export function groupState(group) {
 
 /** @param {{topic?: string}} props */
 export function GroupList({ topic }) {
-  /** @type {import('../../lib/resource.js').Resource<{groups: GroupSummary[]}>} */
+  /** @type {import('../../lib/resource.js').Resource<{groups: GroupSummary[], unreachable: unknown[]}>} */
   const resource = useResource(`/v1/groups${queryString({ topic })}`);
   const [filterField, matches] = useListFilter('Filter groups');
   const groups = resource.data?.groups;
@@ -58,8 +68,8 @@ export function GroupList({ topic }) {
   return html`
     <${LoadState} of=${resource} />
     ${groups?.length === 0 && html`
-      <${Empty} title="No consumer groups">
-        <p>A group appears here when a consumer joins it or commits offsets. To start one:</p>
+      <${Empty} title="No consumer groups${resource.data?.unreachable.length ? ' on the brokers that respond' : ''}">
+        <p>A group appears here when a consumer joins it or commits offsets, if you may describe it. To start one:</p>
         <${Command} line=${klamm('consume', [topic ?? 'TOPIC'], { group: 'my-group' })} />
       <//>`}
     ${!!groups?.length && html`

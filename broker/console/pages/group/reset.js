@@ -69,5 +69,7 @@ function effect(rows) {
   const moved = (/** @type {number} */ sign) => (
     plural(sum(rows, (row) => Math.max(0, sign * (row.new - (row.committed ?? row.new)))), 'record')
   );
-  return `Nothing has changed yet. The group would read ${moved(-1)} again, and skip ${moved(1)}.`;
+  const fresh = rows.filter((row) => row.committed === null).length;
+  const more = fresh ? ` That does not count ${plural(fresh, 'partition')} without a committed offset.` : '';
+  return `Nothing has changed yet. The group would read ${moved(-1)} again, and skip ${moved(1)}.${more}`;
 }

@@ -46,7 +46,15 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
         }
         let names = response.groups.into_iter().map(|one| one.group_id);
         match Group::read(caller, broker, names.collect()).await {
-            Ok(found) => groups.extend(found.into_iter().flatten()),
+            Ok(found) => {
+                // A coordinator that is still loading lists groups that it cannot describe.
+                let mut errors = found.iter().filter_map(|one| one.as_ref().err());
+                if let Some(code) = errors.find(|code| code.is_retriable()) {
+                    let reason = code.message().to_owned();
+                    kafka.note(Unreachable { broker, reason });
+                }
+                groups.extend(found.into_iter().flatten());
+            }
             Err(error) => kafka.note(error),
         }
     }
@@ -191,7 +199,7 @@ impl Group {
     fn summary(&self, caller: &Caller, lags: &Lags) -> Value {
         let lags = lags.of(self);
         let topics: BTreeSet<&str> = lags.iter().map(|lag| &*lag.id.0).collect();
-        let (records, seconds) = lag::total(&lags);
+        let (records, seconds) = lag::total(&lags, topics.len() < self.topics().len());
         json!({
             "group": self.name(),
             "state": self.described.group_state.as_str(),
@@ -199,8 +207,10 @@ impl Group {
             "assignor": self.described.protocol_data.as_str(),
             "members": self.described.members.len(),
             "topics": topics,
-            "lag": records,
-            "lag_seconds": seconds,
+            "lag": records.exact,
+            "lag_at_least": records.at_least,
+            "lag_seconds": seconds.exact,
+            "lag_seconds_at_least": seconds.at_least,
             "may": caller.operations(Resource::group(self.name())),
         })
     }

@@ -134,3 +134,41 @@ fn a_group_with_members_lists_them_and_cannot_be_reset() {
     assert_eq!(status.code(), Some(0), "{:?}", member.lines());
     world.out(&["group", "delete", "g"]);
 }
+
+#[test]
+fn a_group_without_an_offset_in_one_partition_has_at_least_the_lag_of_the_others() {
+    let world = World::start();
+    world.out(&["topic", "create", "t", "--partitions", "2"]);
+    for partition in ["0", "1"] {
+        let produced = world.feed(&["produce", "t", "--partition", partition], b"1\n2\n3\n");
+        produced.refused(0, &[]);
+    }
+    for (group, topic) in [("partly", "t:0"), ("wholly", "t")] {
+        world.out(&[
+            "group",
+            "reset",
+            group,
+            "--topic",
+            topic,
+            "--to",
+            "1",
+            "--execute",
+        ]);
+    }
+    let listed = world.json(&["group", "list"]);
+    let lags: Vec<_> = listed
+        .iter()
+        .map(|one| json!([one["lag"], one["lag_at_least"]]))
+        .collect();
+    assert_eq!(lags, [json!([null, 2]), json!([4, 4])]);
+    let table = world.out(&["group", "list"]);
+    assert!(
+        table.contains("LAG") && table.contains("at least 2"),
+        "{table}"
+    );
+    let described = world.out(&["group", "describe", "partly"]);
+    assert!(
+        described.contains("at least 2 records behind"),
+        "{described}"
+    );
+}

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use klamm_metadata::acl::{Operation, Resource};
+use klamm_view::lag::Total;
 use tokio::time::{Instant, timeout_at};
 
 use super::Group;
@@ -162,13 +163,18 @@ impl Lag<'_> {
     }
 }
 
-/// The lag of a whole group in records and in seconds, as far as it is known in all partitions.
-pub(super) fn total(lags: &[Lag<'_>]) -> (Option<i64>, Option<i64>) {
+/// The lag of a whole group in records and in seconds. `has_more` says whether the group has further
+/// partitions, which the caller cannot see.
+pub(super) fn total(lags: &[Lag<'_>], has_more: bool) -> (Total, Total) {
     if lags.iter().all(|lag| lag.committed.is_none()) {
-        return (None, None);
+        return (Total::UNKNOWN, Total::UNKNOWN);
     }
-    let records = lags.iter().map(|lag| lag.records().or(lag.zero_if_empty()));
-    let mut seconds = lags.iter().map(|lag| lag.seconds.or(lag.zero_if_empty()));
-    let oldest = seconds.try_fold(0, |oldest: i64, seconds| Some(oldest.max(seconds?)));
-    (records.sum(), oldest)
+    let total = |of: fn(&Lag<'_>) -> Option<i64>, combine| {
+        let parts = lags.iter().map(|lag| of(lag).or(lag.zero_if_empty()));
+        Total::of(parts.chain(has_more.then_some(None)), combine)
+    };
+    (
+        total(|lag| lag.records(), i64::saturating_add),
+        total(|lag| lag.seconds, i64::max),
+    )
 }

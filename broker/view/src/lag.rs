@@ -1,0 +1,27 @@
+//! The lag of a whole group, of which only a part may be known.
+
+/// A figure over all partitions of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Total {
+    /// The figure, if it is known in every partition.
+    pub exact: Option<i64>,
+    /// The figure for the partitions in which it is known; `None` if there are none.
+    pub at_least: Option<i64>,
+}
+
+impl Total {
+    /// Nothing is known.
+    pub const UNKNOWN: Self = Self {
+        exact: None,
+        at_least: None,
+    };
+
+    /// Combines the figures of partitions, of which `None` are unknown.
+    pub fn of(parts: impl Iterator<Item = Option<i64>>, combine: fn(i64, i64) -> i64) -> Self {
+        let mut is_complete = true;
+        let parts = parts.inspect(|part| is_complete &= part.is_some());
+        let at_least = parts.flatten().reduce(combine);
+        let exact = at_least.filter(|_| is_complete);
+        Self { exact, at_least }
+    }
+}

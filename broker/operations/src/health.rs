@@ -183,17 +183,35 @@ fn away(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
     let held = count(replicas, "replica");
     let dead_after = rules.dead_after.filter(|_| rules.mode != BalanceMode::Off);
     let remove = format!("if it is lost for good, `klamm cluster remove {id} --dead`");
+    // Only a leader can send a copy, and only to a broker that has none.
+    let can_move = |partition: &&Partition<'_>| {
+        let mut others = cluster
+            .brokers
+            .values()
+            .filter(|other| other.id != broker.id);
+        let is_free =
+            |other: &Broker<'_>| other.has_share() && !partition.original().contains(&other.id);
+        partition.leader.is_some() && others.any(is_free)
+    };
+    let movable = cluster.held_by(broker.id).filter(can_move).count();
+    let rebuilt = match movable < replicas {
+        true => format!("{movable} of its {held}"),
+        false => format!("its {held}"),
+    };
     let outlook = match dead_after {
         _ if replicas == 0 => format!("it holds nothing; start it, or `klamm cluster remove {id}`"),
-        _ if broker.is_lost => format!("rebuilding its {held} on other brokers"),
+        _ if broker.is_lost && movable > 0 => format!("rebuilding {rebuilt} on other brokers"),
         _ if cluster.has_outage => {
             format!("so many brokers are away that its {held} will not be rebuilt; {remove}")
         }
-        Some(limit) => {
-            let left = words::time(limit.saturating_sub(time));
-            format!("its {held} will be rebuilt on other brokers in {left}, unless it returns")
+        _ if movable == 0 && cluster.held_by(broker.id).any(|one| one.leader.is_some()) => {
+            format!("no other broker can take its {held}; start it, or add a broker")
         }
-        None => format!("it holds {held}; start it or, {remove}"),
+        Some(limit) if movable > 0 => {
+            let left = words::time(limit.saturating_sub(time));
+            format!("{rebuilt} will be rebuilt on other brokers in {left}, unless it returns")
+        }
+        _ => format!("it holds {held}; start it or, {remove}"),
     };
     let text = format!(
         "broker {id} has been away for {}: {outlook}",

@@ -25,7 +25,7 @@ test("a broker is drained, undrained and given replicas again", own(3), async ({
   await becomes(shown, "ready | 2");
   await button(page, "Drain broker 3").click();
   await submit(page, "Drain broker 3", { Reason: "new disks" }, "Drain");
-  await eventually(async () => assert.match(await shown(), /drained.*new disks \| 0$/));
+  await eventually(async () => assert.match(await shown(), /^ready drainednew disks \| 0$/));
   await becomes(third, { duty: "drains", duty_reason: "new disks", replicas: 0 });
 
   await button(page, "Undrain broker 3").click();
@@ -40,6 +40,20 @@ test("a broker is drained, undrained and given replicas again", own(3), async ({
   await becomes(shown, "ready | 2");
 });
 
+test("the time for a drain follows from its progress", own(1), async ({ page, cluster }) => {
+  // As if 600 empty partitions moved at one a second: the broker's figure for copying them is one second.
+  const start = performance.now();
+  await page.route("**/v1/cluster", async (route) => {
+    const json = await (await route.fetch()).json();
+    const replicas_left = 600 - Math.round((performance.now() - start) / 1000);
+    Object.assign(json.brokers[0], { duty: "drains", replicas: 600, replicas_left, seconds_left: 1, leaders_left: 0 });
+    await route.fulfill({ json });
+  });
+  await openConsole(page, cluster, "/brokers");
+  const state = async () => (await rows(page, "Brokers", "State"))[0][0];
+  await eventually(async () => assert.match(await state(), /to move: 0 B, about (\d|1\d) min at the current pace$/));
+});
+
 test("a broker that is down is named, and the rest is shown", degraded, async ({ page, cluster }) => {
   await openConsole(page, cluster, "/");
   await becomes(() => rows(page, "Topics", "Topic", "Health"), [
@@ -50,7 +64,8 @@ test("a broker that is down is named, and the rest is shown", degraded, async ({
 
   await goTo(page, "Brokers");
   await becomes(() => rows(page, "Brokers", "State"), [["ready"], ["ready"], ["away"]]);
-  await shows(page.getByRole("main"), /Problems.*Broker 3 (has been|is) away/is);
+  await shows(page.getByRole("main"), /Problems.*Broker 3 (has been|is) away[^.]*no other broker can take/is);
+  await shows(page.getByRole("main"), /In, 10-minute average/);
 
   await goTo(page, "Latency");
   await status(page, /Broker 3 is unreachable/);

@@ -19,8 +19,8 @@ const BROKERS: &[Column] = &[
     ("LEADS", "leads"),
     ("REPLICAS", "replicas"),
     ("FREE", "free"),
-    ("IN", "in"),
-    ("OUT", "out"),
+    ("10-MIN IN", "in"),
+    ("10-MIN OUT", "out"),
     ("NOTE", "note"),
 ];
 
@@ -37,7 +37,8 @@ pub(crate) fn size(bytes: &Value) -> Option<String> {
     Some(DecimalBytes(bytes.as_u64()?).to_string())
 }
 
-/// `41 partitions, 18 GB, about 5 minutes`; `None` if nothing is left.
+/// `41 partitions, 18 GB, 5 minutes of copying at the limit`; `None` if nothing is left. The time is
+/// no estimate for the whole: each move takes some more, however small it is.
 fn left(moves: &Value) -> Option<String> {
     let partitions = moves["replicas_left"].as_u64().filter(|left| *left > 0)?;
     let noun = if partitions == 1 {
@@ -49,7 +50,9 @@ fn left(moves: &Value) -> Option<String> {
         .as_u64()
         .filter(|seconds| *seconds > 1);
     let time = seconds.map(|seconds| HumanDuration(Duration::from_secs(seconds)));
-    let time = time.map_or_else(String::new, |time| format!(", about {time}"));
+    let time = time.map_or_else(String::new, |time| {
+        format!(", {time} of copying at the limit")
+    });
     Some(format!(
         "{partitions} {noun}, {}{time}",
         size(&moves["bytes_left"])?

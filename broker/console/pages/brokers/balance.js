@@ -14,6 +14,9 @@ import { text } from '../../parts/text.js';
 
 const PATH = '/v1/cluster/balance';
 
+/** A plan with this many moves may have more. */
+const LISTED_MAX = 1000;
+
 /** @type {import('../../parts/table.js').Column<Move>[]} */
 const COLUMNS = [
   { name: 'Partition', cell: (move) => move.partition },
@@ -34,7 +37,10 @@ export function Balance() {
       <${LoadState} of=${resource} />
       ${moves?.length === 0 && html`<p>No move would improve the balance.</p>`}
       ${!!moves?.length && html`
-        <p>The plan has ${plural(moves.length, 'move')}, and copies ${size(sum(moves, (move) => move.bytes))}.</p>
+        <p>
+          The plan ${moves.length < LISTED_MAX ? 'has' : 'begins with'} ${plural(moves.length, 'move')}, copying
+          ${' '}${size(sum(moves, (move) => move.bytes))}.
+        </p>
         <${Table} caption="Planned moves" columns=${COLUMNS} rows=${moves} />`}
       ${hints.map((hint) => html`<${Notice}>${text(sentence(hint))}<//>`)}
       ${denied && html`<${Notice}>${denied}<//>`}

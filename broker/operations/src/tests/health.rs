@@ -46,7 +46,7 @@ fn each_problem_says_what_to_do() {
         ),
         (
             "broker_away",
-            "away for 6 min: its 2 replicas will be rebuilt on other brokers in 9 min",
+            "away for 6 min: no other broker can take its 2 replicas; start it, or add a broker",
         ),
         ("disk", "broker 1 is 92 % full"),
         ("under_replicated", "on broker 3 (orders-0)"),
@@ -56,7 +56,7 @@ fn each_problem_says_what_to_do() {
     let [no_leader, _, disk, under_replicated] = problems;
     let stuck = [
         no_leader,
-        ("broker_away", "rebuilding its 2 replicas"),
+        ("broker_away", "no other broker can take its 2 replicas"),
         disk,
         under_replicated,
         (
@@ -69,6 +69,20 @@ fn each_problem_says_what_to_do() {
         ),
     ];
     check(&world, Query::Health, 409, &stuck);
+}
+
+#[test]
+fn a_rebuild_is_promised_only_for_replicas_that_can_move() {
+    let mut world = World::of("----");
+    world.add("orders", &[1, 2, 3], GB);
+    world.add("solo", &[3], GB);
+    world.stop(3);
+    let outlook = |world: &World| world.ask(Query::Health).body["reasons"][1]["text"].to_string();
+    assert!(
+        outlook(&world).contains("1 of its 2 replicas will be rebuilt on other brokers in 15 min")
+    );
+    world.pass(15 * MINUTE);
+    assert!(outlook(&world).contains("rebuilding 1 of its 2 replicas"));
 }
 
 #[test]

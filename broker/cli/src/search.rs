@@ -50,6 +50,9 @@ pub struct Search {
     /// Continue with new records until Ctrl-C
     #[arg(long)]
     follow: bool,
+    /// Search each partition from its end, and print its newest matches first
+    #[arg(long, conflicts_with = "follow")]
+    newest_first: bool,
     /// Stop after this many matches
     #[arg(short = 'n', long, value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
@@ -117,6 +120,7 @@ impl Search {
             ("text", self.text.as_deref()),
             ("filter", self.filter.as_deref()),
             ("follow", self.follow.then_some("true")),
+            ("order", self.newest_first.then_some("newest")),
             ("limit", limit.as_deref()),
             ("decode", self.decode.then_some("true")),
             ("isolation", reads_uncommitted.then_some("read_uncommitted")),

@@ -13,6 +13,7 @@ mod pace;
 mod plan;
 mod report;
 mod scan;
+mod slice;
 
 use std::rc::Rc;
 
@@ -54,6 +55,7 @@ pub(crate) async fn start(
     let (has_events, is_download) = (parameters.flag("events")?, parameters.flag("download")?);
     let topic = caller.kafka.topic(topic).await?;
     let cursor = cursor(&mut parameters, &topic)?;
+    let is_newest_first = is_newest_first(&mut parameters, &cursor)?;
     parameters.end()?;
 
     check_permission(caller, &topic).await?;
@@ -67,6 +69,9 @@ pub(crate) async fn start(
         in_background(move || Query::new(key.as_deref(), text.as_deref(), filter.as_deref()));
     let query = query.await?;
     let mut plan = Plan::make(caller, topic, cursor, isolation, query.key()).await?;
+    if is_newest_first {
+        plan.reverse();
+    }
     if !has_events && let Some((_, error)) = plan.problems.pop() {
         return Err(error);
     }
@@ -107,6 +112,17 @@ fn isolation(parameters: &mut Parameters) -> Result<Isolation, ApiError> {
         Some(_) => Err(malformed(
             "isolation must be read_committed or read_uncommitted",
         )),
+    }
+}
+
+fn is_newest_first(parameters: &mut Parameters, cursor: &Cursor) -> Result<bool, ApiError> {
+    match parameters.text("order").as_deref() {
+        None | Some("oldest") => Ok(false),
+        Some("newest") if cursor.spans.values().all(|span| span.until.is_some()) => Ok(true),
+        Some("newest") => Err(malformed(
+            "follow=true has no newest record: leave out order",
+        )),
+        Some(_) => Err(malformed("order must be oldest or newest")),
     }
 }
 

@@ -77,7 +77,7 @@ test("a search finds all records while a broker is down", degraded, async ({ pag
   await openConsole(page, cluster, "/topics/orders");
   await search(page, { Text: "order-" });
   await status(page, /Finished: 30 records found/);
-  assert.deepEqual((await records(page, "Key")).flat(), ORDERS.map(({ key }) => key));
+  assert.deepEqual((await records(page, "Key")).flat(), ORDERS.map(({ key }) => key).reverse());
 });
 
 test("a search names the partition that is down, and shows the others", degraded, async ({ page, cluster }) => {
@@ -87,7 +87,7 @@ test("a search names the partition that is down, and shows the others", degraded
   await status(page, /Incomplete: 20 records/);
   await status(page, new RegExp(`Partition ${lost} .*cannot be read.*\\b3\\b`));
   const others = ORDERS.filter(({ partition }) => partition !== lost);
-  assert.deepEqual((await records(page, "Key")).flat(), others.map(({ key }) => key));
+  assert.deepEqual((await records(page, "Key")).flat(), others.map(({ key }) => key).reverse());
 });
 
 test("the page says when its own broker is gone, and keeps the data", own(1), async ({ page, cluster }) => {

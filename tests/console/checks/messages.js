@@ -47,6 +47,8 @@ test("key, text, header, partition and offsets select the right records", laptop
   const check = async (values, isWanted) => {
     await search(page, { Key: "", Text: "", Filter: "", ...values });
     const keys = all.filter(isWanted).map(({ key }) => [key]);
+    // Without a range, the newest come first.
+    if (!values.Range) keys.reverse();
     await becomes(() => records(page, "Key"), keys);
   };
   await check({ Key: "order-1" }, ({ key }) => key === "order-1");
@@ -56,6 +58,16 @@ test("key, text, header, partition and offsets select the right records", laptop
   await status(page, /Finished: no records match/);
   const offsets = { Partition: "1", Range: "Between offsets", "From offset": "5", "Before offset": "8" };
   await check(offsets, ({ partition, offset }) => partition === 1 && offset >= 5 && offset < 8);
+});
+
+test("the newest matches come first, and older ones follow", laptop, async ({ page, cluster }) => {
+  await cluster.create("history");
+  await cluster.klamm(["produce", "history"], Array.from({ length: 1200 }, (_, n) => `event ${n}\n`).join(""));
+  const newest = (first) => Array.from({ length: 500 }, (_, n) => [`event ${first - n}`]);
+  await openConsole(page, cluster, "/topics/history?text=event");
+  await becomes(() => records(page, "Value"), newest(1199));
+  await button(page, "Continue").click();
+  await becomes(() => records(page, "Value"), newest(699));
 });
 
 test("the live view adds matching records, and its connection ends with it", laptop, async ({ page, cluster }) => {

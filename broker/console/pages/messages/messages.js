@@ -30,7 +30,7 @@ function Browser({ topic }) {
   const search = useMemo(() => new Search(name, scopeOf(query, topic.partitions.length)), [query]);
   useLayoutEffect(() => search.start(), [search]);
   const state = useStore(search.shown);
-  const { conditions, range, isolation, isLive } = search.scope;
+  const { conditions, range, isolation, order, isLive } = search.scope;
   const invalid = conditions.filter ? filterError(state.error) : undefined;
 
   function exportAll() {
@@ -39,7 +39,7 @@ function Browser({ topic }) {
   }
 
   const { late_by, ...bounds } = range;
-  const options = { ...conditions, ...bounds, 'late-by': late_by, isolation, follow: isLive };
+  const options = { ...conditions, ...bounds, 'late-by': late_by, isolation, 'newest-first': !!order, follow: isLive };
   const command = klamm('search', [name], { ...options, http: httpOption() });
   const times = isTime(range.from) && { from: range.from, until: isTime(range.until) && range.until };
   return html`

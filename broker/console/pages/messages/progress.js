@@ -46,7 +46,7 @@ export function Progress({ search, state, topic, children }) {
     tail > 0 && found > 0 && !isLive && `up to ${tail} per partition`,
     tail > 0 && archived > 0 && `about ${count(archived)} are only in the archive`,
     state.hasSkipped && 'records came too fast, and some were skipped',
-    found > records.length && `showing the last ${count(records.length)}`,
+    found > records.length && `showing the ${count(records.length)} that were found last`,
   ];
   return html`
     <div class="row">

@@ -9,6 +9,7 @@ import { isoTime } from '../../lib/format.js';
  * @property {{key?: string, text?: string, filter?: string}} conditions
  * @property {{from?: string, until?: string, late_by?: string, partition?: string}} range
  * @property {string} [isolation]
+ * @property {string} [order] `newest` if the search runs from the end.
  * @property {boolean} isLive
  * @property {number} tail The offsets per partition in a view of the newest records; otherwise 0.
  */
@@ -35,6 +36,7 @@ export function isTime(position = '') {
 
 /**
  * Without a range, conditions apply to the whole topic; a plain or live view starts with the newest records.
+ * Matches come newest first, unless the range names where to begin or to end.
  * @param {Query} query
  * @param {number} partitions The number of partitions in the topic.
  * @returns {Scope}
@@ -50,5 +52,6 @@ export function scopeOf({ key, text, filter, partition, last, from, until, late_
   const share = Math.floor((ROWS_MAX - 1) / (partition ? partition.split(',').length : partitions));
   const tail = showsNewest ? Math.max(1, Math.min(50, share)) : 0;
   const range = { from: tail ? `-${tail}` : from, until, late_by, partition };
-  return { conditions, range, isolation: uncommitted && 'read_uncommitted', isLive, tail };
+  const order = !isLive && !tail && (preset || (!from && !until)) ? 'newest' : undefined;
+  return { conditions, range, isolation: uncommitted && 'read_uncommitted', order, isLive, tail };
 }

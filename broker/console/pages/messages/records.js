@@ -11,7 +11,7 @@ import { summary } from './payload.js';
 
 /** @param {{topic: Topic, records: KafkaRecord[], scope: import('./query.js').Scope}} props */
 export function Records({ topic, records, scope }) {
-  const isNewestFirst = scope.isLive || scope.tail > 0;
+  const isNewestFirst = scope.isLive || scope.tail > 0 || scope.order === 'newest';
   // Progress and polls render this component often. Preact skips a view that it has seen before.
   return useMemo(() => {
     if (!records.length) return null;
@@ -44,7 +44,9 @@ export function Records({ topic, records, scope }) {
  * @param {KafkaRecord[]} records
  */
 function inOrder(records) {
-  if (records.every(({ partition }) => partition === records[0].partition)) return [...records];
+  if (records.every(({ partition }) => partition === records[0].partition)) {
+    return records.toSorted((a, b) => a.offset - b.offset);
+  }
   return records.toSorted((a, b) => (
     (a.timestamp ?? 0) - (b.timestamp ?? 0) || a.partition - b.partition || a.offset - b.offset
   ));

@@ -121,12 +121,13 @@ export class Search {
   }
 
   #nextRequest() {
-    const { conditions, range, isolation, isLive, tail } = this.scope;
+    const { conditions, range, isolation, order, isLive, tail } = this.scope;
     const from = this.#state.hasSkipped ? `-${tail || 1}` : range.from;
     return this.path + queryString({
       ...conditions,
       ...(this.#cursor ? { cursor: this.#cursor } : { ...range, from }),
       isolation,
+      order,
       follow: isLive,
       limit: isLive ? LIVE_RECORDS_PER_RUN : ROWS_MAX,
       max_bytes: BYTES_PER_RUN,
@@ -146,7 +147,8 @@ export class Search {
     let end;
     for (const line of lines) {
       if (!('event' in line)) {
-        if (line.offset <= (this.#received.get(line.partition) ?? -1)) continue;
+        const last = this.#received.get(line.partition);
+        if (last !== undefined && (this.scope.order ? line.offset >= last : line.offset <= last)) continue;
         this.#received.set(line.partition, line.offset);
         fresh.push(line);
       } else if (line.event === 'problem') {

@@ -8,6 +8,7 @@ use klamm_view::time::Window;
 use serde_json::{Value, json};
 
 use super::cursor::{Cursor, Span};
+use super::slice::Slice;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::kafka::{Bounds, Isolation, Kafka, Lookup, Partition, PartitionId, Position, Topic};
@@ -25,6 +26,8 @@ pub(super) struct Plan {
     pub(super) window: Window,
     /// The remaining range of each partition.
     pub(super) ranges: BTreeMap<i32, Range>,
+    /// The slice of each range that is being read; empty unless the newest records come first.
+    pub(super) slices: BTreeMap<i32, Slice>,
     /// The partitions that have been given up, with what is left of them.
     pub(super) skipped: BTreeMap<i32, Span>,
     /// The offsets that were asked for, but are not in the ranges because of open transactions.
@@ -36,6 +39,9 @@ pub(super) struct Plan {
 /// The remaining offsets of one partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Range {
+    /// The first offset that is left.
+    pub(super) begin: i64,
+    /// The offset to read next: `begin`, or one in the last slice.
     pub(super) next: i64,
     /// `None` to continue with new records.
     pub(super) until: Option<i64>,
@@ -92,6 +98,7 @@ impl Plan {
                 continue;
             };
             let range = Range {
+                begin: next,
                 next,
                 until: span.until.map(|_| end),
                 planned_end: end,
@@ -107,10 +114,20 @@ impl Plan {
             isolation,
             window: cursor.window,
             ranges,
+            slices: BTreeMap::new(),
             skipped,
             held,
             problems,
         })
+    }
+
+    /// Lets the newest records come first.
+    pub(super) fn reverse(&mut self) {
+        for (number, range) in &mut self.ranges {
+            let slice = Slice::first(range.begin, range.planned_end);
+            range.next = slice.start();
+            self.slices.insert(*number, slice);
+        }
     }
 
     /// The number of offsets that are left, without those of records that were written later.
@@ -170,7 +187,7 @@ impl Plan {
     async fn sample_record_bytes(&self, caller: &Caller) -> Option<u64> {
         let (number, range) = self.ranges.iter().find(|(_, one)| one.archived() > 0)?;
         let leader = self.topic.partition(*number).ok()?.leader?;
-        for offset in [range.local_begin, range.next] {
+        for offset in [range.local_begin, range.begin] {
             let wanted = [(*number, offset)];
             let fetching = caller
                 .kafka
@@ -228,12 +245,12 @@ fn likely_partitions(key: &[u8], topic: &Topic) -> [i32; 2] {
 
 impl Range {
     pub(super) fn is_done(&self) -> bool {
-        self.until.is_some_and(|until| self.next >= until)
+        self.until.is_some_and(|until| self.begin >= until)
     }
 
     /// The number of offsets that are left before this one.
     pub(super) fn offsets_before(&self, offset: i64) -> u64 {
-        u64::try_from(offset - self.next).unwrap_or(0)
+        u64::try_from(offset - self.begin).unwrap_or(0)
     }
 
     fn archived(&self) -> u64 {
@@ -242,7 +259,7 @@ impl Range {
 
     fn span(&self) -> Span {
         Span {
-            from: Position::Offset(self.next),
+            from: Position::Offset(self.begin),
             until: self.until.map(Position::Offset),
         }
     }

@@ -69,7 +69,8 @@ pub(super) struct Scan {
 struct Searched {
     next: i64,
     lines: Vec<u8>,
-    matched: u64,
+    /// The offset of each line.
+    offsets: Vec<i64>,
     damage: Option<String>,
 }
 
@@ -129,6 +130,8 @@ impl Scan {
             true if self.plan.skipped.is_empty() => Some("finished"),
             true => Some("incomplete"),
             false if self.matched >= self.limits.records => Some("limit"),
+            // Otherwise a small limit would end each run before its first slice does.
+            false if self.searched == 0 && !self.plan.slices.is_empty() => None,
             false if self.bytes >= self.limits.bytes => Some("bytes"),
             false => None,
         }
@@ -242,7 +245,7 @@ impl Scan {
         match part.error {
             ErrorCode::OffsetOutOfRange => match self.begin_of(number).await {
                 // Retention has deleted records since the search began.
-                Some(begin) if begin > range.next => self.advance(number, begin),
+                Some(begin) if begin > range.next => self.skip_deleted(number, begin).await?,
                 _ => self.fail(number, failure(part.error)),
             },
             // Kafka calls this retriable, but the broker has retried already.
@@ -270,19 +273,31 @@ impl Scan {
         if share == 0 {
             return Ok(());
         }
-        self.bytes += part.batches.len() as u64;
+        let read_bytes = part.batches.len() as u64;
+        self.bytes += read_bytes;
+        // In a slice, the last matches count.
+        let matches_max = match self.plan.slices.is_empty() {
+            true => share,
+            false => u64::MAX,
+        };
         let mut matcher = self.matcher.take().expect("it is returned after each use");
         let (mut effort, window) = (self.effort, self.plan.window);
         let (searched, matcher, effort) = in_background(move || {
-            let searched = effort.measure(|| search_part(part, range, window, share, &mut matcher));
+            let searched =
+                effort.measure(|| search_part(part, range, window, matches_max, &mut matcher));
             (searched, matcher, effort)
         })
         .await;
         self.effort = effort;
         self.matcher = Some(matcher);
-        self.report.records(searched.lines).await?;
-        self.matched += searched.matched;
-        self.advance(number, searched.next);
+        if let Some(slice) = self.plan.slices.get_mut(&number) {
+            let room = (share, LINES_BYTES_MAX / self.plan.ranges.len());
+            slice.add(&searched.offsets, &searched.lines, read_bytes, room);
+        } else {
+            self.report.records(searched.lines).await?;
+            self.matched += searched.offsets.len() as u64;
+        }
+        self.advance(number, searched.next).await?;
         if let Some(damage) = searched.damage {
             self.plan
                 .skip(number, ApiError::Refused(format!("{name}: {damage}")));
@@ -290,14 +305,41 @@ impl Scan {
         Ok(())
     }
 
-    fn advance(&mut self, partition: i32, next: i64) {
+    /// Continues at the new beginning of a partition.
+    async fn skip_deleted(&mut self, partition: i32, begin: i64) -> Result<(), Aborted> {
+        let range = self.plan.ranges.get_mut(&partition).expect("it was read");
+        let begin = begin.min(range.until.unwrap_or(begin));
+        let deleted = range.offsets_before(begin);
+        self.searched += deleted;
+        range.begin = begin;
+        self.advance(partition, begin).await
+    }
+
+    /// Notes that a partition has been read up to `next`.
+    async fn advance(&mut self, partition: i32, next: i64) -> Result<(), Aborted> {
         self.failing.remove(&partition);
         let range = self.plan.ranges.get_mut(&partition).expect("it was read");
-        self.searched += range.offsets_before(next.min(range.until.unwrap_or(next)));
         range.next = next;
+        let left = self.limits.records - self.matched;
+        match self.plan.slices.get_mut(&partition) {
+            None => {
+                self.searched += range.offsets_before(next.min(range.until.unwrap_or(next)));
+                range.begin = next;
+            }
+            Some(slice) if next >= range.planned_end && left > 0 => {
+                let finished = slice.finish(range.begin, range.planned_end, left);
+                self.searched += finished.until.abs_diff(range.planned_end);
+                self.matched += finished.matched;
+                (range.until, range.planned_end) = (Some(finished.until), finished.until);
+                range.next = slice.start();
+                self.report.records(finished.lines).await?;
+            }
+            Some(_) => {}
+        }
         if range.is_done() {
             self.plan.ranges.remove(&partition);
         }
+        Ok(())
     }
 
     async fn begin_of(&self, partition: i32) -> Option<i64> {
@@ -366,7 +408,7 @@ fn search_part(
     matcher: &mut Matcher,
 ) -> Searched {
     let (partition, mut next) = (part.partition, range.next);
-    let (mut lines, mut matched) = (Vec::new(), 0);
+    let (mut lines, mut offsets) = (Vec::new(), Vec::new());
     let mut visited = 0;
     let walked = part.walk(&mut next, |record| {
         visited += 1;
@@ -374,7 +416,7 @@ fn search_part(
             std::thread::yield_now();
         }
         let offset = record.offset.get();
-        let is_full = matched == matches_max || lines.len() >= LINES_BYTES_MAX;
+        let is_full = offsets.len() as u64 == matches_max || lines.len() >= LINES_BYTES_MAX;
         if is_full || range.until.is_some_and(|until| offset >= until) {
             return ControlFlow::Break(());
         }
@@ -382,13 +424,15 @@ fn search_part(
             return ControlFlow::Continue(());
         }
         let is_archived = offset < range.local_begin;
-        matched += u64::from(matcher.write_if_matches(partition, record, is_archived, &mut lines));
+        if matcher.write_if_matches(partition, record, is_archived, &mut lines) {
+            offsets.push(offset);
+        }
         ControlFlow::Continue(())
     });
     Searched {
         next,
         lines,
-        matched,
+        offsets,
         damage: walked.err(),
     }
 }

@@ -139,6 +139,49 @@ fn searches_that_end_at_their_limits_together_find_each_record_once() {
 }
 
 #[test]
+fn the_newest_records_can_come_first_with_any_limit() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    fill(&broker, &api, 900);
+    for query in [
+        "text=",
+        "text=&limit=400",
+        "text=7&limit=97",
+        "text=7&max_bytes=1",
+    ] {
+        let (mut found, mut from) = (Vec::new(), "from=3".to_owned());
+        while !from.is_empty() {
+            let (more, end) = api.search("t", &format!("order=newest&{query}&{from}"));
+            assert!(!query.contains("limit") || more.len() <= 400);
+            assert!(
+                end["reason"] != "finished" || end["searched"] == end["total"],
+                "{end}"
+            );
+            found.extend(more.iter().map(|value| value.trim().to_owned()));
+            from = end["cursor"]
+                .as_str()
+                .map_or(String::new(), |cursor| format!("cursor={cursor}"));
+        }
+        // This keeps the order within each partition.
+        found.sort_by_key(|value| value.as_bytes()[0]);
+        let all = (0..3).flat_map(|at| (3..900).rev().map(move |number| format!("{at}-{number}")));
+        let wanted = all.filter(|value| !query.contains("text=7") || value.contains('7'));
+        assert_eq!(found, wanted.collect::<Vec<_>>(), "{query}");
+    }
+    let (out, _) = klamm(&[
+        "search",
+        "t",
+        "--newest-first",
+        "-p=1",
+        "-n=1",
+        "--http",
+        &api.url,
+    ]);
+    assert_eq!(out.trim(), "1-899");
+    broker.stop();
+}
+
+#[test]
 fn a_key_is_found_first_where_producers_put_it_and_then_anywhere() {
     let dir = TempDir::new();
     let (broker, api) = start(&dir, &[]);

@@ -85,13 +85,18 @@ export async function* streamLines(path, signal) {
   const { body } = await send('GET', path, { signal });
   const reader = /** @type {ReadableStream} */ (body).pipeThrough(new TextDecoderStream()).getReader();
   let unfinished = '';
-  for (;;) {
-    const { value } = await reader.read().catch(() => ({ value: undefined }));
-    if (value === undefined) return;
-    const lines = value.split('\n');
-    lines[0] = unfinished + lines[0];
-    unfinished = lines.pop() ?? '';
-    yield lines.filter(Boolean).map((line) => JSON.parse(line));
+  try {
+    for (;;) {
+      const { value } = await reader.read().catch(() => ({ value: undefined }));
+      if (value === undefined) return;
+      const lines = value.split('\n');
+      lines[0] = unfinished + lines[0];
+      unfinished = lines.pop() ?? '';
+      yield lines.filter(Boolean).map((line) => JSON.parse(line));
+    }
+  } finally {
+    // The caller may have stopped reading.
+    reader.cancel().catch(() => {});
   }
 }
 

@@ -32,7 +32,7 @@ const SETUP_MS = 120_000;
 
 /** One broker, or several that form a cluster. */
 export class Cluster {
-  /** @type {{id: number, server: Server, kafka: string, admin: string, url: string}[]} */
+  /** @type {{id: number, server: Server, settings: object, kafka: string, admin: string, url: string}[]} */
   brokers = [];
   /** The functions that stop other servers and clients of this cluster. */
   #stops = [];
@@ -147,6 +147,11 @@ export class Cluster {
     });
   }
 
+  /** Starts a broker that was killed again, with its data and on its ports. */
+  async restart(broker) {
+    broker.server = await serve(broker.settings);
+  }
+
   /** Stops a server of a test together with the cluster. */
   beforeStop(stop) {
     this.#stops.push(stop);
@@ -171,13 +176,17 @@ async function startBroker(id, isSecured, settings) {
   const own = {
     "log.dirs": scratch("broker"),
     listeners: `${isSecured ? "SASL_PLAINTEXT" : "PLAINTEXT"}://${kafka}`,
-    "klamm.admin.listener": "127.0.0.1:0",
-    "klamm.http.listeners": "127.0.0.1:0",
+    "klamm.admin.listener": `127.0.0.1:${await freePort()}`,
+    "klamm.http.listeners": `127.0.0.1:${await freePort()}`,
   };
-  const words = Object.entries({ ...own, ...settings }).flatMap((pair) => ["--set", pair.join("=")]);
+  const [admin, url] = [own["klamm.admin.listener"], `http://${own["klamm.http.listeners"]}`];
+  const all = { ...own, ...settings };
+  return { id, server: await serve(all), settings: all, kafka, admin, url };
+}
+
+async function serve(settings) {
+  const words = Object.entries(settings).flatMap((pair) => ["--set", pair.join("=")]);
   const server = new Server([BINARY, "serve", ...words]);
   await server.logged(/ is ready/);
-  const admin = server.log.match(/admin port: http:\/\/(\S+)/)?.[1];
-  const url = server.log.match(/console: (http:\/\/[\d.:]+)/)?.[1];
-  return { id, server, kafka, admin, url };
+  return server;
 }

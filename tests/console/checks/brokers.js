@@ -99,3 +99,24 @@ test("the page says when its own broker is gone, and keeps the data", own(1), as
   await heading(page, "Topics").waitFor();
   assert.deepEqual(await rows(page, "Topics", "Topic"), [["orders"]]);
 });
+
+test("a live view continues after a restart, of its own broker or another", own(3), async ({ page, cluster }) => {
+  await cluster.create("alarms", { partitions: 3, replication: 1 });
+  const produce = (value) => cluster.produce("alarms", [0, 1, 2].map((partition) => ({ partition, value })));
+  const shown = async () => (await records(page, "Value")).join("");
+  await produce("a");
+  await openConsole(page, cluster, "/topics/alarms?live=true");
+  await becomes(shown, "aaa");
+  const restart = async (broker, notice) => {
+    await broker.server.kill();
+    await status(page, notice);
+    await cluster.restart(broker);
+  };
+  await restart(cluster.brokers[0], /Interrupted/);
+  await produce("b");
+  await becomes(shown, "bbbaaa");
+  await restart(cluster.brokers[2], /cannot be read/);
+  await produce("c");
+  await becomes(shown, "cccbbbaaa");
+  await status(page, /^(?!.*cannot be read).*Live/s);
+});

@@ -16,6 +16,7 @@ import { hasConditions } from './query.js';
 /** The label of the button in each phase. */
 const ACTIONS = {
   running: 'Stop',
+  waiting: 'Stop',
   hidden: 'Resume',
   stopped: 'Resume',
   failed: 'Try again',
@@ -34,7 +35,7 @@ export function Progress({ search, state, topic, children }) {
   const archived = sum(topic.partitions, ({ begin, local_begin }) => (local_begin ?? 0) - (begin ?? 0));
 
   function act() {
-    if (isRunning) search.stop();
+    if (ACTIONS[phase] === 'Stop') search.stop();
     else if (phase === 'finished') navigate(location.hash);
     else search.resume();
   }
@@ -51,7 +52,7 @@ export function Progress({ search, state, topic, children }) {
   return html`
     <div class="row">
       <b role="status" class=${isLive && isRunning ? 'live' : ''}>${status(search, state)}</b>
-      <button class=${isRunning || phase === 'finished' ? 'small' : 'small primary'} onClick=${act}>
+      <button class=${['running', 'waiting', 'finished'].includes(phase) ? 'small' : 'small primary'} onClick=${act}>
         ${ACTIONS[phase]}
       </button>
       ${showsShare && phase !== 'finished' && html`
@@ -89,6 +90,7 @@ function status({ scope }, { phase, found, plan, held }) {
   const records = plural(found, 'record');
   switch (phase) {
     case 'running': return scope.isLive ? 'Live: waiting for new records' : 'Searching…';
+    case 'waiting': return 'Interrupted: the live view continues when the brokers answer';
     case 'hidden': return 'Paused while the tab is hidden';
     case 'stopped': return `Stopped: ${records} so far`;
     case 'failed': return `Failed: ${records} so far`;

@@ -1,6 +1,6 @@
 // Runs a search as a series of streamed requests, each of which continues at the cursor of the one before.
 
-import { pathOf, queryString, streamLines } from '../../lib/api.js';
+import { ApiError, pathOf, queryString, streamLines } from '../../lib/api.js';
 import { isVisible } from '../../lib/resource.js';
 import { Store } from '../../lib/store.js';
 import { ROWS_MAX } from './query.js';
@@ -8,7 +8,7 @@ import { ROWS_MAX } from './query.js';
 /**
  * @import { HeldEvent, KafkaRecord, PlanEvent, ProblemEvent, ProgressEvent } from '../../lib/types.js'
  * @typedef {object} SearchState
- * @property {'running' | 'hidden' | 'stopped' | 'failed' | NonNullable<ProgressEvent['reason']>} phase
+ * @property {'running' | 'waiting' | 'hidden' | 'stopped' | 'failed' | NonNullable<ProgressEvent['reason']>} phase
  * @property {KafkaRecord[]} records The last `ROWS_MAX`, in the order of their arrival.
  * @property {number} found Includes the records that were dropped.
  * @property {number} searched Offsets, in all runs.
@@ -25,6 +25,9 @@ const PREVIEW_BYTES = 512;
 /** A live view that gets this many records within `QUICK_RUN` milliseconds pauses, and skips to the newest ones. */
 const LIVE_RECORDS_PER_RUN = 2000;
 const QUICK_RUN = 1000;
+
+/** How long a live view waits before it tries a broker or a partition again, in milliseconds. */
+const RETRY_PAUSE = 2000;
 
 /** The shortest time between two updates of the page, in milliseconds. */
 const UPDATE_INTERVAL = 200;
@@ -58,7 +61,7 @@ export class Search {
   /** Starts the search, which pauses while the tab is hidden. Returns a function that ends it. */
   start() {
     const unwatch = isVisible.watch(() => {
-      if (['running', 'hidden'].includes(this.#state.phase)) this.resume();
+      if (['running', 'waiting', 'hidden'].includes(this.#state.phase)) this.resume();
     });
     this.resume();
     return () => {
@@ -72,18 +75,29 @@ export class Search {
     this.#show({ phase: 'stopped' });
   }
 
-  async resume() {
+  /** @param {boolean} [isRetry] Keeps the state that is shown until the broker answers. */
+  async resume(isRetry) {
     this.#running.abort();
     if (!isVisible.value) return this.#show({ phase: 'hidden' });
     const { signal } = (this.#running = new AbortController());
-    this.#show({ phase: 'running', problems: [], error: undefined });
+    if (!isRetry) this.#show({ phase: 'running', problems: [], error: undefined });
     try {
       while (await this.#run(signal));
     } catch (error) {
       if (signal.aborted) return;
       this.#running.abort();
-      this.#show({ phase: 'failed', error: /** @type {Error} */ (error) });
+      this.#running = new AbortController();
+      const mayPass = error instanceof ApiError && [0, 429, 503].includes(error.status);
+      if (this.scope.isLive && mayPass) this.#retry();
+      else this.#show({ phase: 'failed', error: /** @type {Error} */ (error) });
     }
+  }
+
+  /** Continues a live view at its cursor after a pause, unless the user stops it. */
+  #retry() {
+    const { signal } = this.#running;
+    this.#show({ phase: 'waiting' });
+    setTimeout(() => signal.aborted || this.resume(true), RETRY_PAUSE);
   }
 
   /**
@@ -95,19 +109,27 @@ export class Search {
     /** @type {ProgressEvent | undefined} */
     let end;
     let hasAnswered = false;
+    let problemSince;
     for await (const lines of streamLines(this.#nextRequest(), signal)) {
       signal.throwIfAborted();
-      hasAnswered = true;
       end = this.#receive(lines) ?? end;
+      hasAnswered = true;
+      // The broker gives up a partition that it cannot read, but the cursor still has it.
+      if (this.scope.isLive && lines.some(({ event }) => event === 'problem')) problemSince ??= performance.now();
+      if (!end && performance.now() - (problemSince ?? Infinity) > RETRY_PAUSE) return true;
     }
     signal.throwIfAborted();
     const wasQuick = performance.now() - started < QUICK_RUN;
     if (!end) {
       // The broker cuts a response when the login expires. The next request then asks for a new one.
       if (hasAnswered && (!wasQuick || !this.#wasCut)) return (this.#wasCut = true);
-      throw new Error('the connection to the broker was lost');
+      throw new ApiError(0, { error: 'the connection to the broker was lost' });
     }
     this.#wasCut = false;
+    if (this.scope.isLive && end.reason === 'incomplete') {
+      this.#retry();
+      return false;
+    }
     if (!this.scope.isLive || end.reason !== 'limit') {
       this.#show({ phase: end.cursor || end.reason === 'incomplete' ? end.reason : 'finished' });
       return false;
@@ -157,7 +179,7 @@ export class Search {
         state.held = line;
       } else if (line.event === 'plan') {
         // A live view hears again of what still holds it up.
-        if (this.scope.isLive) state.held = undefined;
+        if (this.scope.isLive) Object.assign(state, { phase: 'running', problems: [], held: undefined });
         this.#cursor = line.cursor;
         state.plan ??= line;
       } else {

@@ -61,6 +61,7 @@ versions! {
     CreateTopicsRequest 7;
     DeleteAclsRequest 3;
     DeleteGroupsRequest 2;
+    DeleteRecordsRequest 2;
     DeleteTopicsRequest 5;
     DescribeAclsRequest 3;
     DescribeConfigsRequest 4;

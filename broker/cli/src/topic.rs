@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use rdkafka::metadata::MetadataTopic;
 use rdkafka::types::RDKafkaErrorCode;
+use rdkafka::{Offset, TopicPartitionList};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Partition};
@@ -62,6 +63,11 @@ enum Action {
         /// Do not fail if a topic does not exist
         #[arg(long)]
         if_exists: bool,
+    },
+    /// Deletes all records of a topic. Its settings and the offsets of groups stay.
+    Empty {
+        /// The topic to empty
+        topic: String,
     },
     /// Adds partitions to a topic. Most keys will then map to a different partition than before.
     Partitions {
@@ -126,9 +132,34 @@ impl Topic {
             Action::Delete { topics, if_exists } => {
                 delete(&cluster, &topics, if_exists, &mut printer)
             }
+            Action::Empty { topic } => empty(&cluster, &topic, &mut printer),
             Action::Partitions { topic, total } => grow(&cluster, &topic, total, &mut printer),
         }
     }
+}
+
+fn empty(cluster: &Cluster, topic: &str, printer: &mut Printer) -> Result<(), CliError> {
+    let failed = |error| cluster.failed(format!("topic {topic} is not emptied"), &error);
+    let mut ends = TopicPartitionList::new();
+    for partition in Cluster::partitions(cluster.topic(topic)?) {
+        ends.add_partition_offset(topic, partition, Offset::End)
+            .map_err(failed)?;
+    }
+    let admin = cluster.admin()?;
+    let begins = pollster::block_on(admin.delete_records(&ends, &cluster.admin_options()));
+    for partition in begins.map_err(failed)?.elements() {
+        let what = format!("{topic}-{} is not emptied", partition.partition());
+        partition
+            .error()
+            .map_err(|error| cluster.failed(what, &error))?;
+    }
+    tell(
+        printer,
+        "topic",
+        vec![Ok(topic.to_owned())],
+        "emptied",
+        None,
+    )
 }
 
 /// Recognizes internal topics by name, since librdkafka does not pass on the protocol's flag.

@@ -46,10 +46,20 @@ export default function TopicPage({ name }) {
     command: klamm('topic delete', [name]),
     remove: () => request('DELETE', pathOf('topics', name)).then(() => navigate('#/topics')),
   });
+  const empty = () => openDialog(DeleteDialog, {
+    noun: 'topic',
+    name,
+    empties: true,
+    effect: `All its records are deleted, also from the archive${amount(topic?.records)}. Its settings and the offsets `
+      + 'of groups stay.',
+    command: klamm('topic empty', [name]),
+    remove: () => request('DELETE', pathOf('topics', name, '/records')).then(() => navigate(location.hash)),
+  });
   const actions = topic && html`
     <${Button} denied=${denial(topic, 'write', 'this topic')} onClick=${() => openDialog(Produce, { topic })}>
       Produce record
     <//>
+    <${Button} kind="danger" denied=${denial(topic, 'delete', 'this topic')} onClick=${empty}>Empty topic<//>
     <${Button} kind="danger" denied=${denial(topic, 'delete', 'this topic')} onClick=${remove}>Delete topic<//>`;
   return html`
     <${Page} title=${name} parent="Topics" actions=${actions}>
@@ -72,6 +82,11 @@ export default function TopicPage({ name }) {
         </div>
         <${current.content} topic=${topic} />`}
     <//>`;
+}
+
+/** @param {number | null} [records] */
+function amount(records) {
+  return records == null ? '' : `: about ${count(records)} at the moment`;
 }
 
 /** @param {{topic: Topic}} props */

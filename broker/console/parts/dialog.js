@@ -101,17 +101,19 @@ export function FormDialog({ action, onSubmit, command, isDangerous, isReady = t
 }
 
 /**
- * Asks for the name of something before it is deleted.
- * @param {{noun: string, name: string, effect: string, command: string, remove: () => Promise<unknown>}} props
+ * Asks for the name of something before it is deleted, or with `empties` its content.
+ * @param {{noun: string, name: string, effect: string, command: string, remove: () => Promise<unknown>,
+ *   empties?: boolean}} props
  */
-export function DeleteDialog({ noun, name, effect, command, remove }) {
+export function DeleteDialog({ noun, name, effect, command, remove, empties }) {
+  const [verb, done, does] = empties ? ['Empty', 'Emptied', 'empties'] : ['Delete', 'Deleted', 'deletes'];
   const [{ typed }, bind] = useFields({ typed: '' });
   // Escapes count as typed too, since control characters cannot be entered.
   const isReady = typed === name || typed === escapeControls(name);
   return html`
-    <${FormDialog} title="Delete ${noun}" action="Delete ${noun}" command=${command} isDangerous isReady=${isReady}
-      onSubmit=${() => remove().then(() => `Deleted the ${noun} ${name}.`)}>
-      <p>This deletes <b>${text(name)}</b>. ${effect}</p>
+    <${FormDialog} title="${verb} ${noun}" action="${verb} ${noun}" command=${command} isDangerous isReady=${isReady}
+      onSubmit=${() => remove().then(() => `${done} the ${noun} ${name}.`)}>
+      <p>This ${does} <b>${text(name)}</b>. ${effect}</p>
       <${Field} label="Type the name to confirm" ...${bind('typed')} />
     <//>`;
 }

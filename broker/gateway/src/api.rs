@@ -89,6 +89,7 @@ async fn serve(
         R::Topic(name) => topics::describe(caller, &name).await,
         R::CreateTopic => topics::create(caller, Fields::read(body).await?).await,
         R::DeleteTopic(name) => topics::delete(caller, &name).await,
+        R::Empty(name) => topics::empty(caller, &name).await,
         R::Grow(name) => topics::grow(caller, &name, Fields::read(body).await?).await,
         R::Configure { topic, is_preview } => {
             topics::configure(caller, &topic, is_preview, Fields::read(body).await?).await

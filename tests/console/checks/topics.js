@@ -10,7 +10,7 @@ import { DAY } from "../worlds/orders.js";
 
 const test = group("topics");
 
-test("a topic is created, written to, configured, enlarged and deleted", laptop, async ({ page, cluster }) => {
+test("a topic is created, written to, emptied, configured, enlarged and deleted", laptop, async ({ page, cluster }) => {
   const changedSettings = async () => {
     const changed = (await cluster.json("config", "get", "topic", "visits")).filter(({ source }) => source === "topic");
     return changed.map(({ name, value }) => `${name}=${value}`);
@@ -25,6 +25,11 @@ test("a topic is created, written to, configured, enlarged and deleted", laptop,
   await submit(page, "Produce record", { Key: "ada", Value: "hello" }, "Produce");
   await becomes(() => records(page, "Key", "Value"), [["ada", "hello"]]);
   assert.equal(await cluster.klamm(["consume", "visits", "--exit-at-end", "--format", "%k %s"]), "ada hello");
+
+  await button(page, "Empty topic").click();
+  await submit(page, "Empty topic", { "Type the name to confirm": "visits" });
+  await becomes(() => records(page, "Key"), []);
+  assert.deepEqual(await cluster.consume("visits"), []);
 
   await link(page, "Settings").click();
   await button(page, "Edit max.message.bytes").click();

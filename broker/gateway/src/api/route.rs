@@ -57,6 +57,7 @@ pub(super) enum JsonRoute {
     Topic(String),
     CreateTopic,
     DeleteTopic(String),
+    Empty(String),
     Grow(String),
     Configure { topic: String, is_preview: bool },
     Produce(String),
@@ -138,6 +139,7 @@ impl JsonRoute {
                 is_preview: parameters.flag("preview")?,
             },
             ("POST", ["topics", topic, "records"]) => Self::Produce(decode(topic)?),
+            ("DELETE", ["topics", topic, "records"]) => Self::Empty(decode(topic)?),
             ("GET", ["groups"]) => Self::Groups {
                 topic: parameters.text("topic"),
             },
@@ -161,8 +163,8 @@ impl JsonRoute {
 /// The methods of a path.
 fn methods(path: &[&str]) -> Option<&'static str> {
     Some(match path {
-        ["session" | "acls"] => "GET, HEAD, POST, DELETE",
-        ["topics"] | ["topics", _, "records"] => "GET, HEAD, POST",
+        ["session" | "acls"] | ["topics", _, "records"] => "GET, HEAD, POST, DELETE",
+        ["topics"] => "GET, HEAD, POST",
         ["topics" | "groups", _] => "GET, HEAD, DELETE",
         ["topics", _, "partitions"] => "PUT",
         ["topics", _, "configs"] => "PATCH",

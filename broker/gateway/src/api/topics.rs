@@ -16,7 +16,7 @@ use klamm_protocol::messages::describe_log_dirs_request::{
 use klamm_protocol::messages::text_of;
 use serde_json::{Value, json};
 
-pub(super) use self::changes::{configure, create, delete, grow};
+pub(super) use self::changes::{configure, create, delete, empty, grow};
 use crate::caller::Caller;
 use crate::error::{ApiError, Unreachable};
 use crate::kafka::{

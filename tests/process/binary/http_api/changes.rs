@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::start;
+use super::{klamm, start};
 use crate::requests::{batch, now};
 use crate::support::{TempDir, eventually};
 
@@ -75,6 +75,35 @@ fn a_preview_names_each_way_in_which_settings_would_delete_records() {
         "retention.ms",
     );
     assert_eq!(api.get("/v1/topics/t")["configs"], before);
+    broker.stop();
+}
+
+#[test]
+fn a_topic_is_emptied_unless_it_is_only_compacted() {
+    let dir = TempDir::new();
+    let (broker, api) = start(&dir, &[]);
+    api.ok("POST /v1/topics", &json!({"topic": "t", "partitions": 2}));
+    let bootstrap = format!("127.0.0.1:{}", broker.port());
+    let by_api = || drop(api.ok("DELETE /v1/topics/t/records", NO_BODY));
+    let by_command = || drop(klamm(&["topic", "empty", "t", "-b", &bootstrap]));
+    for empty in [&by_api as &dyn Fn(), &by_command] {
+        for partition in 0..2 {
+            api.ok(
+                "POST /v1/topics/t/records",
+                &json!({"partition": partition, "value": "a"}),
+            );
+        }
+        empty();
+        assert_eq!(api.get("/v1/topics/t")["records"], 0);
+    }
+    api.ok(
+        "PATCH /v1/topics/t/configs",
+        &json!({"cleanup.policy": "compact"}),
+    );
+    eventually("the refusal", || {
+        let reply = api.send("DELETE /v1/topics/t/records", NO_BODY);
+        reply.text().contains("only compacted").then_some(())
+    });
     broker.stop();
 }
 

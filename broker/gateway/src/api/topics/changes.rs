@@ -1,10 +1,17 @@
 //! Creates, changes and deletes topics.
 
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_partitions_request::{
     CreatePartitionsRequest, CreatePartitionsTopic,
 };
 use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use klamm_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::{
@@ -54,6 +61,42 @@ pub(crate) async fn delete(caller: &Caller, name: &str) -> Result<Value, ApiErro
     let errors = response.responses.into_iter();
     let errors = errors.map(|one| (one.error_code, one.error_message));
     outcome(name, errors, "deleted")
+}
+
+/// Deletes all records, and keeps the topic. Nothing is deleted while a partition has no leader.
+pub(crate) async fn empty(caller: &Caller, name: &str) -> Result<Value, ApiError> {
+    const HIGH_WATERMARK: i64 = -1;
+    let mut led: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for partition in caller.kafka.topic(name).await?.partitions {
+        let all = DeleteRecordsPartition::default()
+            .with_partition_index(partition.number())
+            .with_offset(HIGH_WATERMARK);
+        led.entry(partition.leader()?).or_default().push(all);
+    }
+    let calls = led.into_iter().map(async |(leader, partitions)| {
+        let topic = DeleteRecordsTopic::default()
+            .with_name(topic_name(name))
+            .with_partitions(partitions);
+        let request = DeleteRecordsRequest::default()
+            .with_topics(vec![topic])
+            .with_timeout_ms(CHANGE_MS);
+        caller.kafka.call(leader, &request).await
+    });
+    for response in join_all(calls).await {
+        let response = response.map_err(|error| {
+            ApiError::Unavailable(format!("{error}; some partitions may have been emptied"))
+        })?;
+        for result in response.topics.iter().flat_map(|one| &one.partitions) {
+            if result.error_code == ErrorCode::PolicyViolation.code() {
+                let text =
+                    format!("topic {name} is only compacted: add delete to its cleanup.policy");
+                return Err(ApiError::Refused(text));
+            }
+            let subject = format!("{name}-{} is not emptied", result.partition_index);
+            ApiError::check(&subject, result.error_code, None)?;
+        }
+    }
+    Ok(json!({ "topic": name, "result": "emptied" }))
 }
 
 pub(crate) async fn grow(

@@ -102,6 +102,7 @@ export interface PlanEvent {
 export interface ProgressEvent {
   event: 'progress' | 'end';
   searched: number;
+  deleted: number;
   total: number;
   cursor: string | null;
   reason?: 'finished' | 'limit' | 'bytes' | 'incomplete';

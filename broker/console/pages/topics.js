@@ -2,7 +2,7 @@
 
 import { html } from '../vendor/preact.js';
 import { klamm } from '../lib/command.js';
-import { count, decimal, plural, size, sum } from '../lib/format.js';
+import { count, decimal, plural, size, sum, total } from '../lib/format.js';
 import { useEarlier, useResource } from '../lib/resource.js';
 import { changeQuery, link, route } from '../lib/route.js';
 import { useStore } from '../lib/store.js';
@@ -54,7 +54,7 @@ export default function Topics() {
   const totals = [
     (rows.length < listed.length ? `${count(rows.length)} of ` : '') + plural(listed.length, 'topic'),
     plural(sum(rows, (row) => row.partitions), 'partition'),
-    size(sum(rows, (row) => row.bytes)),
+    total(rows, (row) => row.bytes, size),
   ];
 
   // Never disabled: an ACL may allow some names, which `may` on the cluster does not show.

@@ -143,7 +143,14 @@ impl<'a> Session<'a> {
             Some("held") => {
                 self.name_transactions(number("offsets"), &field(fields, "transactions"))
             }
-            Some("end") => self.has_ended = true,
+            Some("end") => {
+                if let deleted @ 1.. = number("deleted") {
+                    self.note(&format!(
+                        "{deleted} offsets were deleted before they could be searched"
+                    ));
+                }
+                self.has_ended = true;
+            }
             // Newer brokers may have more events.
             _ => {}
         }
@@ -274,7 +281,7 @@ fn progress(searched: u64, total: u64, matched: u64) -> String {
 
 fn estimate(archived: u64, requests: u64) -> Option<String> {
     (archived > 0).then(|| {
-        format!("{archived} offsets are only in the archive; searching them takes about {requests} requests")
+        format!("{archived} offsets are only in the archive; searching them takes about {requests} requests, or more if its objects are small")
     })
 }
 

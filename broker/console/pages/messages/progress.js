@@ -32,7 +32,7 @@ export function Progress({ search, state, topic, children }) {
   const { isLive, tail } = search.scope;
   const isRunning = phase === 'running';
   const showsShare = plan && !isLive && !tail;
-  const archived = sum(topic.partitions, ({ begin, local_begin }) => (local_begin ?? 0) - (begin ?? 0));
+  const archived = sum(topic.partitions, (row) => Math.max(0, (row.local_begin ?? 0) - (row.begin ?? Infinity)));
 
   function act() {
     if (ACTIONS[phase] === 'Stop') search.stop();
@@ -46,6 +46,7 @@ export function Progress({ search, state, topic, children }) {
     showsShare && `${count(searched)} of ${plural(plan.total, 'offset')} searched`,
     tail > 0 && found > 0 && !isLive && `up to ${tail} per partition`,
     tail > 0 && archived > 0 && `about ${count(archived)} are only in the archive`,
+    state.deleted > 0 && `${plural(state.deleted, 'offset')} had been deleted`,
     state.hasSkipped && 'records came too fast, and some were skipped',
     found > records.length && `showing the ${count(records.length)} that were found last`,
   ];
@@ -63,7 +64,7 @@ export function Progress({ search, state, topic, children }) {
     ${!!plan?.archived && html`
       <${Notice} role="status">
         This search covers about ${plural(plan.archived, 'record')} that only the archive has. That takes
-        about ${plural(plan.archive_requests, 'request')} to the store.
+        about ${plural(plan.archive_requests, 'request')} to the store, or more if its objects are small.
       <//>`}
     ${!!held?.offsets && html`
       <${Notice} tone="warn" role="status">
@@ -101,5 +102,6 @@ function status({ scope }, { phase, found, plan, held }) {
   if (held?.offsets) return `Finished up to an open transaction: ${records} found`;
   if (found) return scope.tail ? `Newest ${records}` : `Finished: ${records} found`;
   if (hasConditions(scope.conditions)) return 'Finished: no records match';
-  return scope.tail && !plan?.total ? 'No records yet' : 'Finished: no records in this range';
+  if (!scope.tail) return 'Finished: no records in this range';
+  return plan?.total ? 'No records among the newest offsets' : 'No records';
 }

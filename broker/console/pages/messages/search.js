@@ -12,6 +12,7 @@ import { ROWS_MAX } from './query.js';
  * @property {KafkaRecord[]} records The last `ROWS_MAX`, in the order of their arrival.
  * @property {number} found Includes the records that were dropped.
  * @property {number} searched Offsets, in all runs.
+ * @property {number} deleted Offsets that were gone before they could be searched, in all runs.
  * @property {ProblemEvent[]} problems Those of the last run.
  * @property {PlanEvent} [plan] That of the first run.
  * @property {HeldEvent} [held]
@@ -34,7 +35,7 @@ const UPDATE_INTERVAL = 200;
 
 export class Search {
   /** @type {SearchState} */
-  #state = { phase: 'running', records: [], found: 0, searched: 0, problems: [] };
+  #state = { phase: 'running', records: [], found: 0, searched: 0, deleted: 0, problems: [] };
   /** @type {string?} */
   #cursor = null;
   /**
@@ -45,6 +46,8 @@ export class Search {
   #running = new AbortController();
   #timer = 0;
   #wasCut = false;
+  /** The last progress of the current run. */
+  #progress = { deleted: 0 };
 
   /** The state for the page, which follows the real one within `UPDATE_INTERVAL`. */
   shown = new Store(this.#state);
@@ -181,10 +184,13 @@ export class Search {
         // A live view hears again of what still holds it up.
         if (this.scope.isLive) Object.assign(state, { phase: 'running', problems: [], held: undefined });
         this.#cursor = line.cursor;
+        this.#progress = { deleted: 0 };
         state.plan ??= line;
       } else {
         this.#cursor = line.cursor;
         state.searched = Math.max(0, (state.plan?.total ?? 0) - (line.total - line.searched));
+        state.deleted += line.deleted - this.#progress.deleted;
+        this.#progress = line;
         if (line.event === 'end') end = line;
       }
     }

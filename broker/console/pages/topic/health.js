@@ -6,10 +6,11 @@ import { badge } from '../../parts/text.js';
 /** @import { TopicBase } from '../../lib/types.js' */
 
 /** @param {TopicBase} topic */
-export function health({ without_leader, under_replicated }) {
+export function health({ without_leader, under_replicated, records }) {
   if (without_leader) return badge(`${plural(without_leader, 'partition')} without a leader`, 'bad');
   if (under_replicated) return badge(`${plural(under_replicated, 'partition')} under-replicated`, 'warn');
-  return badge('healthy', 'good');
+  // The metadata may still name a leader that hangs.
+  return records === null ? badge('a leader does not answer', 'warn') : badge('healthy', 'good');
 }
 
 /**

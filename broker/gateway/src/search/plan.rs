@@ -32,6 +32,8 @@ pub(super) struct Plan {
     pub(super) skipped: BTreeMap<i32, Span>,
     /// The offsets that were asked for, but are not in the ranges because of open transactions.
     pub(super) held: Unstable,
+    /// The number of offsets that were asked for, but had been deleted before they could be read.
+    pub(super) deleted: u64,
     /// The reasons for skipped partitions that have not been reported yet.
     pub(super) problems: Vec<(i32, ApiError)>,
 }
@@ -90,19 +92,28 @@ impl Plan {
         let likely = key.map(|key| likely_partitions(key, &topic));
         let (mut ranges, mut skipped, mut problems) =
             (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let mut deleted = 0;
         for (partition, span) in spans {
             let (id, number) = (&partition.id, partition.number());
-            let (Some(&next), Some(&end)) = (starts.get(id), ends.get(id)) else {
+            let found = (starts.get(id), ends.get(id), local_begins.get(id));
+            let (Some(&next), Some(&end), Some(&local_begin)) = found else {
                 skipped.insert(number, span);
                 problems.push((number, kafka.no_offset(partition)));
                 continue;
             };
+            if let Position::Offset(from) = span.from {
+                let until = match span.until {
+                    Some(Position::Offset(until)) => until.min(next),
+                    _ => next,
+                };
+                deleted += u64::try_from(until - from).unwrap_or(0);
+            }
             let range = Range {
                 begin: next,
                 next,
                 until: span.until.map(|_| end),
                 planned_end: end,
-                local_begin: local_begins.get(id).copied().unwrap_or(0),
+                local_begin,
                 is_likely: likely.is_some_and(|likely| likely.contains(&number)),
             };
             if !range.is_done() {
@@ -117,6 +128,7 @@ impl Plan {
             slices: BTreeMap::new(),
             skipped,
             held,
+            deleted,
             problems,
         })
     }

@@ -311,6 +311,7 @@ impl Scan {
         let begin = begin.min(range.until.unwrap_or(begin));
         let deleted = range.offsets_before(begin);
         self.searched += deleted;
+        self.plan.deleted += deleted;
         range.begin = begin;
         self.advance(partition, begin).await
     }
@@ -394,6 +395,7 @@ impl Scan {
             "total": self.total.max(self.searched),
             "bytes": self.bytes,
             "matched": self.matched,
+            "deleted": self.plan.deleted,
             "cursor": self.plan.cursor(),
         })
     }

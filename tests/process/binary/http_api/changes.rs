@@ -96,6 +96,9 @@ fn a_topic_is_emptied_unless_it_is_only_compacted() {
         empty();
         assert_eq!(api.get("/v1/topics/t")["records"], 0);
     }
+    // A search does not pass over what it was asked for without saying so.
+    assert_eq!(api.search("t", "from=1").1["deleted"], 2);
+    assert_eq!(api.search("t", "from=beginning").1["deleted"], 0);
     api.ok(
         "PATCH /v1/topics/t/configs",
         &json!({"cleanup.policy": "compact"}),

@@ -1,5 +1,6 @@
 //! `klamm produce`: writes lines or JSON objects to a topic as records.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -52,6 +53,9 @@ pub struct Produce {
     /// the leader (1), or none (0)
     #[arg(long, value_enum, default_value = "all")]
     acks: Acks,
+    /// Whether an unknown field has been reported.
+    #[arg(skip)]
+    has_warned: Cell<bool>,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -266,7 +270,15 @@ impl Produce {
         let mut record = match self.format {
             Format::Line => record::of_line(line, self.key_separator.as_deref())?,
             Format::Json if line.trim_ascii().is_empty() => return Ok(None),
-            Format::Json => Input::parse(line)?,
+            Format::Json => {
+                let (record, unknown) = Input::parse_with_unknown(line)?;
+                if let Some(name) = unknown.filter(|_| !self.has_warned.replace(true)) {
+                    note(&format!(
+                        "the unknown field {name:?} is not sent, nor are any others"
+                    ));
+                }
+                record
+            }
         };
         record.partition = self.partition.or(record.partition);
         let ours = self.headers.iter();

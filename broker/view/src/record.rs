@@ -112,51 +112,88 @@ pub struct Input {
 pub type Header = (String, Option<Vec<u8>>);
 
 impl Input {
-    /// Parses a JSON object with the fields that [`Line`] writes. `topic` and `offset` are
-    /// ignored, so that consumed records can be produced again. A key or value that is not a JSON
-    /// string is sent as written.
+    /// Parses a JSON object with the fields that [`Line`] writes. `topic`, `offset` and the details
+    /// that a search adds are ignored, so that found records can be produced again. A key or value
+    /// that is not a JSON string is sent as written.
     ///
     /// # Errors
     /// The line is not such an object, or has other fields but no value. Without that check, a line
     /// of data or a misspelt name would become a tombstone.
     pub fn parse(json: &[u8]) -> Result<Self, String> {
-        const KNOWN: [&str; 9] = [
-            "key",
-            "key_base64",
-            "value",
-            "value_base64",
-            "headers",
-            "partition",
-            "timestamp",
-            "topic",
-            "offset",
-        ];
+        Ok(Self::parse_with_unknown(json)?.0)
+    }
+
+    /// Like [`parse`](Self::parse), and names the first field that is lost, if any.
+    pub fn parse_with_unknown(json: &[u8]) -> Result<(Self, Option<String>), String> {
         let object = fields(json)?;
-        let unknown = object.keys().find(|name| !KNOWN.contains(&name.as_str()));
+        let unknown = unknown_field(&object, &[&OF_HEADERS, &OF_RECORDS, &OF_SEARCHES]);
         let has_value = object.contains_key("value") || object.contains_key("value_base64");
-        if let Some(unknown) = unknown.filter(|_| !has_value) {
+        if let Some(unknown) = unknown.as_ref().filter(|_| !has_value) {
             return Err(format!(
                 "there is no field \"value\", but an unknown one, {unknown:?}; to send whole lines \
                  as values, leave out --format json"
             ));
         }
-        Ok(Self {
+        if object
+            .get("truncated")
+            .is_some_and(|flag| flag.get() == "true")
+        {
+            return Err("the record is truncated: read it again without preview".to_owned());
+        }
+        let headers = headers(&object)?;
+        let of_headers = || {
+            headers
+                .iter()
+                .find_map(|one| unknown_field(one, &[&OF_HEADERS]))
+        };
+        let unknown = unknown.or_else(|| Some(format!("headers.{}", of_headers()?)));
+        let input = Self {
             key: bytes(&object, "key")?,
             value: bytes(&object, "value")?,
-            headers: headers(&object)?,
+            headers: headers.iter().map(header).collect::<Result<_, _>>()?,
             partition: number(&object, "partition")?,
             timestamp: number(&object, "timestamp")?,
-        })
+        };
+        Ok((input, unknown))
     }
+}
+
+/// The fields of a header, and those that records and the results of searches have in addition.
+const OF_HEADERS: [&str; 3] = ["key", "value", "value_base64"];
+const OF_RECORDS: [&str; 6] = [
+    "key_base64",
+    "headers",
+    "partition",
+    "timestamp",
+    "topic",
+    "offset",
+];
+const OF_SEARCHES: [&str; 9] = [
+    "key_bytes",
+    "value_bytes",
+    "archived",
+    "format",
+    "schema",
+    "decoded",
+    "decoded_key",
+    "problem",
+    "truncated",
+];
+
+fn unknown_field(object: &Fields<'_>, known: &[&[&str]]) -> Option<String> {
+    let is_known = |name: &&String| known.iter().any(|names| names.contains(&name.as_str()));
+    object.keys().find(|name| !is_known(name)).cloned()
 }
 
 fn bytes(object: &Fields<'_>, name: &str) -> Result<Option<Vec<u8>>, String> {
     let encoded = format!("{name}_base64");
-    let in_base64 = object
-        .get(&encoded)
-        .filter(|text| text.get().starts_with('"'));
-    match (in_base64, object.get(name)) {
-        (Some(text), _) => {
+    let given = |name: &str| object.get(name).filter(|value| value.get() != "null");
+    match (given(&encoded), given(name)) {
+        (Some(_), Some(_)) => Err(format!("give either {name} or {encoded}, not both")),
+        (Some(text), None) if !text.get().starts_with('"') => {
+            Err(format!("{encoded} must be a string"))
+        }
+        (Some(text), None) => {
             let decoded = payload(text)?.map(|text| STANDARD.decode(text)).transpose();
             decoded.map_err(|error| format!("{encoded}: {error}"))
         }
@@ -164,20 +201,20 @@ fn bytes(object: &Fields<'_>, name: &str) -> Result<Option<Vec<u8>>, String> {
     }
 }
 
-fn headers(object: &Fields<'_>) -> Result<Vec<Header>, String> {
-    let all = match object.get("headers").map(|headers| headers.get()) {
-        None | Some("null") => return Ok(Vec::new()),
-        Some(all) => all,
-    };
-    let all: Vec<Fields<'_>> = serde_json::from_str(all)
-        .map_err(|_| "headers must be a list of objects with key and value")?;
-    let name = |header: &Fields<'_>| serde_json::from_str(header.get("key")?.get()).ok();
-    all.iter()
-        .map(|header| match name(header) {
-            Some(name) => Ok((name, bytes(header, "value")?)),
-            None => Err("a header must be an object with key and value".to_owned()),
-        })
-        .collect()
+fn headers<'a>(object: &Fields<'a>) -> Result<Vec<Fields<'a>>, String> {
+    match object.get("headers").map(|headers| headers.get()) {
+        None | Some("null") => Ok(Vec::new()),
+        Some(all) => serde_json::from_str(all)
+            .map_err(|_| "headers must be a list of objects with key and value".to_owned()),
+    }
+}
+
+fn header(header: &Fields<'_>) -> Result<Header, String> {
+    let name = header
+        .get("key")
+        .and_then(|name| serde_json::from_str(name.get()).ok());
+    let name = name.ok_or("a header must be an object with key and value")?;
+    Ok((name, bytes(header, "value")?))
 }
 
 fn number<T: TryFrom<i64>>(object: &Fields<'_>, name: &str) -> Result<Option<T>, String> {
@@ -248,6 +285,9 @@ mod tests {
         check(r#"{"partition": "x"}"#);
         check(r#"{"headers": {"a": 1}}"#);
         check(r#"{"value_base64": "%"}"#);
+        check(r#"{"value_base64": 5}"#);
+        check(r#"{"value": "a", "value_base64": "AA=="}"#);
+        check(r#"{"value": "the beginning of", "truncated": true}"#);
     }
 
     #[test]

@@ -37,8 +37,13 @@ pub(super) async fn produce(
         _ => Some(caller.gateway().large_record.lock().await),
     };
     let body = read_body(body, RECORD_BYTES_MAX).await?;
-    let input = in_background(move || Input::parse(&body)).await;
-    let input = input.map_err(malformed)?;
+    let input = in_background(move || Input::parse_with_unknown(&body)).await;
+    let (input, unknown) = input.map_err(malformed)?;
+    if let Some(name) = unknown {
+        return Err(malformed(format!(
+            "unknown field {name:?}: nothing was written; put such data into value or headers"
+        )));
+    }
     let partition = partition_for(&input, &topic)?;
     let now = caller.gateway().clock.wall();
     let batch = in_background(move || batch_of(&input, now).to_bytes()).await;

@@ -130,6 +130,9 @@ fn a_record_keeps_its_bytes() {
     assert_eq!(api.get("/v1/topics/t/records"), expected);
     let value = api.send("GET /v1/topics/t/partitions/0/records/0/value", NO_BODY);
     assert_eq!(value.body, b"\0\xff\n\r");
+    let found = api.get("/v1/topics/t/records?decode=true&preview=100");
+    api.ok("POST /v1/topics", &json!({"topic": "copy"}));
+    api.ok("POST /v1/topics/copy/records", &found);
     let later = "GET /v1/topics/t/partitions/0/records/1/key";
     api.refuses(later, NO_BODY, 404, "no record at offset 1");
     broker.stop();
@@ -224,6 +227,18 @@ fn a_wrong_request_gets_an_error_that_says_what_is_wrong() {
             "retention",
         ),
         (produce, json!({"partition": 1}), 404, "no partition 1"),
+        (
+            produce,
+            json!({"value": "a", "header": []}),
+            400,
+            "unknown field \"header\"",
+        ),
+        (
+            produce,
+            json!({"value": "a", "headers": [{"key": "a", "val": 1}]}),
+            400,
+            "headers.val",
+        ),
         (produce, json!({"value_base64": "?"}), 400, "value_base64"),
         (
             "GET /v1/topics/t/records?form=end",

@@ -15,6 +15,7 @@ mod archive;
 mod cluster;
 mod entrance;
 mod latency;
+mod openapi;
 mod replays;
 mod route;
 mod routes;

@@ -17,9 +17,6 @@ use super::route::NoRoute;
 use super::routes::{Answer, Body, JSON, answer};
 use crate::operations::{commands, forcing};
 
-/// The description of these requests.
-pub(super) const OPENAPI: &str = include_str!("openapi.json");
-
 /// The largest body of a request: a reassignment of about 50,000 partitions.
 const BODY_BYTES_MAX: usize = 4 << 20;
 

@@ -14,7 +14,7 @@ use klamm_gateway::http::{NEEDS_HTTPS, Peer, WebGuard};
 
 use super::entrance::{Client, Entrance};
 use super::route::{NoRoute, Route};
-use super::{Subject, acls, archive, cluster, latency, replays};
+use super::{Subject, acls, archive, cluster, latency, openapi, replays};
 use crate::metrics::exposition::{self, Sources};
 use crate::metrics::history::History;
 use crate::metrics::survey::{self, Survey};
@@ -27,7 +27,7 @@ GET /health/live    200 if the data plane is running, otherwise 503 and the reas
 GET /health/ready   200 if the broker serves clients, otherwise 503 and the reason\n\
 GET /health/settled like /health/ready, but also 503 while clients may still avoid a broker that has just started\n\
 GET /cluster        the brokers, and what is wrong with the cluster, as JSON\n\
-GET /openapi.json   describes the requests under /cluster: drain, remove, balance, reassign, health, version\n\
+GET /openapi.json   describes all requests, including those under /cluster and those of the console's port\n\
 GET /archive        archive status of the partitions that this broker leads, as JSON\n\
 GET /archive/verification\n\
 \x20                   result of the verification\n\
@@ -115,7 +115,7 @@ impl Routes {
             Route::Live => health_response(health.live(now)),
             Route::Ready => health_response(health.ready(now)),
             Route::Settled => cluster::settled(&self.subject),
-            Route::OpenApi => answer(StatusCode::OK, JSON, cluster::OPENAPI),
+            Route::OpenApi => answer(StatusCode::OK, JSON, format!("{:#}\n", openapi::document())),
             Route::Cluster(route) => {
                 cluster::serve(&self.subject, client, route, query, body).await
             }

@@ -110,7 +110,9 @@ impl Route {
                 offset: number("the offset", at)?,
                 is_key: *part == KEY,
             }),
-            (_, ["cluster", ..]) | ("GET", ["acls", "check"]) => admin(AdminRoute::Own),
+            (_, ["cluster", ..]) | ("GET", ["acls", "check"] | ["openapi.json"]) => {
+                admin(AdminRoute::Own)
+            }
             (_, ["replays", ..]) => admin(AdminRoute::Replays),
             ("GET", ["tables", _]) => admin(AdminRoute::Table),
             ("GET", ["archive" | "latency"]) => admin(AdminRoute::OfEach),
@@ -170,7 +172,7 @@ fn methods(path: &[&str]) -> Option<&'static str> {
         ["topics", _, "configs"] => "PATCH",
         ["groups", _, "reset"] => "POST",
         ["users", _] => "PUT, DELETE",
-        ["groups" | "transactions" | "users" | "archive" | "latency"]
+        ["groups" | "transactions" | "users" | "archive" | "latency" | "openapi.json"]
         | ["tables", _]
         | ["acls", "check"]
         | ["topics", _, "partitions", _, "records", _, KEY | VALUE] => "GET, HEAD",

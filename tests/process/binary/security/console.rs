@@ -54,6 +54,9 @@ fn requests() -> Vec<(&'static str, Value)> {
         "GET /v1/topics/t/records",
         "GET /v1/topics/t/partitions/0/records/0/value",
         "GET /v1/groups/g",
+        "GET /v1/transactions?topic=t",
+        "GET /v1/openapi.json",
+        "DELETE /v1/topics/t/records",
         "GET /v1/users",
         "GET /v1/acls",
         "GET /v1/acls/check",
@@ -71,6 +74,10 @@ fn requests() -> Vec<(&'static str, Value)> {
         ("POST /v1/topics", json!({"topic": "u"})),
         ("PUT /v1/topics/t/partitions", json!({"partitions": 2})),
         ("PATCH /v1/topics/t/configs", json!({"retention.ms": 1})),
+        (
+            "PATCH /v1/topics/t/configs?preview=true",
+            json!({"retention.ms": 1}),
+        ),
         ("POST /v1/topics/t/records", json!({"value": "a"})),
         (
             "POST /v1/groups/g/reset",

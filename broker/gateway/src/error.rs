@@ -62,7 +62,17 @@ impl ApiError {
     pub(crate) fn of_kafka(subject: &str, code: ErrorCode, message: Option<&str>) -> Self {
         use ErrorCode as E;
         let message = message.filter(|text| !text.is_empty());
-        let text = format!("{subject}: {}", message.unwrap_or(code.message()));
+        let usual = match code {
+            // Kafka's text sounds as if another broker had it.
+            E::UnknownTopicOrPartition => "there is no such topic or partition",
+            _ => code.message(),
+        };
+        let text = format!(
+            "{subject}: {}",
+            message
+                .filter(|text| *text != code.message())
+                .unwrap_or(usual)
+        );
         match code {
             E::TopicAuthorizationFailed
             | E::GroupAuthorizationFailed

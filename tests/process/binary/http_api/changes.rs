@@ -36,7 +36,12 @@ fn a_topic_is_created_changed_and_deleted() {
     let large = json!({"value": "x".repeat(3_000)});
     api.refuses("POST /v1/topics/t/records", &large, 413, "t-");
     api.ok("DELETE /v1/topics/t", NO_BODY);
-    api.refuses("GET /v1/topics/t", NO_BODY, 404, "topic t");
+    api.refuses(
+        "GET /v1/topics/t",
+        NO_BODY,
+        404,
+        "topic t: there is no such topic",
+    );
     api.refuses("POST /v1/topics/t/records", &large, 404, "topic t");
     broker.stop();
 }

@@ -19,6 +19,7 @@ const PURE_FOLDERS: &[&str] = &[
     "broker/search/",
     "broker/view/",
     "tiering/table/",
+    "records/schema/",
 ];
 
 #[test]

@@ -76,15 +76,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
     // The S3 store is a separate crate because it brings an SDK: crates that use only klamm-tiering
     // need not build it.
     ("klamm-s3", &["klamm-test-support", "klamm-tiering"]),
-    ("klamm-table", &["klamm-model", "klamm-tiering"]),
+    ("klamm-schema", &["klamm-model"]),
+    (
+        "klamm-table",
+        &["klamm-model", "klamm-schema", "klamm-tiering"],
+    ),
     ("klamm-view", &[]),
-    // Decodes with the parsers of the tables, and the schemas of the coordinators.
+    // Decodes the records of clients and of the coordinators.
     (
         "klamm-search",
         &[
             "klamm-coordinator",
             "klamm-model",
-            "klamm-table",
+            "klamm-schema",
             "klamm-view",
         ],
     ),
@@ -225,6 +229,8 @@ const PURE: &[&str] = &[
     "klamm-metadata",
     "klamm-operations",
     "klamm-identity",
+    "klamm-schema",
+    "klamm-search",
     "klamm-view",
 ];
 

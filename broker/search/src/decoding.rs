@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_model::record_batch::Record;
-use klamm_table::{Decoded, FramedValue, RawJson, SchemaId, SchemaKind};
+use klamm_schema::{Decoded, FramedValue, RawJson, SchemaId, SchemaKind};
 use klamm_view::record::Content;
 
 use crate::offsets;

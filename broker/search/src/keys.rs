@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_model::record_batch::{Header, Record};
-use klamm_table::FramedValue;
+use klamm_schema::FramedValue;
 
 use crate::decoding::has_possible_id;
 use crate::registry::{Registry, Schemas};

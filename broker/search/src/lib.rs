@@ -29,7 +29,7 @@ mod text;
 mod sample;
 
 pub use filter::FilterError;
-pub use klamm_table::{RegisteredSchema, SchemaId};
+pub use klamm_schema::{RegisteredSchema, SchemaId};
 pub use matcher::{Matcher, Presentation};
 pub use query::Query;
 pub use registry::Schemas;

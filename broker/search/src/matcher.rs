@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::sync::Arc;
 
 use klamm_model::record_batch::Record;
-use klamm_table::SchemaId;
+use klamm_schema::SchemaId;
 use klamm_view::json::Object;
 use klamm_view::record::{Content, Line};
 

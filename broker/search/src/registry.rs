@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_table::{Decoded, Decoder, FramedValue, RegisteredSchema, SchemaId};
+use klamm_schema::{Decoded, Decoder, FramedValue, RegisteredSchema, SchemaId};
 
 /// A schema registry.
 pub trait Schemas: Send + Sync {

@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 
 use klamm_model::record_batch::Record;
-use klamm_table::RawJson;
+use klamm_schema::RawJson;
 
 use crate::decoding::Decoding;
 

@@ -3,18 +3,18 @@
 use bytes::Bytes;
 use klamm_model::record_batch::{Record, RecordError};
 use klamm_model::{Offset, RecordBatch};
+use klamm_schema::{RegisteredSchema, SchemaId, Value};
 
 use crate::audit::Audit;
 use crate::config::{KeyFormat, TableConfig};
 use crate::fault::{self, Fault};
 use crate::file::TableFile;
 use crate::files::Files;
-use crate::format::{Payload, RegisteredSchema, SchemaId};
+use crate::format::Payload;
 use crate::lineage::Origin;
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::schema::TableSchema;
-use crate::value::Value;
 use crate::{layout, lineage};
 
 /// Builds the files of one plan.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::format::JsonSchema;
+use klamm_schema::JsonSchema;
+
 use crate::prefix::Prefix;
 
 /// The format of a topic's values, as set by `klamm.table.value.format`.

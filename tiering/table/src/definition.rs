@@ -16,8 +16,8 @@ mod view;
 use std::time::Duration;
 
 use klamm_model::{Timestamp, TopicId, TopicName};
+use klamm_schema::Column;
 
-use crate::column::Column;
 use crate::config::{KeyFormat, TableConfig};
 use crate::format::Payload;
 use crate::prefix::Prefix;

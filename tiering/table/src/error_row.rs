@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klamm_model::record_batch::{Header, Record};
 use klamm_model::{Offset, Timestamp};
+use klamm_schema::{SchemaId, Value};
 use parquet::file::reader::SerializedFileReader;
 use parquet::record::reader::RowIter;
 use parquet::record::{Field, Row};
 
 use crate::fault;
-use crate::format::SchemaId;
 use crate::lineage::Origin;
-use crate::value::Value;
 
 /// See the [module](self).
 #[derive(Clone, Debug, PartialEq)]

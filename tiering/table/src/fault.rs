@@ -3,10 +3,7 @@
 
 use bytes::Bytes;
 use klamm_model::record_batch::RecordError;
-
-use crate::column::{Column, ColumnKind};
-use crate::format::SchemaId;
-use crate::value::Value;
+use klamm_schema::{Column, ColumnKind, NotDecoded, Value};
 
 /// The reason why a record is an error. The text appears in the column `error_message`, so changing
 /// it changes the files.
@@ -16,18 +13,8 @@ pub(crate) enum Fault {
     UnreadableBatch(#[from] RecordError),
     #[error("the key is not UTF-8")]
     KeyNotText,
-    #[error("the value is not UTF-8")]
-    ValueNotText,
-    #[error("the value is not JSON: {0}")]
-    NotJson(String),
-    #[error("the value has no id of a schema before it")]
-    NoSchemaId,
-    #[error("the registry has no schema of the id {0}")]
-    UnknownSchema(SchemaId),
-    #[error("the schema cannot be used: {0}")]
-    UnusableSchema(String),
-    #[error("the value is not what its schema says: {0}")]
-    NotDecodable(String),
+    #[error(transparent)]
+    Value(#[from] NotDecoded),
 }
 
 /// The error code for a whole batch.
@@ -39,12 +26,12 @@ impl Fault {
         match self {
             Self::UnreadableBatch(_) => UNREADABLE_BATCH,
             Self::KeyNotText => "key_not_text",
-            Self::ValueNotText => "value_not_text",
-            Self::NotJson(_) => "not_json",
-            Self::NoSchemaId => "no_schema_id",
-            Self::UnknownSchema(_) => "unknown_schema",
-            Self::UnusableSchema(_) => "unusable_schema",
-            Self::NotDecodable(_) => "not_decodable",
+            Self::Value(NotDecoded::ValueNotText) => "value_not_text",
+            Self::Value(NotDecoded::NotJson(_)) => "not_json",
+            Self::Value(NotDecoded::NoSchemaId) => "no_schema_id",
+            Self::Value(NotDecoded::UnknownSchema(_)) => "unknown_schema",
+            Self::Value(NotDecoded::UnusableSchema(_)) => "unusable_schema",
+            Self::Value(NotDecoded::NotDecodable(_)) => "not_decodable",
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::Offset;
+use klamm_schema::{Column, Value};
 use klamm_tiering::ObjectKey;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::metadata::SortingColumn;
@@ -13,12 +14,11 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::ColumnPath;
 
 use crate::checksum;
-use crate::column::{Column, declare};
+use crate::column::declare;
 use crate::config::{TableConfig, ValueFormat};
 use crate::leaf::{Leaf, append_row, leaves_of};
 use crate::lineage::OFFSET_COLUMN;
 use crate::plan_note::PlanNote;
-use crate::value::Value;
 
 /// A finished file, to be written to the archive unless its key exists.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{Offset, Timestamp};
+use klamm_schema::{Column, Value};
 use parquet::file::properties::WriterPropertiesPtr;
 
-use crate::column::Column;
 use crate::config::TableConfig;
 use crate::file::{FileWriter, TableFile, properties};
 use crate::layout::{self, Place};
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::row_folder::FolderFinder;
-use crate::value::Value;
 
 /// Open files by folder.
 pub(crate) struct Files {

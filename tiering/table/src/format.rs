@@ -3,30 +3,16 @@
 //! All formats share the columns of the table, so that rows keep theirs if the format changes. In
 //! plans of older brokers, values that are not split have a column of their own.
 
-mod avro;
-mod decoder;
-mod frame;
-mod json;
-mod json_text;
-mod protobuf;
-mod scalar;
 mod typed;
 
 use klamm_model::record_batch::Record;
-use serde::de::IgnoredAny;
+use klamm_schema::{Column, ColumnKind, Edition, RegisteredSchema, SchemaId, Value, check_json};
 
-use crate::column::{Column, ColumnKind};
 use crate::config::{KeyFormat, ValueFormat};
 use crate::fault::Fault;
 use crate::lineage::FIRST_PAYLOAD_ID;
-use crate::schema::{Edition, TableSchema};
-use crate::value::Value;
-pub use decoder::{Decoded, Decoder, FramedValue, NotDecoded, SchemaKind};
-pub use frame::SchemaId;
-pub(crate) use json::{COLUMN_TYPE, IGNORE_CASE};
-pub use json::{RawJson, RawKind};
+use crate::schema::TableSchema;
 use typed::Typed;
-pub use typed::{InvalidJsonSchema, JsonSchema, RegisteredSchema};
 
 /// The converter for a format.
 pub(crate) enum Payload {
@@ -118,20 +104,10 @@ impl Payload {
             return Err(Fault::KeyNotText);
         }
         match self {
-            Self::Typed(typed) => return typed.decode(record),
+            Self::Typed(typed) => return Ok(typed.decode(record)?),
             Self::Json => record.value.as_deref().map_or(Ok(()), check_json)?,
             Self::Raw => {}
         }
         Ok(vec![record.value.clone().into()])
-    }
-}
-
-/// Checks that a value is JSON. For other texts, the JSON functions of query engines fail or return
-/// null.
-fn check_json(value: &[u8]) -> Result<(), Fault> {
-    let text = std::str::from_utf8(value).map_err(|_| Fault::ValueNotText)?;
-    match serde_json::from_str::<IgnoredAny>(text) {
-        Ok(_) => Ok(()),
-        Err(error) => Err(Fault::NotJson(error.to_string())),
     }
 }

@@ -8,6 +8,7 @@
 //!
 //! Source: parquet-format, "Nested Encoding".
 
+use klamm_schema::{Column, ColumnKind, Value};
 use parquet::basic::Type as PhysicalType;
 use parquet::data_type::{
     BoolType, ByteArray, ByteArrayType, DataType, DoubleType, FixedLenByteArray,
@@ -15,8 +16,7 @@ use parquet::data_type::{
 };
 use parquet::file::writer::SerializedColumnWriter;
 
-use crate::column::{Column, ColumnKind};
-use crate::value::Value;
+use crate::column::stored_as;
 
 /// A plain column: its values with their levels.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ fn add_leaves(column: &Column, mut around: Around, leaves: &mut Vec<Leaf>) {
             }
         }
         plain => leaves.push(Leaf {
-            values: match plain.stored_as().0 {
+            values: match stored_as(plain).0 {
                 PhysicalType::BOOLEAN => Values::Boolean(Vec::new()),
                 PhysicalType::INT32 => Values::Int(Vec::new()),
                 PhysicalType::INT64 => Values::BigInt(Vec::new()),

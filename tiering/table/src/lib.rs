@@ -23,7 +23,7 @@
 //!     builder.finish()
 //! }
 //! ```
-//! [`redrive()`] tries to convert errors again. A [`Decoder`] shows single values as JSON.
+//! [`redrive()`] tries to convert errors again.
 //!
 //! The caller writes each [`TableFile`] under its key unless the key exists. [`SchemaChanged`]
 //! means that typed values need other columns: the group first agrees on them, and a new plan for
@@ -59,7 +59,6 @@ mod redrive;
 mod row_folder;
 mod schema;
 mod shared_prefix;
-mod value;
 
 pub use audit::Audit;
 pub use builder::{SchemaChanged, SchemaWanted, TableBuilder, TableFiles};
@@ -68,14 +67,13 @@ pub use config::{KeyFormat, TableConfig, ValueFormat};
 pub use definition::{Engine, NoFolder, TableDefinition};
 pub use file::TableFile;
 pub use firehose::{FirehoseImport, NotFirehose};
-pub use format::{
-    Decoded, Decoder, FramedValue, InvalidJsonSchema, JsonSchema, NotDecoded, RawJson, RawKind,
-    RegisteredSchema, SchemaId, SchemaKind,
+pub use klamm_schema::{
+    Edition, InvalidJsonSchema, JsonSchema, RegisteredSchema, RowRules, SchemaId,
 };
 pub use layout::{TableFileName, day_of, hour_of};
 pub use plan::{AbortedProducer, TablePlan};
 pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};
 pub use redrive::{NotRedriven, Redriven, offsets_of, redrive};
-pub use schema::{Edition, InvalidTableSchema, RowRules, TableSchema};
+pub use schema::{InvalidTableSchema, TableSchema};
 pub use shared_prefix::{FileOwner, OwnPlaces};

@@ -1,15 +1,11 @@
 //! The lineage columns, which every table has. They say where a row comes from.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 use klamm_model::record_batch::{BatchHeader, Header, Record, TimestampType};
 use klamm_model::{PartitionIndex, Timestamp};
+use klamm_schema::{Column, ColumnKind, SHOWN_MICROS, SchemaId, Value};
 
-use crate::column::{Column, ColumnKind};
 use crate::config::KeyFormat;
-use crate::format::SchemaId;
-use crate::value::Value;
 
 /// The index of the column `kafka_offset`, by which rows are sorted.
 pub(crate) const OFFSET_COLUMN: i32 = 1;
@@ -93,10 +89,6 @@ fn header(header: &Header) -> Value {
     let name = Bytes::copy_from_slice(header.key.as_bytes());
     Value::Struct(vec![Value::Bytes(name), header.value.clone().into()])
 }
-
-/// The years 1 to 9999, in microseconds since 1970-01-01 UTC. Programs that display tables fail for
-/// other years.
-pub(crate) const SHOWN_MICROS: Range<i64> = -62_135_596_800_000_000..253_402_300_800_000_000;
 
 /// The record's own time, even if it is implausible. Null if the record has none or one outside the
 /// years 1 to 9999, because such a value would make a whole query result unreadable.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::Offset;
+use klamm_schema::{RegisteredSchema, SchemaId, Value};
 
 use crate::audit::Audit;
 use crate::builder::SchemaChanged;
@@ -22,7 +23,7 @@ use crate::error_row::{self, ErrorRow};
 use crate::fault;
 use crate::file::{FileWriter, TableFile, properties};
 use crate::files::Files;
-use crate::format::{Payload, RegisteredSchema, SchemaId};
+use crate::format::Payload;
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::{layout, lineage};
@@ -144,7 +145,7 @@ fn rest(plan: &TablePlan, config: &TableConfig) -> FileWriter {
     FileWriter::new(columns.into(), properties, plan.range.base())
 }
 
-fn lineage(plan: &TablePlan, payload: &Payload, error: &ErrorRow) -> Vec<crate::value::Value> {
+fn lineage(plan: &TablePlan, payload: &Payload, error: &ErrorRow) -> Vec<Value> {
     let known = payload.schema_id(&error.record);
     let schema_id = known.or(error.schema_id);
     lineage::values(plan.partition, error.origin, &error.record, schema_id).into()

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::Timestamp;
+use klamm_schema::{Edition, RowRules};
 
 use crate::config::TableConfig;
 use crate::plan::TablePlan;
 use crate::prefix::{FolderValue, Prefix, random_string};
-use crate::schema::{Edition, RowRules};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
 

@@ -9,13 +9,12 @@
 
 mod fit;
 mod json;
-mod rules;
 
-use crate::column::{Column, ColumnKind};
+use klamm_schema::{Column, ColumnKind, Edition, RowRules};
+
 use crate::config::KeyFormat;
 use crate::lineage::{self, FIRST_PAYLOAD_ID};
 pub(crate) use fit::Fit;
-pub use rules::{Edition, RowRules};
 
 /// The payload columns of a table, in a version that the partition's group has agreed on.
 #[derive(Clone, Debug, PartialEq, Eq)]

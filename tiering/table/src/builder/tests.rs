@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use klamm_model::record_batch::{BatchBuilder, Compression, Header};
 use klamm_model::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId};
 use klamm_model::{Timestamp, TopicId, TopicName};
+use klamm_schema::{Edition, RowRules};
 use klamm_tiering::ObjectName;
 use proptest::prelude::*;
 
@@ -13,7 +14,6 @@ use crate::layout::TableFileName;
 use crate::plan::AbortedProducer;
 use crate::prefix::Prefix;
 use crate::read_back::{RowRead, read_rows};
-use crate::schema::{Edition, RowRules};
 
 /// 2026-12-18T23:30:00Z.
 const AT: Timestamp = Timestamp(1_797_636_600_000);

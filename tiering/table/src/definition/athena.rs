@@ -1,8 +1,9 @@
 //! The definition for Amazon Athena, and Hive's type names, which Glue uses too.
 
+use klamm_schema::{Column, ColumnKind};
+
 use super::place::Place;
 use super::{TableDefinition, view};
-use crate::column::{Column, ColumnKind};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
     view::over_places(table, |name, place| create(table, name, place))

@@ -1,10 +1,10 @@
 //! The definition for Glue, in the JSON that its API and CloudFormation accept.
 
+use klamm_schema::Column;
 use serde_json::{Map, Value, json};
 
 use super::TableDefinition;
 use super::athena::{hive_type, properties};
-use crate::column::Column;
 
 /// The input of `CreateTable` and `UpdateTable`, without the database.
 pub(super) fn request(table: &TableDefinition) -> String {

@@ -2,9 +2,9 @@
 //! existing files are not moved.
 
 use klamm_model::{Timestamp, TopicId};
+use klamm_schema::Column;
 
 use super::projection::Projection;
-use crate::column::Column;
 use crate::prefix::{Folder, FolderNames, KeyKind, Keys, Prefix};
 
 /// See the [module](self).

@@ -1,9 +1,10 @@
 //! Trino's Hive connector.
 
+use klamm_schema::{Column, ColumnKind};
+
 use super::place::Place;
 use super::projection::{Projection, unit_of};
 use super::{TableDefinition, text, view};
-use crate::column::{Column, ColumnKind};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
     view::over_places(table, |name, place| create(table, name, place))

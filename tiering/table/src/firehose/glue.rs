@@ -1,12 +1,13 @@
 //! Converts the columns of a Glue table into a JSON Schema, so that rows have the same columns as
 //! with Firehose.
 
+use klamm_schema::{COLUMN_TYPE, Edition, IGNORE_CASE, JsonSchema, RowRules};
 use serde_json::{Map, Value, json};
 
 use crate::config::ValueFormat;
 use crate::definition::hive_type;
-use crate::format::{COLUMN_TYPE, IGNORE_CASE, JsonSchema, Payload};
-use crate::schema::{Edition, RowRules, TableSchema};
+use crate::format::Payload;
+use crate::schema::TableSchema;
 
 /// The columns of a table.
 pub(super) struct Columns {

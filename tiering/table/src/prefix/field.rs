@@ -3,10 +3,8 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
+use klamm_schema::{Edition, RawJson, RawKind, RowRules};
 use serde_json::Value;
-
-use crate::format::{RawJson, RawKind};
-use crate::schema::{Edition, RowRules};
 
 /// The maximum length of a field's text in bytes. Longer text is treated like an absent field.
 pub(super) const BYTES_MAX: usize = 128;

@@ -1,8 +1,9 @@
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
+use klamm_schema::{Edition, RowRules};
 use klamm_tiering::ObjectName;
 
 use super::*;
-use crate::schema::{Edition, RowRules, TableSchema};
+use crate::schema::TableSchema;
 
 /// 2026-12-08T05:30:00Z.
 const TIME: Timestamp = Timestamp(1_796_707_800_000);

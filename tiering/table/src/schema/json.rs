@@ -8,10 +8,10 @@
 
 use std::fmt;
 
+use klamm_schema::{Column, ColumnKind, RowRules};
 use serde_json::{Value, json};
 
-use super::{InvalidTableSchema, RowRules, TableSchema};
-use crate::column::{Column, ColumnKind};
+use super::{InvalidTableSchema, TableSchema};
 
 /// Kinds without nested columns.
 const PLAIN: &[(&str, ColumnKind)] = &[

@@ -1,5 +1,6 @@
+use klamm_schema::Value;
+
 use super::*;
-use crate::value::Value;
 
 fn field(name: &str, kind: ColumnKind) -> Column {
     Column::new(0, name, kind)

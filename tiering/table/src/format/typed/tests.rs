@@ -1,8 +1,10 @@
 use klamm_model::{Offset, Timestamp};
+use klamm_schema::{Edition, JsonSchema, RowRules};
 use proptest::prelude::*;
 
 use super::*;
-use crate::schema::Edition;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 
 fn record(value: impl Into<Bytes>) -> Record {
     Record {

@@ -1,10 +1,10 @@
 //! The rules for converting values into rows.
 //!
-//! They are part of a [`TableSchema`](super::TableSchema), whose version is named by each plan.
+//! They are part of the columns of a table, whose version is named by each plan.
 //! Brokers of different versions therefore make the same rows for the same plan, even after a
 //! setting has changed.
 
-/// See the [module](self).
+/// The rules by which the values of one plan become rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RowRules {
     /// The rules for plans that a broker below level 6 of `klamm.version` may have to carry out.
@@ -43,14 +43,15 @@ impl RowRules {
     ];
 
     /// The name in schemas. The original rules have none.
-    pub(super) fn name(self) -> Option<&'static str> {
+    pub fn name(self) -> Option<&'static str> {
         let mut named = Self::NAMED.into_iter();
         named
             .find(|(rules, _)| *rules == self)
             .map(|(_, name)| name)
     }
 
-    pub(super) fn named(name: &str) -> Option<Self> {
+    /// The rules with this name.
+    pub fn named(name: &str) -> Option<Self> {
         let mut named = Self::NAMED.into_iter();
         named
             .find(|(_, known)| *known == name)
@@ -58,7 +59,7 @@ impl RowRules {
     }
 
     /// The edition. The original rules are older than all editions.
-    pub(super) fn edition(self) -> Option<Edition> {
+    pub fn edition(self) -> Option<Edition> {
         match self {
             Self::Original => None,
             Self::Strict(edition) | Self::Lenient(edition) => Some(edition),
@@ -66,13 +67,13 @@ impl RowRules {
     }
 
     /// Whether the rules are those of this edition or a later one.
-    pub(crate) fn include(self, edition: Edition) -> bool {
+    pub fn include(self, edition: Edition) -> bool {
         self.edition() >= Some(edition)
     }
 
     /// Whether columns of 32-bit floating-point numbers keep their type. Trino 481 cannot read such
     /// files as `double`.
-    pub(super) fn keeps_float_columns(self) -> bool {
+    pub fn keeps_float_columns(self) -> bool {
         self != Self::Original
     }
 }

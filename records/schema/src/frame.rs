@@ -12,8 +12,8 @@ use std::fmt;
 use bytes::{Buf, Bytes};
 use klamm_model::record_batch::Record;
 
-use super::protobuf::take_varint;
-use crate::schema::RowRules;
+use crate::protobuf::take_varint;
+use crate::rules::RowRules;
 
 /// The id of a schema in its registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -45,19 +45,20 @@ impl fmt::Display for SchemaId {
 
 /// The schema id of a record, with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Frame {
-    pub(super) id: SchemaId,
+pub struct Frame {
+    /// The id.
+    pub id: SchemaId,
     /// The bytes after the id.
-    pub(super) rest: Bytes,
+    pub(crate) rest: Bytes,
     /// The value, if the id is in a header. `None` if the value is in `rest`.
-    pub(super) value: Option<Bytes>,
+    pub(crate) value: Option<Bytes>,
 }
 
 const HEADER: &str = "__value_schema_id";
 
 impl Frame {
     /// Parses the schema id of a record. Returns `None` if it has none.
-    pub(super) fn of(record: &Record, rules: RowRules) -> Option<Self> {
+    pub fn of(record: &Record, rules: RowRules) -> Option<Self> {
         let value = record.value.as_ref()?;
         if rules == RowRules::Original {
             return Self::before(value).filter(|frame| matches!(frame.id, SchemaId::Number(_)));
@@ -74,6 +75,12 @@ impl Frame {
         }
     }
 
+    /// The value itself, once [`ParsedSchema::take_path`](crate::ParsedSchema::take_path) has
+    /// removed what precedes it.
+    pub fn into_value(self) -> Bytes {
+        self.value.unwrap_or(self.rest)
+    }
+
     fn before(value: &Bytes) -> Option<Self> {
         let mut rest = value.clone();
         let id = match rest.try_get_u8().ok()? {
@@ -88,7 +95,7 @@ impl Frame {
 
 /// Parses the position of a message in its Protobuf file: the number of places, followed by each
 /// place. A single zero stands for the first message.
-pub(super) fn take_path(rest: &mut Bytes) -> Option<Vec<usize>> {
+pub(crate) fn take_path(rest: &mut Bytes) -> Option<Vec<usize>> {
     /// The maximum depth of nested messages.
     const PLACES_MAX: usize = 32;
     let mut take = || {
@@ -111,7 +118,7 @@ mod tests {
     use klamm_model::{Offset, Timestamp};
 
     use super::*;
-    use crate::schema::Edition;
+    use crate::rules::Edition;
 
     const GUID: u128 = 0x8979_1762_2336_186f_9674_299b_90a8_02e2;
 

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::{AvroType, TimestampUnit, real_branches};
-use crate::format::json_text::JsonText;
-use crate::format::scalar;
+use crate::json_text::JsonText;
+use crate::scalar;
 use crate::value::{VALUES_MAX, Value};
 
 /// Decodes one value, which must take up all the bytes.

@@ -22,23 +22,23 @@ const BYTES_MAX: usize = 64 << 20;
 
 /// JSON that is being written. Commas are added where they are needed.
 #[derive(Debug, Default)]
-pub(super) struct JsonText(Vec<u8>);
+pub(crate) struct JsonText(Vec<u8>);
 
 type Written = Result<(), String>;
 
 impl JsonText {
-    pub(super) fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         String::from_utf8(self.0).expect("only text was written")
     }
 
-    pub(super) fn array(&mut self, elements: impl FnOnce(&mut Self) -> Written) -> Written {
+    pub(crate) fn array(&mut self, elements: impl FnOnce(&mut Self) -> Written) -> Written {
         self.token("[")?;
         elements(self)?;
         self.0.push(b']');
         Ok(())
     }
 
-    pub(super) fn object(&mut self, fields: impl FnOnce(&mut Self) -> Written) -> Written {
+    pub(crate) fn object(&mut self, fields: impl FnOnce(&mut Self) -> Written) -> Written {
         self.token("{")?;
         fields(self)?;
         self.0.push(b'}');
@@ -46,13 +46,13 @@ impl JsonText {
     }
 
     /// Writes the name of the field whose value follows.
-    pub(super) fn name(&mut self, name: &[u8]) -> Written {
+    pub(crate) fn name(&mut self, name: &[u8]) -> Written {
         self.string(name)?;
         self.0.push(b':');
         Ok(())
     }
 
-    pub(super) fn value(&mut self, value: &Value, kind: &ColumnKind) -> Written {
+    pub(crate) fn value(&mut self, value: &Value, kind: &ColumnKind) -> Written {
         match (value, kind) {
             (Value::Null, _) => self.token("null"),
             (Value::Boolean(value), _) => self.token(&value.to_string()),

@@ -7,7 +7,7 @@ use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use super::number::{integer, is_number, scaled};
 use super::raw::{RawJson, RawKind};
 use crate::column::ColumnKind;
-use crate::format::scalar;
+use crate::scalar;
 use crate::value::Value;
 
 /// Parses the name of a column type, as in Hive. Returns `None` for types that JSON already has, and

@@ -1,9 +1,14 @@
 //! Converts scalar values and checks that columns can hold them.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
-use crate::lineage::SHOWN_MICROS;
 use crate::value::Value;
+
+/// The years 1 to 9999, in microseconds since 1970-01-01 UTC. Programs that display tables fail for
+/// other years.
+pub const SHOWN_MICROS: Range<i64> = -62_135_596_800_000_000..253_402_300_800_000_000;
 
 pub(crate) fn text(bytes: Bytes) -> Result<Value, String> {
     match std::str::from_utf8(&bytes) {

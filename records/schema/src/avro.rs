@@ -9,8 +9,8 @@ mod parse;
 
 use bytes::Bytes;
 
-use super::json_text::JsonText;
 use crate::column::{Column, ColumnKind};
+use crate::json_text::JsonText;
 use crate::value::Value;
 
 /// A type, with all names resolved.
@@ -79,7 +79,7 @@ impl AvroType {
     }
 
     /// Decodes all of `bytes` and writes them as JSON. A union is written as its chosen branch.
-    pub(super) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
+    pub(crate) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
         decode::write_json(self, bytes, out)
     }
 

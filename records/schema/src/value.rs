@@ -8,14 +8,18 @@ pub(crate) const VALUES_MAX: usize = 1_000_000;
 
 /// A value of its column's kind.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
+    /// No value.
     Null,
+    /// The value of a `Boolean` column.
     Boolean(bool),
     /// The value of a `TinyInt`, `Int` or `Date` column.
     Int(i32),
     /// The value of a `BigInt` or `Timestamp` column.
     BigInt(i64),
+    /// The value of a `Float` column.
     Float(f32),
+    /// The value of a `Double` column.
     Double(f64),
     /// All digits as one whole number, without the decimal point.
     Decimal(i128),
@@ -29,7 +33,7 @@ pub(crate) enum Value {
 
 impl Value {
     /// Number of values, including nested ones.
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         match self {
             Self::List(values) | Self::Struct(values) => {
                 1 + values.iter().map(Self::count).sum::<usize>()

@@ -1,5 +1,5 @@
 use super::*;
-use crate::schema::Edition;
+use crate::rules::Edition;
 
 const SCHEMA: &str = r##"{"type": "object", "properties": {
     "id": {"type": "integer"},

@@ -5,7 +5,7 @@
 use serde_json::Value as Json;
 
 use super::{COLUMN_TYPE, IGNORE_CASE, JsonType, column_value};
-use crate::schema::{Edition, RowRules};
+use crate::rules::{Edition, RowRules};
 
 /// The maximum depth of nested types and the maximum number of types. Anything beyond becomes text.
 const DEPTH_MAX: usize = 16;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::wire::{Wire, take_array, take_field, take_varint};
 use super::{Field, Kind, Message};
-use crate::format::scalar;
+use crate::scalar;
 use crate::value::{VALUES_MAX, Value};
 
 /// Decodes a message whose lists and maps have at most `elements_max` elements in all.

@@ -9,15 +9,16 @@ use bytes::Bytes;
 use klamm_model::record_batch::Record;
 use serde_json::Value as Json;
 
-use super::avro::AvroType;
-use super::frame::{Frame, SchemaId, take_path};
-use super::json_text::JsonText;
-use super::protobuf::{Files, Message};
-use super::{RegisteredSchema, check_json};
+use crate::avro::AvroType;
 use crate::column::ColumnKind;
-use crate::fault::Fault;
-use crate::schema::{Edition, RowRules};
+use crate::error::NotDecoded;
+use crate::frame::{Frame, SchemaId, take_path};
+use crate::json::check_json;
+use crate::json_text::JsonText;
+use crate::protobuf::{Files, Message};
+use crate::rules::{Edition, RowRules};
 use crate::value::Value;
+use crate::value_type::RegisteredSchema;
 
 /// Nothing that is decoded here is stored, so the newest rules apply.
 const RULES: RowRules = RowRules::Lenient(Edition::Level7);
@@ -80,15 +81,10 @@ pub struct Decoded {
     pub json: String,
 }
 
-/// The reason why a schema cannot be used, or why a value does not fit it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(transparent)]
-pub struct NotDecoded(#[from] Fault);
-
 impl Decoder {
     /// Parses a schema of any kind.
     pub fn new(schema: &RegisteredSchema) -> Result<Self, NotDecoded> {
-        Ok(Self(parse(schema).map_err(Fault::UnusableSchema)?))
+        parse(schema).map(Self).map_err(NotDecoded::UnusableSchema)
     }
 
     /// Decodes a value that names this decoder's schema.
@@ -96,7 +92,7 @@ impl Decoder {
         let Frame {
             mut rest, value, ..
         } = value.0;
-        Ok(match &mut self.0 {
+        match &mut self.0 {
             Parsed::Avro(schema) => avro(schema, value.unwrap_or(rest)),
             Parsed::AvroOrJson(schema) => {
                 let bytes = value.unwrap_or(rest);
@@ -104,7 +100,7 @@ impl Decoder {
             }
             Parsed::Json => json(&value.unwrap_or(rest)),
             Parsed::Protobuf(files, messages) => {
-                let path = take_path(&mut rest).ok_or(Fault::NoSchemaId)?;
+                let path = take_path(&mut rest).ok_or(NotDecoded::NoSchemaId)?;
                 if messages.len() >= MESSAGES_MAX && !messages.contains_key(&path) {
                     messages.pop_last();
                 }
@@ -113,10 +109,10 @@ impl Decoder {
                     Ok(message) => written(SchemaKind::Protobuf, |out| {
                         message.write_json(value.unwrap_or(rest), out)
                     }),
-                    Err(why) => Err(Fault::UnusableSchema(why.clone())),
+                    Err(why) => Err(NotDecoded::UnusableSchema(why.clone())),
                 }
             }
-        }?)
+        }
     }
 }
 
@@ -143,7 +139,7 @@ fn parse(schema: &RegisteredSchema) -> Result<Parsed, String> {
     })
 }
 
-fn avro(schema: &AvroType, bytes: Bytes) -> Result<Decoded, Fault> {
+fn avro(schema: &AvroType, bytes: Bytes) -> Result<Decoded, NotDecoded> {
     written(SchemaKind::Avro, |out| match schema {
         // For the type `bytes`, Java clients write the bytes alone, without their length.
         AvroType::Bytes => out.value(&Value::Bytes(bytes), &ColumnKind::Binary),
@@ -151,7 +147,7 @@ fn avro(schema: &AvroType, bytes: Bytes) -> Result<Decoded, Fault> {
     })
 }
 
-fn json(bytes: &[u8]) -> Result<Decoded, Fault> {
+fn json(bytes: &[u8]) -> Result<Decoded, NotDecoded> {
     check_json(bytes)?;
     Ok(Decoded {
         kind: SchemaKind::Json,
@@ -162,9 +158,9 @@ fn json(bytes: &[u8]) -> Result<Decoded, Fault> {
 fn written(
     kind: SchemaKind,
     write: impl FnOnce(&mut JsonText) -> Result<(), String>,
-) -> Result<Decoded, Fault> {
+) -> Result<Decoded, NotDecoded> {
     let mut out = JsonText::default();
-    write(&mut out).map_err(Fault::NotDecodable)?;
+    write(&mut out).map_err(NotDecoded::NotDecodable)?;
     let json = out.finish();
     Ok(Decoded { kind, json })
 }

@@ -18,10 +18,12 @@ mod raw;
 mod read;
 
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde_json::Value as Json;
 
 use crate::column::{Column, ColumnKind};
-use crate::schema::RowRules;
+use crate::error::NotDecoded;
+use crate::rules::RowRules;
 use crate::value::Value;
 pub use raw::{RawJson, RawKind};
 use read::SchemaReader;
@@ -54,9 +56,9 @@ pub(crate) enum JsonType {
 const REST: &str = "_rest";
 
 /// The keyword for the type of a column.
-pub(crate) const COLUMN_TYPE: &str = "x-klamm-type";
+pub const COLUMN_TYPE: &str = "x-klamm-type";
 /// The keyword that lets names match regardless of case.
-pub(crate) const IGNORE_CASE: &str = "x-klamm-ignore-case";
+pub const IGNORE_CASE: &str = "x-klamm-ignore-case";
 
 /// Parses a JSON Schema of any draft.
 pub(crate) fn parse_schema(schema: &str) -> Result<Json, String> {
@@ -145,6 +147,16 @@ impl JsonType {
             Self::Column(ColumnKind::Timestamp) => "timestamp",
             Self::Column(_) => "decimal",
         }
+    }
+}
+
+/// Checks that a value is JSON. For other texts, the JSON functions of query engines fail or return
+/// null.
+pub fn check_json(value: &[u8]) -> Result<(), NotDecoded> {
+    let text = std::str::from_utf8(value).map_err(|_| NotDecoded::ValueNotText)?;
+    match serde_json::from_str::<IgnoredAny>(text) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(NotDecoded::NotJson(error.to_string())),
     }
 }
 

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::json_text::JsonText;
 use crate::column::{Column, ColumnKind};
+use crate::json_text::JsonText;
 use crate::value::{VALUES_MAX, Value};
 pub(crate) use describe::Files;
 pub(crate) use wire::take_varint;
@@ -87,7 +87,7 @@ impl Message {
     }
 
     /// Decodes a message and writes it as an object.
-    pub(super) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
+    pub(crate) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
         let value = decode::decode(self, bytes, VALUES_MAX)?;
         out.value(&value, &ColumnKind::Struct(self.columns()))
     }

@@ -1,0 +1,27 @@
+//! Reasons why a value cannot be decoded.
+
+use crate::frame::SchemaId;
+
+/// The reason why a schema cannot be used, or why a value does not fit it. Tables store the text,
+/// so changing it changes their files.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotDecoded {
+    /// The value has to be text.
+    #[error("the value is not UTF-8")]
+    ValueNotText,
+    /// The value has to be JSON.
+    #[error("the value is not JSON: {0}")]
+    NotJson(String),
+    /// The record does not name a schema.
+    #[error("the value has no id of a schema before it")]
+    NoSchemaId,
+    /// The registry does not know the id.
+    #[error("the registry has no schema of the id {0}")]
+    UnknownSchema(SchemaId),
+    /// The schema is invalid or too large.
+    #[error("the schema cannot be used: {0}")]
+    UnusableSchema(String),
+    /// The value does not match its schema.
+    #[error("the value is not what its schema says: {0}")]
+    NotDecodable(String),
+}

@@ -63,7 +63,7 @@ impl Registry {
             let decoder = Decoder::new(&schema).map_err(|error| error.to_string());
             self.decoders.insert(id, decoder);
         }
-        match self.decoders.get_mut(&id).expect("it was inserted") {
+        match self.decoders.get(&id).expect("it was inserted") {
             Ok(decoder) => decoder.decode(value).map_err(|error| error.to_string()),
             Err(problem) => Err(problem.clone()),
         }

@@ -9,9 +9,15 @@ mod parse;
 
 use bytes::Bytes;
 
-use crate::column::{Column, ColumnKind};
+use crate::column::{Column, ColumnKind, Source};
+use crate::earlier::EarlierColumns;
 use crate::json_text::JsonText;
+use crate::rules::{Edition, RowRules};
+use crate::scalar::TimeRange;
 use crate::value::Value;
+
+/// The maximum number of digits that query engines support.
+const DIGITS_MAX: u8 = 38;
 
 /// A type, with all names resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,9 +40,18 @@ pub(crate) enum AvroType {
         scale: u8,
         size: Option<usize>,
     },
+    /// A decimal that may have more digits than any column. It becomes text.
+    WideDecimal {
+        precision: u64,
+        scale: i32,
+        size: Option<usize>,
+    },
+    /// A decimal whose scale is part of each value. It becomes text.
+    BigDecimal,
     Date,
     /// A time of day in milliseconds, stored in 32 bits. It becomes microseconds.
     TimeMillis,
+    TimeMicros,
     /// Time since 1970-01-01 in UTC. Local timestamps, whose zone is unknown, are treated in the
     /// same way for lack of a better type.
     Timestamp(TimestampUnit),
@@ -44,7 +59,7 @@ pub(crate) enum AvroType {
     Map(Box<AvroType>),
     /// Names and types of the fields.
     Record(Vec<(String, AvroType)>),
-    /// The names and types of the branches.
+    /// The full names and the types of the branches.
     Union(Vec<(String, AvroType)>),
 }
 
@@ -58,27 +73,82 @@ pub(crate) enum TimestampUnit {
 impl AvroType {
     /// Parses a schema that may use names from `references`. Each of these may use only names from
     /// earlier ones.
-    pub(crate) fn parse(schema: &str, references: &[String]) -> Result<Self, String> {
+    pub(crate) fn parse(schema: &str, references: &[&str]) -> Result<Self, String> {
         parse::parse(schema, references)
+    }
+
+    /// The type as a table with these rules and columns stores it.
+    pub(crate) fn for_table(&self, rules: RowRules, columns: &EarlierColumns<'_>) -> Self {
+        let mut stored = self.clone();
+        match self {
+            Self::Record(_) => stored.fit_decimals(rules, columns),
+            _ => stored.fit_decimals(rules, &columns.root()),
+        }
+        stored
+    }
+
+    /// Chooses how to store the decimals that fit no column.
+    fn fit_decimals(&mut self, rules: RowRules, columns: &EarlierColumns<'_>) {
+        /// The precision that Kafka Connect declares if it does not know the real one.
+        const UNKNOWN_PRECISION: u64 = 64;
+        /// Leaves 20 digits before the decimal point.
+        const SCALE_MAX: i32 = 18;
+        let stays_binary = !rules.include(Edition::Level11) || columns.is_binary();
+        match self {
+            Self::WideDecimal { size, .. } if stays_binary => {
+                *self = size.map_or(Self::Bytes, Self::Fixed);
+            }
+            Self::BigDecimal if stays_binary => *self = Self::Bytes,
+            Self::WideDecimal {
+                precision: UNKNOWN_PRECISION,
+                scale: scale @ ..=SCALE_MAX,
+                size,
+            } => {
+                *self = Self::Decimal {
+                    precision: DIGITS_MAX,
+                    scale: *scale as u8,
+                    size: *size,
+                };
+            }
+            Self::Array(element) => element.fit_decimals(rules, &columns.elements()),
+            Self::Map(value) => value.fit_decimals(rules, &columns.values()),
+            Self::Record(fields) => {
+                for (name, field) in fields {
+                    field.fit_decimals(rules, &columns.field(name));
+                }
+            }
+            Self::Union(branches) if real_branches(branches).len() < 2 => {
+                for (_, branch) in branches {
+                    branch.fit_decimals(rules, columns);
+                }
+            }
+            Self::Union(branches) => {
+                for (name, branch) in branches {
+                    let source = Source::Field(name.clone());
+                    branch.fit_decimals(rules, &columns.find(short_name(name), &source));
+                }
+            }
+            _ => {}
+        }
     }
 
     /// The columns for values: the fields of a record, or `value` for any other type.
     pub(crate) fn columns(&self) -> Vec<Column> {
         match self.kind() {
             ColumnKind::Struct(fields) if matches!(self, Self::Record(_)) => fields,
-            kind => vec![Column::new(0, "value", kind)],
+            kind => vec![Column::of_root(kind)],
         }
     }
 
     /// Decodes all of `bytes` into the values of [`columns`](Self::columns).
-    pub(crate) fn decode(&self, bytes: Bytes) -> Result<Value, String> {
-        match decode::decode(self, bytes)? {
+    pub(crate) fn decode(&self, bytes: Bytes, times: &mut TimeRange) -> Result<Value, String> {
+        match decode::decode(self, bytes, times)? {
             value @ Value::Struct(_) if matches!(self, Self::Record(_)) => Ok(value),
             value => Ok(Value::Struct(vec![value])),
         }
     }
 
-    /// Decodes all of `bytes` and writes them as JSON. A union is written as its chosen branch.
+    /// Decodes all of `bytes` and writes them as JSON.
     pub(crate) fn write_json(&self, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
         decode::write_json(self, bytes, out)
     }
@@ -87,11 +157,12 @@ impl AvroType {
         match self {
             Self::Null | Self::Boolean => ColumnKind::Boolean,
             Self::Int => ColumnKind::Int,
-            Self::Long | Self::TimeMillis => ColumnKind::BigInt,
+            Self::Long | Self::TimeMillis | Self::TimeMicros => ColumnKind::BigInt,
             Self::Float => ColumnKind::Float,
             Self::Double => ColumnKind::Double,
             Self::Bytes | Self::Fixed(_) => ColumnKind::Binary,
             Self::Text | Self::Uuid | Self::Enum(_) => ColumnKind::Text,
+            Self::WideDecimal { .. } | Self::BigDecimal => ColumnKind::Text,
             Self::Decimal {
                 precision, scale, ..
             } => ColumnKind::Decimal {
@@ -107,20 +178,26 @@ impl AvroType {
             // Parquet has no structs without fields, so the column only says whether the record is
             // present.
             Self::Record(fields) if fields.is_empty() => ColumnKind::Boolean,
-            Self::Record(fields) => struct_of(fields),
+            Self::Record(fields) => {
+                let column = |(name, field): &(String, Self)| Column::new(0, name, field.kind());
+                ColumnKind::Struct(fields.iter().map(column).collect())
+            }
             Self::Union(branches) => match &real_branches(branches)[..] {
                 [] => ColumnKind::Boolean,
                 [(_, only)] => only.kind(),
-                several => struct_of(several.iter().copied()),
+                several => ColumnKind::Struct(several.iter().map(|it| branch_column(it)).collect()),
             },
         }
     }
 }
 
-fn struct_of<'a>(fields: impl IntoIterator<Item = &'a (String, AvroType)>) -> ColumnKind {
-    let fields = fields.into_iter();
-    let columns = fields.map(|(name, field)| Column::new(0, name, field.kind()));
-    ColumnKind::Struct(columns.collect())
+fn branch_column((name, branch): &(String, AvroType)) -> Column {
+    Column::new(0, short_name(name), branch.kind()).holding(Source::Field(name.clone()))
+}
+
+/// The name of a type without its namespace.
+fn short_name(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(_, name)| name)
 }
 
 /// All branches of a union except null. Every column is nullable, so null needs no branch.

@@ -4,6 +4,9 @@
 //! nanoseconds. Each column has an id that stays the same when files with several schemas are part
 //! of one table.
 
+/// The name of the column for values that are not split.
+pub(crate) const WHOLE_VALUE: &str = "value";
+
 /// A column, or a field inside a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
@@ -15,6 +18,24 @@ pub struct Column {
     pub kind: ColumnKind,
     /// Whether the column may be null.
     pub is_nullable: bool,
+    /// The part of the values that the column holds.
+    pub source: Source,
+}
+
+/// The part of a record's value that a column holds. A column keeps it for good.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// In a table: not recorded, because earlier rules created the column. In the columns of a
+    /// [`ValueType`](crate::ValueType): the field with the column's name.
+    Unknown,
+    /// The field with exactly this name.
+    Field(String),
+    /// The fields of a JSON object that have no column.
+    Rest,
+    /// The value of a schema that has no fields.
+    Root,
+    /// The value in a format without schemas.
+    Unparsed,
 }
 
 /// The type of a column.
@@ -63,7 +84,19 @@ impl Column {
             name: name.to_owned(),
             kind,
             is_nullable: true,
+            source: Source::Unknown,
         }
+    }
+
+    /// Sets the part of the values that the column holds.
+    #[must_use]
+    pub fn holding(self, source: Source) -> Self {
+        Self { source, ..self }
+    }
+
+    /// The only column for the values of a schema without fields.
+    pub(crate) fn of_root(kind: ColumnKind) -> Self {
+        Self::new(0, WHOLE_VALUE, kind).holding(Source::Root)
     }
 
     /// Makes the column non-nullable.

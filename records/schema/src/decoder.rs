@@ -3,8 +3,6 @@
 //! A topic need not say which kind of schema its values have, so the kind is detected from the text
 //! of the schema.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use klamm_model::record_batch::Record;
 use serde_json::Value as Json;
@@ -15,13 +13,13 @@ use crate::error::NotDecoded;
 use crate::frame::{Frame, SchemaId, take_path};
 use crate::json::check_json;
 use crate::json_text::JsonText;
-use crate::protobuf::{Files, Message};
+use crate::protobuf::ProtobufSchema;
 use crate::rules::{Edition, RowRules};
 use crate::value::Value;
 use crate::value_type::RegisteredSchema;
 
 /// Nothing that is decoded here is stored, so the newest rules apply.
-const RULES: RowRules = RowRules::Lenient(Edition::Level7);
+const RULES: RowRules = RowRules::Lenient(Edition::Level11);
 
 /// A value that names a schema, in its first bytes or in a header.
 #[derive(Clone, Debug)]
@@ -54,12 +52,8 @@ enum Parsed {
     /// A text such as `{"type": "string"}`, which is valid in both languages.
     AvroOrJson(AvroType),
     Json,
-    /// The files, and the messages that were resolved, by their position.
-    Protobuf(Files, BTreeMap<Vec<usize>, Result<Message, String>>),
+    Protobuf(ProtobufSchema),
 }
-
-/// The resolved messages that a decoder keeps. Each can have thousands of fields.
-const MESSAGES_MAX: usize = 16;
 
 /// The language of a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,29 +82,23 @@ impl Decoder {
     }
 
     /// Decodes a value that names this decoder's schema.
-    pub fn decode(&mut self, value: FramedValue) -> Result<Decoded, NotDecoded> {
+    pub fn decode(&self, value: FramedValue) -> Result<Decoded, NotDecoded> {
         let Frame {
             mut rest, value, ..
         } = value.0;
-        match &mut self.0 {
+        match &self.0 {
             Parsed::Avro(schema) => avro(schema, value.unwrap_or(rest)),
             Parsed::AvroOrJson(schema) => {
                 let bytes = value.unwrap_or(rest);
                 avro(schema, bytes.clone()).or_else(|fault| json(&bytes).map_err(|_| fault))
             }
             Parsed::Json => json(&value.unwrap_or(rest)),
-            Parsed::Protobuf(files, messages) => {
+            Parsed::Protobuf(schema) => {
                 let path = take_path(&mut rest).ok_or(NotDecoded::NoSchemaId)?;
-                if messages.len() >= MESSAGES_MAX && !messages.contains_key(&path) {
-                    messages.pop_last();
-                }
-                let message = messages.entry(path);
-                match message.or_insert_with_key(|path| files.message(path)) {
-                    Ok(message) => written(SchemaKind::Protobuf, |out| {
-                        message.write_json(value.unwrap_or(rest), out)
-                    }),
-                    Err(why) => Err(NotDecoded::UnusableSchema(why.clone())),
-                }
+                let name = schema.name_at(&path).map_err(NotDecoded::UnusableSchema)?;
+                written(SchemaKind::Protobuf, |out| {
+                    schema.write_json(name, value.unwrap_or(rest), out)
+                })
             }
         }
     }
@@ -121,13 +109,12 @@ fn parse(schema: &RegisteredSchema) -> Result<Parsed, String> {
     const ONLY_AVRO: [&str; 10] = [
         "record", "error", "enum", "fixed", "map", "int", "long", "float", "double", "bytes",
     ];
-    let avro = AvroType::parse(&schema.schema, &schema.references);
+    let avro = schema.avro();
     let Ok(json) = serde_json::from_str::<Json>(&schema.schema) else {
         // The name of an Avro type may come without quotes.
-        return avro.map(Parsed::Avro).or_else(|_| {
-            let files = schema.protobuf_files(RULES)?;
-            Ok(Parsed::Protobuf(files, BTreeMap::new()))
-        });
+        return avro
+            .map(Parsed::Avro)
+            .or_else(|_| schema.protobuf(RULES).map(Parsed::Protobuf));
     };
     let has_avro_type = ONLY_AVRO.iter().any(|name| json["type"] == *name);
     if json.is_string() || json.is_array() || has_avro_type {
@@ -225,6 +212,40 @@ mod tests {
             r#""lists":{"k":[1,2]},"bytes":"/w==","float":"NaN"}"#
         );
         check(schema, value, SchemaKind::Avro, json);
+    }
+
+    #[test]
+    fn a_union_names_its_branch_if_another_one_looks_alike() {
+        let record = |name| format!(r#"{{"type": "record", "name": "{name}", "fields": []}}"#);
+        let [created, old, new] = ["a.Created", "a.Deleted", "b.Deleted"].map(record);
+        let union = format!(r#"["null", {created}, {old}, {new}, "int", "string", "bytes"]"#);
+        let check = |value, json| check(&union, value, SchemaKind::Avro, json);
+        check(b"\0", "null");
+        check(b"\x02", r#"{"Created":{}}"#);
+        check(b"\x06", r#"{"b.Deleted":{}}"#);
+        check(b"\x08\x02", "1");
+        check(b"\x0a\x02a", r#"{"string":"a"}"#);
+    }
+
+    #[test]
+    fn times_are_shown_as_times_or_as_they_were_sent() {
+        let check = |kind: &str, meaning: &str, number: i64, json: &str| {
+            let schema = format!(r#"{{"type": "{kind}", "logicalType": "{meaning}"}}"#);
+            let mut value = Vec::new();
+            prost::encoding::encode_varint((number << 1 ^ number >> 63) as u64, &mut value);
+            check(&schema, &value, SchemaKind::Avro, json);
+        };
+        check("int", "time-millis", 42_120_000, r#""11:42:00""#);
+        check(
+            "long",
+            "time-micros",
+            42_120_000_001,
+            r#""11:42:00.000001""#,
+        );
+        check("int", "time-millis", -1, "-1");
+        // In microseconds, this day wraps around to 1970.
+        check("int", "date", 213_503_982, "213503982");
+        check("long", "timestamp-millis", i64::MAX, "9223372036854775807");
     }
 
     #[test]

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | decimal | a number with all its digits |
 //! | date, timestamp | `"2026-11-25"`, `"2026-11-25T10:00:00.250Z"` |
+//! | time of day | `"11:42:00"` |
+//! | a time that these cannot show | the number as it was sent |
 //! | bytes | a string in base 64 |
 //! | numbers that JSON lacks | `"NaN"`, `"inf"`, `"-inf"` |
 
@@ -11,9 +13,10 @@ use std::fmt::Debug;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use chrono::{DateTime, NaiveDate, SecondsFormat};
+use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 
 use crate::column::ColumnKind;
+use crate::scalar::{self, DAY_MICROS};
 use crate::value::Value;
 
 /// The maximum size of the text. The names of fields take no space in a value, so a few bytes could
@@ -52,6 +55,21 @@ impl JsonText {
         Ok(())
     }
 
+    /// Writes text that is a JSON number.
+    pub(crate) fn number(&mut self, number: &str) -> Written {
+        self.token(number)
+    }
+
+    /// Writes a time, given in microseconds since midnight, or `sent` if no day has such a time.
+    pub(crate) fn time_of_day(&mut self, micros: i64, sent: i64) -> Written {
+        if !(0..DAY_MICROS).contains(&micros) {
+            return self.number(&sent.to_string());
+        }
+        let time = NaiveTime::MIN + chrono::TimeDelta::microseconds(micros);
+        self.string(time.to_string().as_bytes())
+    }
+
+    /// Writes a value without nested ones.
     pub(crate) fn value(&mut self, value: &Value, kind: &ColumnKind) -> Written {
         match (value, kind) {
             (Value::Null, _) => self.token("null"),
@@ -68,39 +86,13 @@ impl JsonText {
             (Value::BigInt(number), _) => self.token(&number.to_string()),
             (Value::Float(number), _) => self.float(number, number.is_finite()),
             (Value::Double(number), _) => self.float(number, number.is_finite()),
-            (Value::Decimal(digits), ColumnKind::Decimal { scale, .. }) => {
-                self.token(&decimal(*digits, usize::from(*scale)))
-            }
+            (Value::Decimal(digits), ColumnKind::Decimal { scale, .. }) => self.token(
+                &scalar::decimal_text(&digits.to_be_bytes(), (*scale).into())?,
+            ),
             (Value::Bytes(text), ColumnKind::Text) => self.string(text),
             (Value::Bytes(bytes), _) => self.string(BASE64_STANDARD.encode(bytes).as_bytes()),
-            (Value::List(values), ColumnKind::List(element)) => self.array(|out| {
-                let mut values = values.iter();
-                values.try_for_each(|value| out.value(value, &element.kind))
-            }),
-            (Value::List(entries), ColumnKind::Map(entry)) => self.object(|out| {
-                let [_, values] = entry.kind.entry();
-                let mut entries = entries.iter();
-                entries.try_for_each(|entry| out.entry(entry, &values.kind))
-            }),
-            (Value::Struct(values), ColumnKind::Struct(fields)) => self.object(|out| {
-                values.iter().zip(fields).try_for_each(|(value, field)| {
-                    out.name(field.name.as_bytes())?;
-                    out.value(value, &field.kind)
-                })
-            }),
             (Value::Decimal(_) | Value::List(_) | Value::Struct(_), _) => Err(UNFIT.to_owned()),
         }
-    }
-
-    fn entry(&mut self, entry: &Value, kind: &ColumnKind) -> Written {
-        let Value::Struct(entry) = entry else {
-            return Err(UNFIT.to_owned());
-        };
-        let [Value::Bytes(key), value] = &entry[..] else {
-            return Err(UNFIT.to_owned());
-        };
-        self.name(key)?;
-        self.value(value, kind)
     }
 
     fn float(&mut self, number: &dyn Debug, is_finite: bool) -> Written {
@@ -132,12 +124,4 @@ impl JsonText {
 }
 
 /// Descriptors can describe types that no `.proto` file can, such as a map of maps.
-const UNFIT: &str = "a value does not fit its type";
-
-fn decimal(digits: i128, scale: usize) -> String {
-    let sign = if digits < 0 { "-" } else { "" };
-    let digits = format!("{:01$}", digits.unsigned_abs(), scale + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
-    let point = if scale > 0 { "." } else { "" };
-    format!("{sign}{whole}{point}{fraction}")
-}
+pub(crate) const UNFIT: &str = "a value does not fit its type";

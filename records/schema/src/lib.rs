@@ -15,6 +15,7 @@ mod json;
 mod protobuf;
 
 mod column;
+mod earlier;
 mod error;
 mod frame;
 mod json_text;
@@ -22,12 +23,17 @@ mod rules;
 mod scalar;
 mod value;
 
-pub use column::{Column, ColumnKind};
+pub use column::{Column, ColumnKind, Source};
 pub use decoder::{Decoded, Decoder, FramedValue, SchemaKind};
+pub use earlier::{EarlierColumns, earlier_name, is_variant_of};
 pub use error::NotDecoded;
 pub use frame::{Frame, SchemaId};
-pub use json::{COLUMN_TYPE, IGNORE_CASE, RawJson, RawKind, check_json};
+pub use json::{
+    COLUMN_NAME, COLUMN_TYPE, DOTS_AS_UNDERSCORES, IGNORE_CASE, RawJson, RawKind, check_json,
+};
 pub use rules::{Edition, RowRules};
 pub use scalar::SHOWN_MICROS;
 pub use value::Value;
-pub use value_type::{InvalidJsonSchema, JsonSchema, ParsedSchema, RegisteredSchema, ValueType};
+pub use value_type::{
+    InvalidJsonSchema, JsonSchema, ParsedSchema, Reference, RegisteredSchema, ValueType,
+};

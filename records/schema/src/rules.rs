@@ -29,6 +29,10 @@ pub enum Edition {
     /// In addition, all formats share the columns of the table. A type in a JSON Schema counts more
     /// than the only choice beside it, and a type within itself is text.
     Level7,
+    /// In addition, each column records its field, and names keep the letters of all scripts. More
+    /// types have columns of their own, except where [earlier columns](crate::EarlierColumns) exist.
+    /// A time outside the years 1 to 9999 is a mismatch, and half of a surrogate pair an error.
+    Level11,
 }
 
 impl RowRules {
@@ -42,7 +46,18 @@ impl RowRules {
         (Self::Lenient(Edition::Level7), "lenient-7"),
     ];
 
-    /// The name in schemas. The original rules have none.
+    /// The same rules in another edition. The original rules have no editions.
+    #[must_use]
+    pub fn in_edition(self, edition: Edition) -> Self {
+        match self {
+            Self::Original => Self::Original,
+            Self::Strict(_) => Self::Strict(edition),
+            Self::Lenient(_) => Self::Lenient(edition),
+        }
+    }
+
+    /// The name in schemas. The original rules have none, and those of level 11 are stored as an
+    /// addition to a name.
     pub fn name(self) -> Option<&'static str> {
         let mut named = Self::NAMED.into_iter();
         named

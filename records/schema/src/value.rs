@@ -1,5 +1,7 @@
 //! The value of one column in one row.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 /// The maximum number of values in one record. Without a limit, a few bytes could stand for many
@@ -32,6 +34,28 @@ pub enum Value {
 }
 
 impl Value {
+    /// A map of these entries, each a struct of key and value. Query engines refuse maps with
+    /// repeated keys, so only the last value of a key counts.
+    pub(crate) fn map(mut entries: Vec<Self>) -> Self {
+        if entries.len() > 1 {
+            let mut seen = BTreeSet::new();
+            entries.reverse();
+            entries.retain(|entry| entry.key().is_none_or(|key| seen.insert(key.clone())));
+            entries.reverse();
+        }
+        Self::List(entries)
+    }
+
+    fn key(&self) -> Option<&Bytes> {
+        let Self::Struct(entry) = self else {
+            return None;
+        };
+        match entry.first()? {
+            Self::Bytes(key) => Some(key),
+            _ => None,
+        }
+    }
+
     /// Number of values, including nested ones.
     pub fn count(&self) -> usize {
         match self {

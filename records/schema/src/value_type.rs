@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde_json::Value as Json;
 
 use crate::avro::AvroType;
-use crate::column::{Column, ColumnKind};
+use crate::column::{Column, ColumnKind, Source, WHOLE_VALUE};
 use crate::decoder::SchemaKind;
+use crate::earlier::EarlierColumns;
 use crate::error::NotDecoded;
 use crate::frame::{Frame, take_path};
-use crate::json::{JsonType, check_json, check_schema, parse_schema};
-use crate::protobuf::{Files, Message};
-use crate::rules::RowRules;
+use crate::json::{JsonType, check_json, check_schema, check_surrogates, parse_schema};
+use crate::protobuf::{ProtobufSchema, RowMessage};
+use crate::rules::{Edition, RowRules};
+use crate::scalar::TimeRange;
 use crate::value::Value;
 
 /// A schema as returned by its registry.
@@ -24,22 +24,47 @@ pub struct RegisteredSchema {
     /// for `format=serialized`.
     pub schema: String,
     /// The schemas that this one refers to. Each comes after those that it refers to itself.
-    pub references: Vec<String>,
+    pub references: Vec<Reference>,
+}
+
+/// A schema that another one refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reference {
+    /// The name under which it is used: a type, a file or an address.
+    pub name: String,
+    /// Its text, as in [`RegisteredSchema::schema`]; `None` if the registry no longer has it.
+    pub schema: Option<String>,
+}
+
+impl Reference {
+    fn text(&self) -> Result<&str, String> {
+        let gone = || format!("the registry does not have its reference {}", self.name);
+        self.schema.as_deref().ok_or_else(gone)
+    }
 }
 
 impl RegisteredSchema {
-    /// Parses the schema and its references as Protobuf.
-    pub(crate) fn protobuf_files(&self, rules: RowRules) -> Result<Files, String> {
-        let mut files = Files::default();
-        for file in self.references.iter().chain([&self.schema]) {
-            match BASE64_STANDARD.decode(file) {
-                Ok(descriptor) => files.add(descriptor.into())?,
-                Err(error) if rules == RowRules::Original => return Err(error.to_string()),
-                // Some registries return text instead of descriptors.
-                Err(_) => files.add_text(file)?,
-            }
-        }
-        Ok(files)
+    pub(crate) fn avro(&self) -> Result<AvroType, String> {
+        AvroType::parse(&self.schema, &self.referred_texts()?)
+    }
+
+    pub(crate) fn protobuf(&self, rules: RowRules) -> Result<ProtobufSchema, String> {
+        let mut files = self.referred_texts()?;
+        files.push(&self.schema);
+        ProtobufSchema::parse(&files, rules)
+    }
+
+    fn json(&self) -> Result<Language, String> {
+        let parse = |it: &Reference| {
+            let schema = serde_json::from_str(it.text()?).map_err(|error| error.to_string())?;
+            Ok((it.name.clone(), schema))
+        };
+        let references: Result<_, String> = self.references.iter().map(parse).collect();
+        Ok(Language::Json(parse_schema(&self.schema)?, references?))
+    }
+
+    fn referred_texts(&self) -> Result<Vec<&str>, String> {
+        self.references.iter().map(Reference::text).collect()
     }
 }
 
@@ -68,13 +93,14 @@ impl JsonSchema {
 
 /// A parsed schema from the registry.
 #[derive(Debug)]
-pub struct ParsedSchema(Source);
+pub struct ParsedSchema(Language);
 
 #[derive(Debug)]
-enum Source {
+enum Language {
     Avro(AvroType),
-    Json(Json),
-    Protobuf(Files),
+    /// The schema, and its references with their names.
+    Json(Json, Vec<(String, Json)>),
+    Protobuf(ProtobufSchema),
 }
 
 impl ParsedSchema {
@@ -85,11 +111,9 @@ impl ParsedSchema {
         rules: RowRules,
     ) -> Result<Self, NotDecoded> {
         let source = match language {
-            SchemaKind::Avro => {
-                AvroType::parse(&schema.schema, &schema.references).map(Source::Avro)
-            }
-            SchemaKind::Protobuf => schema.protobuf_files(rules).map(Source::Protobuf),
-            SchemaKind::Json => parse_schema(&schema.schema).map(Source::Json),
+            SchemaKind::Avro => schema.avro().map(Language::Avro),
+            SchemaKind::Protobuf => schema.protobuf(rules).map(Language::Protobuf),
+            SchemaKind::Json => schema.json(),
         };
         source.map(Self).map_err(NotDecoded::UnusableSchema)
     }
@@ -98,18 +122,26 @@ impl ParsedSchema {
     /// have several types.
     pub fn take_path(&self, frame: &mut Frame) -> Result<Vec<usize>, NotDecoded> {
         match self.0 {
-            Source::Protobuf(_) => take_path(&mut frame.rest).ok_or(NotDecoded::NoSchemaId),
-            Source::Avro(_) | Source::Json(_) => Ok(Vec::new()),
+            Language::Protobuf(_) => take_path(&mut frame.rest).ok_or(NotDecoded::NoSchemaId),
+            Language::Avro(_) | Language::Json(..) => Ok(Vec::new()),
         }
     }
 
-    /// The type at this position.
-    pub fn value_type(&self, path: &[usize], rules: RowRules) -> Result<ValueType, NotDecoded> {
+    /// The type at this position, for a table with these rules and columns.
+    pub fn value_type(
+        &self,
+        path: &[usize],
+        rules: RowRules,
+        columns: &EarlierColumns<'_>,
+    ) -> Result<ValueType, NotDecoded> {
         let kind = match &self.0 {
-            Source::Avro(schema) => Kind::Avro(schema.clone()),
-            Source::Json(schema) => Kind::Json(JsonType::of(schema, rules)),
-            Source::Protobuf(files) => {
-                Kind::Protobuf(files.message(path).map_err(NotDecoded::UnusableSchema)?)
+            Language::Avro(schema) => Kind::Avro(schema.for_table(rules, columns)),
+            Language::Json(schema, references) => {
+                Kind::Json(JsonType::of(schema, references, rules, columns))
+            }
+            Language::Protobuf(schema) => {
+                let message = schema.for_table(path, columns);
+                Kind::Protobuf(message.map_err(NotDecoded::UnusableSchema)?)
             }
         };
         Ok(ValueType { kind, rules })
@@ -129,7 +161,7 @@ enum Kind {
     JsonText,
     Avro(AvroType),
     Json(JsonType),
-    Protobuf(Message),
+    Protobuf(RowMessage),
 }
 
 impl ValueType {
@@ -145,15 +177,15 @@ impl ValueType {
         Self { kind, rules }
     }
 
-    /// JSON with this schema.
-    pub fn json(schema: &JsonSchema, rules: RowRules) -> Self {
-        let kind = Kind::Json(JsonType::of(&schema.0, rules));
+    /// JSON with this schema, for a table with these rules and columns.
+    pub fn json(schema: &JsonSchema, rules: RowRules, columns: &EarlierColumns<'_>) -> Self {
+        let kind = Kind::Json(JsonType::of(&schema.0, &[], rules, columns));
         Self { kind, rules }
     }
 
     /// The columns for the values. They have the names of their fields, and no ids.
     pub fn columns(&self) -> Vec<Column> {
-        let whole = |kind| vec![Column::new(0, "value", kind)];
+        let whole = |kind| vec![Column::new(0, WHOLE_VALUE, kind).holding(Source::Unparsed)];
         match &self.kind {
             Kind::Raw => whole(ColumnKind::Binary),
             Kind::JsonText => whole(ColumnKind::Text),
@@ -166,6 +198,12 @@ impl ValueType {
     /// Decodes a value into a struct of its [`columns`](Self::columns). Adds the number of fields
     /// that did not match the schema to `mismatches`.
     pub fn decode(&self, bytes: Bytes, mismatches: &mut u64) -> Result<Value, NotDecoded> {
+        if matches!(self.kind, Kind::JsonText | Kind::Json(_))
+            && self.rules.include(Edition::Level11)
+        {
+            check_surrogates(&bytes)?;
+        }
+        let mut times = TimeRange::new(self.rules);
         let value = match &self.kind {
             Kind::Raw => Ok(Value::Struct(vec![Value::Bytes(bytes)])),
             Kind::JsonText => {
@@ -176,13 +214,15 @@ impl ValueType {
             Kind::Avro(AvroType::Bytes) if self.rules != RowRules::Original => {
                 Ok(Value::Struct(vec![Value::Bytes(bytes)]))
             }
-            Kind::Avro(schema) => schema.decode(bytes),
+            Kind::Avro(schema) => schema.decode(bytes, &mut times),
             Kind::Json(schema) => schema.decode(&bytes, self.rules).map(|(value, count)| {
                 *mismatches += count;
                 value
             }),
-            Kind::Protobuf(message) => message.decode(bytes),
+            Kind::Protobuf(message) => message.decode(bytes, &mut times),
         };
-        value.map_err(NotDecoded::NotDecodable)
+        let value = value.map_err(NotDecoded::NotDecodable)?;
+        *mismatches += times.mismatches;
+        Ok(value)
     }
 }

@@ -97,11 +97,13 @@ fn rows_are_found_by_the_field_in_their_folder_as_it_was_written() {
         .produce("orders", &batch(&values.map(str::as_bytes)));
     assert_eq!(produced, Ok(0));
     world.wait_for_rows("orders", 4);
-    for (offset, id) in ["327267367867168100000", "327267367867168100001", "a", "b"]
+    for (offset, id) in ["327267367867168100000", "327267367867168100001", "a"]
         .iter()
         .enumerate()
     {
         let query = format!("SELECT kafka_offset FROM orders WHERE id = '{id}'");
         assert_eq!(world.query(false, &query), [offset.to_string()], "{id}");
     }
+    let errors = "SELECT kafka_offset FROM orders_errors";
+    assert_eq!(world.query(true, errors), ["3"], "half of a surrogate pair");
 }

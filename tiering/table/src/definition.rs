@@ -6,6 +6,7 @@
 
 mod athena;
 mod cloud_formation;
+mod comment;
 mod duckdb;
 mod glue;
 mod place;

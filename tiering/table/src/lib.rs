@@ -68,7 +68,7 @@ pub use definition::{Engine, NoFolder, TableDefinition};
 pub use file::TableFile;
 pub use firehose::{FirehoseImport, NotFirehose};
 pub use klamm_schema::{
-    Edition, InvalidJsonSchema, JsonSchema, RegisteredSchema, RowRules, SchemaId,
+    Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, RowRules, SchemaId,
 };
 pub use layout::{TableFileName, day_of, hour_of};
 pub use plan::{AbortedProducer, TablePlan};

@@ -3,18 +3,21 @@
 //! Columns are only added or widened, so that every existing file remains readable as part of the
 //! table:
 //!
-//! - A field belongs to the column of the same name.
+//! - A column belongs to one field for good. Before level 11, it belonged to any field whose name
+//!   gave the name of the column.
 //! - Numbers may get a wider type.
 //! - A value that does not fit its column gets another column beside it.
 
 mod fit;
 mod json;
+mod names;
+mod owners;
 
-use klamm_schema::{Column, ColumnKind, Edition, RowRules};
+use klamm_schema::{Column, ColumnKind, EarlierColumns, Edition, RowRules, Source};
 
-use crate::config::KeyFormat;
-use crate::lineage::{self, FIRST_PAYLOAD_ID};
+use crate::lineage::FIRST_PAYLOAD_ID;
 pub(crate) use fit::Fit;
+use names::{Depth, RESERVED};
 
 /// The payload columns of a table, in a version that the partition's group has agreed on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +27,16 @@ pub struct TableSchema {
     next_id: i32,
     columns: Vec<Column>,
     rules: RowRules,
+    /// `None` unless the table had columns when it got the rules of level 11.
+    upgrade: Option<Upgrade>,
+}
+
+/// The state of a table when it got the rules of level 11.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Upgrade {
+    /// The rules by which schemas became columns.
+    edition: Edition,
+    next_id: i32,
 }
 
 /// The text is not a valid table schema.
@@ -39,6 +52,7 @@ impl Default for TableSchema {
             next_id: FIRST_PAYLOAD_ID,
             columns: Vec::new(),
             rules: RowRules::default(),
+            upgrade: None,
         }
     }
 }
@@ -54,14 +68,13 @@ impl TableSchema {
         self.rules
     }
 
-    /// The edition of the rules for new plans. `has_level_7` is whether all brokers support level 7
-    /// of `klamm.version`.
-    pub fn next_edition(&self, has_level_7: bool) -> Edition {
+    /// The edition of the rules for new plans. `supported` is the newest that all brokers support.
+    pub fn next_edition(&self, supported: Edition) -> Edition {
         match self.rules.edition() {
+            _ if supported == Edition::Level11 => supported,
             // A broker may not know yet that the level was raised.
             Some(edition) if edition > Edition::Level6 => edition,
-            _ if !has_level_7 => Edition::Level6,
-            _ if self.columns.is_empty() => Edition::Level7,
+            _ if supported == Edition::Level6 || self.columns.is_empty() => supported,
             _ => Edition::Level7Upgraded,
         }
     }
@@ -69,11 +82,23 @@ impl TableSchema {
     /// The next version, with the same columns and other rules.
     #[must_use]
     pub fn with_rules(&self, rules: RowRules) -> Self {
+        let is_upgrade = rules.include(Edition::Level11) && !self.rules.include(Edition::Level11);
+        let upgrade = (is_upgrade && !self.columns.is_empty()).then(|| Upgrade {
+            edition: self.next_edition(Edition::Level7),
+            next_id: self.next_id,
+        });
         Self {
             version: self.version + 1,
             rules,
+            upgrade: self.upgrade.or(upgrade),
             ..self.clone()
         }
+    }
+
+    /// The columns whose fields keep the types that they had before level 11.
+    pub(crate) fn earlier_columns(&self) -> EarlierColumns<'_> {
+        let of = |it: Upgrade| EarlierColumns::new(&self.columns, it.edition, it.next_id, RESERVED);
+        self.upgrade.map(of).unwrap_or_default()
     }
 
     pub(crate) fn columns(&self) -> &[Column] {
@@ -87,22 +112,13 @@ impl TableSchema {
             next_id: self.next_id,
             rules: self.rules,
         };
-        let fit = merging.fields(&mut self.columns, fields, &lineage_names());
+        let fit = merging.fields(&mut self.columns, fields, Depth::Top);
         self.next_id = merging.next_id;
         if self.columns != before.columns {
             self.version = before.version + 1;
         }
         fit
     }
-}
-
-/// Column names that the payload must not use.
-fn lineage_names() -> Vec<String> {
-    let columns = lineage::columns(KeyFormat::Binary).into_iter();
-    let mut names: Vec<_> = columns.map(|column| column.name).collect();
-    // The columns of the default folders.
-    names.extend(["dt".to_owned(), "hr".to_owned()]);
-    names
 }
 
 /// Finds columns for fields or adds new ones.
@@ -114,20 +130,36 @@ struct Merging {
 
 impl Merging {
     /// Finds a column for each field, or adds one.
-    fn fields(&mut self, columns: &mut Vec<Column>, fields: &[Column], taken: &[String]) -> Fit {
+    fn fields(&mut self, columns: &mut Vec<Column>, fields: &[Column], depth: Depth) -> Fit {
+        let has_owners = self.rules.include(Edition::Level11);
+        let candidates = if has_owners {
+            owners::candidates(columns, fields, depth, |column, field| {
+                self.can_hold(column, field)
+            })
+        } else {
+            fields
+                .iter()
+                .map(|field| names::earlier_candidates(columns, field, depth))
+                .collect()
+        };
         let mut places: Vec<(usize, Fit)> = Vec::new();
-        for field in fields {
-            let mut name = column_name(&field.name);
-            if taken.contains(&name) {
-                name.push('_');
-            }
-            let is_free = |index: usize| places.iter().all(|(place, _)| *place != index);
-            let found = self.find(columns, &name, &field.kind, is_free);
-            places.push(found.unwrap_or_else(|name| {
+        for (field, candidates) in fields.iter().zip(candidates) {
+            let is_free = |index: &usize| places.iter().all(|(place, _)| place != index);
+            let found = candidates.into_iter().filter(is_free).find_map(|index| {
+                let (merged, fit) = self.kinds(&columns[index].kind, &field.kind)?;
+                columns[index].kind = merged;
+                Some((index, fit))
+            });
+            let (index, fit) = found.unwrap_or_else(|| {
+                let name = names::unused(columns, &field.name, depth, self.rules);
                 let (kind, fit) = self.new_kind(&field.kind);
                 columns.push(self.numbered(&Column::new(0, &name, kind)));
                 (columns.len() - 1, fit)
-            }));
+            });
+            if has_owners && columns[index].source == Source::Unknown {
+                columns[index].source = owners::source_of(field);
+            }
+            places.push((index, fit));
         }
         Fit::Struct {
             places,
@@ -135,32 +167,16 @@ impl Merging {
         }
     }
 
-    /// Finds the column with this name, or with `name__2` and so on, that the kind fits into. If
-    /// there is none, returns the first unused name.
-    fn find(
-        &mut self,
-        columns: &mut [Column],
-        name: &str,
-        kind: &ColumnKind,
-        is_free: impl Fn(usize) -> bool,
-    ) -> Result<(usize, Fit), String> {
-        for count in 1.. {
-            let name = match count {
-                1 => name.to_owned(),
-                _ => format!("{name}__{count}"),
-            };
-            let Some(index) = columns.iter().position(|column| column.name == name) else {
-                return Err(name);
-            };
-            if !is_free(index) {
-                continue;
+    /// Whether a column can hold values of a kind, if it is widened.
+    fn can_hold(&mut self, column: &ColumnKind, kind: &ColumnKind) -> bool {
+        match (column, kind) {
+            (ColumnKind::Struct(_), ColumnKind::Struct(_)) => true,
+            (ColumnKind::List(old), ColumnKind::List(new)) => self.can_hold(&old.kind, &new.kind),
+            (ColumnKind::Map(old), ColumnKind::Map(new)) => {
+                self.can_hold(&old.kind.entry()[1].kind, &new.kind.entry()[1].kind)
             }
-            if let Some((merged, fit)) = self.kinds(&columns[index].kind, kind) {
-                columns[index].kind = merged;
-                return Ok((index, fit));
-            }
+            _ => self.kinds(column, kind).is_some(),
         }
-        unreachable!("a table has fewer columns than there are numbers")
     }
 
     /// The kind of a new column for values of this kind, and the conversion of these values.
@@ -231,7 +247,7 @@ impl Merging {
             }
             (Struct(old), Struct(new)) => {
                 let mut fields = old.clone();
-                let fit = self.fields(&mut fields, new, &[]);
+                let fit = self.fields(&mut fields, new, Depth::Nested);
                 (Struct(fields), fit)
             }
             (List(old), List(new)) => {
@@ -273,7 +289,7 @@ impl Merging {
             ColumnKind::Struct(fields) => {
                 // Names of nested fields are converted to legal ones as well.
                 let mut named = Vec::new();
-                self.fields(&mut named, fields, &[]);
+                self.fields(&mut named, fields, Depth::Nested);
                 ColumnKind::Struct(named)
             }
             plain => plain.clone(),
@@ -284,15 +300,6 @@ impl Merging {
             ..column.clone()
         }
     }
-}
-
-/// The legal name of a column. Glue allows only lowercase letters, digits and underscores.
-fn column_name(name: &str) -> String {
-    let legal = |c: char| match c.is_ascii_alphanumeric() {
-        true => c.to_ascii_lowercase(),
-        false => '_',
-    };
-    name.chars().map(legal).collect()
 }
 
 #[cfg(test)]

@@ -9,9 +9,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_metadata::{EXACT_FOLDERS_LEVEL, KLAMM_VERSION, ROW_RULES_LEVEL, TableSettings};
+use klamm_metadata::{
+    EXACT_FOLDERS_LEVEL, FIELD_COLUMNS_LEVEL, KLAMM_VERSION, ROW_RULES_LEVEL, TableSettings,
+};
 use klamm_model::TopicId;
-use klamm_table::{RowRules, TableSchema};
+use klamm_table::{Edition, RowRules, TableSchema};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout, list_keys};
 
 use super::{TableError, config_of};
@@ -82,7 +84,11 @@ fn next_rules(archiver: &Archiver, settings: &TableSettings, schema: &TableSchem
     if level < Some(ROW_RULES_LEVEL) {
         return schema.rules();
     }
-    let edition = schema.next_edition(level >= Some(EXACT_FOLDERS_LEVEL));
+    let edition = schema.next_edition(match level {
+        Some(FIELD_COLUMNS_LEVEL..) => Edition::Level11,
+        Some(EXACT_FOLDERS_LEVEL..) => Edition::Level7,
+        _ => Edition::Level6,
+    });
     match settings.has_strict_values {
         true => RowRules::Strict(edition),
         false => RowRules::Lenient(edition),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use klamm_model::Instant;
 use klamm_settings::RegistryConfig;
-use klamm_table::{RegisteredSchema, SchemaId};
+use klamm_table::{Reference, RegisteredSchema, SchemaId};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
@@ -115,8 +115,9 @@ impl Registry {
         answer: &Value,
     ) -> Result<RegisteredSchema, RegistryError> {
         let mut references = Vec::new();
-        self.collect(path, answer, 0, &mut references)?;
+        self.collect("", path, answer, 0, &mut references)?;
         let schema = references.pop().expect("the schema itself comes last");
+        let schema = schema.schema.unwrap_or_default();
         Ok(RegisteredSchema { schema, references })
     }
 
@@ -124,10 +125,11 @@ impl Registry {
     /// under which the registry offers it in other formats.
     fn collect(
         &self,
+        name: &str,
         path: &str,
         answer: &Value,
         depth: usize,
-        texts: &mut Vec<String>,
+        texts: &mut Vec<Reference>,
     ) -> Result<(), RegistryError> {
         if depth > DEPTH_MAX {
             return Err(RegistryError::Malformed(
@@ -144,7 +146,8 @@ impl Registry {
                 Some(id) => format!("schemas/ids/{id}"),
                 None => path,
             };
-            self.collect(&path, &referred, depth + 1, texts)?;
+            let name = reference["name"].as_str().unwrap_or_default();
+            self.collect(name, &path, &referred, depth + 1, texts)?;
         }
         let descriptor = match answer["schemaType"] == "PROTOBUF" {
             true => self.descriptor(path)?,
@@ -156,6 +159,10 @@ impl Registry {
             (None, Value::Null) => return Err(RegistryError::Malformed("no schema")),
             // The schema is plain JSON instead of a string that contains JSON.
             (None, schema) => schema.to_string(),
+        };
+        let text = Reference {
+            name: name.to_owned(),
+            schema: Some(text),
         };
         if !texts.contains(&text) {
             texts.push(text);
@@ -272,7 +279,10 @@ mod tests {
             let schema = registry.schema(SchemaId::Number(1), Instant::START);
             let expected = RegisteredSchema {
                 schema: ORDER.to_owned(),
-                references: vec![ID.to_owned()],
+                references: vec![Reference {
+                    name: "id.proto".to_owned(),
+                    schema: Some(ID.to_owned()),
+                }],
             };
             assert_eq!(schema.unwrap().as_deref(), Some(&expected));
             let schema = registry.schema(SchemaId::Guid(1), Instant::START).unwrap();

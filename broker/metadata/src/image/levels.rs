@@ -42,6 +42,8 @@ pub const TRANSACTIONS_LEVEL: u16 = 9;
 /// The level of [`KLAMM_VERSION`] that introduced the duties of brokers, and balancing. Brokers that
 /// support it send reports.
 pub const DUTIES_LEVEL: u16 = 10;
+/// The level of [`KLAMM_VERSION`] from which on each column of a table records its field.
+pub const FIELD_COLUMNS_LEVEL: u16 = 11;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

@@ -2,35 +2,43 @@
 
 use bytes::Bytes;
 
-use super::{AvroType, TimestampUnit, real_branches};
+use super::{AvroType, TimestampUnit, real_branches, short_name};
 use crate::json_text::JsonText;
-use crate::scalar;
+use crate::rules::RowRules;
+use crate::scalar::{self, TimeRange};
 use crate::value::{VALUES_MAX, Value};
 
 /// Decodes one value, which must take up all the bytes.
-pub(super) fn decode(kind: &AvroType, bytes: Bytes) -> Result<Value, String> {
-    Input::read_all(bytes, |input| input.take(kind))
+pub(super) fn decode(
+    kind: &AvroType,
+    bytes: Bytes,
+    times: &mut TimeRange,
+) -> Result<Value, String> {
+    Input::read_all(bytes, times, |input| input.take(kind))
 }
 
 /// Like [`decode`], but writes JSON instead of building a tree.
 pub(super) fn write_json(kind: &AvroType, bytes: Bytes, out: &mut JsonText) -> Result<(), String> {
-    Input::read_all(bytes, |input| input.write(kind, out))
+    let times = &mut TimeRange::new(RowRules::default());
+    Input::read_all(bytes, times, |input| input.write(kind, out))
 }
 
-struct Input {
+struct Input<'t> {
     bytes: Bytes,
+    times: &'t mut TimeRange,
     /// Number of values that may still be decoded. Nulls take no bytes, so a few bytes could stand
     /// for any number of them.
     left: usize,
 }
 
-impl Input {
+impl<'t> Input<'t> {
     fn read_all<T>(
         bytes: Bytes,
+        times: &'t mut TimeRange,
         read: impl FnOnce(&mut Self) -> Result<T, String>,
     ) -> Result<T, String> {
         let left = VALUES_MAX;
-        let mut input = Self { bytes, left };
+        let mut input = Self { bytes, times, left };
         let value = read(&mut input)?;
         match input.bytes.len() {
             0 => Ok(value),
@@ -66,8 +74,37 @@ impl Input {
                 })
             })?,
             AvroType::Union(branches) => {
-                let branch = self.take_branch(branches)?;
-                self.write(branch, out)?;
+                let (name, branch) = self.take_branch(branches)?;
+                match label(branches, name, branch) {
+                    Some(label) => out.object(|out| {
+                        out.name(label.as_bytes())?;
+                        self.write(branch, out)
+                    })?,
+                    None => self.write(branch, out)?,
+                }
+            }
+            AvroType::Decimal { scale, size, .. } => {
+                out.number(&self.take_decimal_text(*size, (*scale).into())?)?;
+            }
+            AvroType::WideDecimal { scale, size, .. } => {
+                out.number(&self.take_decimal_text(*size, *scale)?)?;
+            }
+            AvroType::BigDecimal => out.number(&self.take_big_decimal()?)?,
+            AvroType::TimeMillis => {
+                let millis = i64::from(self.take_int()?);
+                out.time_of_day(millis * 1000, millis)?;
+            }
+            AvroType::TimeMicros => {
+                let micros = self.take_long()?;
+                out.time_of_day(micros, micros)?;
+            }
+            AvroType::Date => {
+                let days = self.take_int()?;
+                write_time(scalar::date(days), kind, days.into(), out)?;
+            }
+            AvroType::Timestamp(unit) => {
+                let time = self.take_long()?;
+                write_time(timestamp(*unit, time), kind, time, out)?;
             }
             scalar => return out.value(&self.take(scalar)?, &scalar.kind()),
         }
@@ -80,7 +117,7 @@ impl Input {
             AvroType::Null => Value::Null,
             AvroType::Boolean => Value::Boolean(self.take_byte()? != 0),
             AvroType::Int => Value::Int(self.take_int()?),
-            AvroType::Long => Value::BigInt(self.take_long()?),
+            AvroType::Long | AvroType::TimeMicros => Value::BigInt(self.take_long()?),
             AvroType::Float => Value::Float(f32::from_le_bytes(self.take_array()?)),
             AvroType::Double => Value::Double(f64::from_le_bytes(self.take_array()?)),
             AvroType::Bytes => Value::Bytes(self.take_sized()?),
@@ -95,18 +132,22 @@ impl Input {
             }
             AvroType::Decimal {
                 precision, size, ..
-            } => {
-                let digits = match size {
-                    Some(size) => self.take_bytes(*size)?,
-                    None => self.take_sized()?,
-                };
-                scalar::decimal(&digits, *precision)?
+            } => scalar::decimal(&self.take_digits(*size)?, *precision)?,
+            AvroType::WideDecimal { scale, size, .. } => {
+                Value::Bytes(self.take_decimal_text(*size, *scale)?.into())
             }
-            AvroType::Date => scalar::date(self.take_int()?)?,
+            AvroType::BigDecimal => Value::Bytes(self.take_big_decimal()?.into()),
+            AvroType::Date => {
+                let date = scalar::date(self.take_int()?);
+                self.times.apply(date)?
+            }
             AvroType::TimeMillis => Value::BigInt(i64::from(self.take_int()?) * 1000),
-            AvroType::Timestamp(unit) => take_timestamp(*unit, self.take_long()?)?,
+            AvroType::Timestamp(unit) => {
+                let time = timestamp(*unit, self.take_long()?);
+                self.times.apply(time)?
+            }
             AvroType::Array(element) => Value::List(self.take_blocks(|input| input.take(element))?),
-            AvroType::Map(value) => Value::List(self.take_blocks(|input| {
+            AvroType::Map(value) => Value::map(self.take_blocks(|input| {
                 let key = scalar::text(input.take_sized()?)?;
                 Ok(Value::Struct(vec![key, input.take(value)?]))
             })?),
@@ -119,10 +160,28 @@ impl Input {
         })
     }
 
+    fn take_digits(&mut self, size: Option<usize>) -> Result<Bytes, String> {
+        match size {
+            Some(size) => self.take_bytes(size),
+            None => self.take_sized(),
+        }
+    }
+
+    fn take_decimal_text(&mut self, size: Option<usize>, scale: i32) -> Result<String, String> {
+        scalar::decimal_text(&self.take_digits(size)?, scale)
+    }
+
+    /// Decodes bytes that contain the digits, again as bytes, and the scale.
+    fn take_big_decimal(&mut self) -> Result<String, String> {
+        Input::read_all(self.take_sized()?, self.times, |inner| {
+            scalar::decimal_text(&inner.take_sized()?, inner.take_int()?)
+        })
+    }
+
     /// Decodes the value of a union: the value itself if there is only one branch besides null,
     /// otherwise a struct in which only the field of the chosen branch is not null.
     fn take_union(&mut self, branches: &[(String, AvroType)]) -> Result<Value, String> {
-        let kind = self.take_branch(branches)?;
+        let (_, kind) = self.take_branch(branches)?;
         let value = self.take(kind)?;
         let real = real_branches(branches);
         if real.len() < 2 || *kind == AvroType::Null {
@@ -141,12 +200,10 @@ impl Input {
     fn take_branch<'a>(
         &mut self,
         branches: &'a [(String, AvroType)],
-    ) -> Result<&'a AvroType, String> {
-        let branch = usize::try_from(self.take_long()?).ok();
-        let (_, kind) = branch
-            .and_then(|it| branches.get(it))
-            .ok_or("a union has no such branch")?;
-        Ok(kind)
+    ) -> Result<&'a (String, AvroType), String> {
+        let index = usize::try_from(self.take_long()?).ok();
+        let branch = index.and_then(|it| branches.get(it));
+        branch.ok_or_else(|| "a union has no such branch".to_owned())
     }
 
     /// Decodes blocks of elements. Each block starts with its number of elements; a block of 0 ends
@@ -212,7 +269,45 @@ impl Input {
     }
 }
 
-fn take_timestamp(unit: TimestampUnit, time: i64) -> Result<Value, String> {
+/// The name under which a branch of a union is shown. `None` if the JSON of the value tells the
+/// branch from the others. Numbers mean the same in all branches.
+fn label<'a>(branches: &[(String, AvroType)], name: &'a str, branch: &AvroType) -> Option<&'a str> {
+    use AvroType::{
+        Bytes, Date, Enum, Fixed, Map, Record, Text, TimeMicros, TimeMillis, Timestamp, Uuid,
+    };
+    let is_object = |kind: &AvroType| matches!(kind, Record(_) | Map(_));
+    let is_string = |kind: &AvroType| {
+        matches!(kind, Text | Bytes | Fixed(_) | Uuid | Enum(_))
+            || matches!(kind, Date | TimeMillis | TimeMicros | Timestamp(_))
+    };
+    let is_alike = |other: &AvroType| {
+        is_object(branch) && is_object(other) || is_string(branch) && is_string(other)
+    };
+    branches
+        .iter()
+        .filter(|(_, other)| is_alike(other))
+        .nth(1)?;
+    let short = short_name(name);
+    let mut namesakes = branches
+        .iter()
+        .filter(|(other, _)| short_name(other) == short);
+    Some(namesakes.nth(1).map_or(short, |_| name))
+}
+
+/// Writes a date or a timestamp, or the number that was sent if it is out of range.
+fn write_time(
+    time: Result<Value, String>,
+    kind: &AvroType,
+    sent: i64,
+    out: &mut JsonText,
+) -> Result<(), String> {
+    match time {
+        Ok(time) => out.value(&time, &kind.kind()),
+        Err(_) => out.number(&sent.to_string()),
+    }
+}
+
+fn timestamp(unit: TimestampUnit, time: i64) -> Result<Value, String> {
     let micros = match unit {
         TimestampUnit::Millis => time.checked_mul(1000),
         TimestampUnit::Micros => Some(time),

@@ -4,21 +4,23 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-use super::{AvroType, TimestampUnit};
+use super::{AvroType, DIGITS_MAX, TimestampUnit};
 
 /// The maximum number of types in a schema once its names are resolved. Without a limit, names
 /// could double the number at every level.
 const TYPES_MAX: usize = 10_000;
 
-/// The maximum number of digits that query engines support.
-const DIGITS_MAX: u64 = 38;
-
-pub(super) fn parse(schema: &str, references: &[String]) -> Result<AvroType, String> {
+pub(super) fn parse(schema: &str, references: &[&str]) -> Result<AvroType, String> {
     let mut names = Names::default();
     for reference in references {
         names.parse_text(reference)?;
     }
-    names.parse_text(schema)
+    Ok(match names.parse_text(schema)? {
+        // Some clients write such a value with its length and some without, so it has no certain
+        // number.
+        AvroType::WideDecimal { size: None, .. } | AvroType::BigDecimal => AvroType::Bytes,
+        other => other,
+    })
 }
 
 /// Named types by full name. `None` stands for a type whose definition is not complete yet.
@@ -84,12 +86,11 @@ impl Names {
                 .as_str()
                 .or(branch["name"].as_str())
                 .or(branch["type"].as_str());
-            let name = named
-                .unwrap_or("union")
-                .rsplit('.')
-                .next()
-                .unwrap_or_default();
-            Ok((name.to_owned(), self.parse(branch, namespace)?))
+            let name = named.unwrap_or("union");
+            let kind = self.parse(branch, namespace)?;
+            let full = full_name(name, branch["namespace"].as_str().unwrap_or(namespace));
+            let is_named = self.types.contains_key(&full);
+            Ok((if is_named { full } else { name.to_owned() }, kind))
         };
         let branches: Result<_, String> = branches.iter().map(branch).collect();
         Ok(AvroType::Union(branches?))
@@ -190,9 +191,11 @@ fn logical(schema: &Json, plain: AvroType) -> AvroType {
     match (meaning, &plain) {
         ("decimal", AvroType::Bytes) => decimal(schema, None).unwrap_or(plain),
         ("decimal", AvroType::Fixed(size)) => decimal(schema, Some(*size)).unwrap_or(plain),
+        ("big-decimal", AvroType::Bytes) => AvroType::BigDecimal,
         ("uuid", AvroType::Fixed(16)) => AvroType::Uuid,
         ("date", AvroType::Int) => AvroType::Date,
         ("time-millis", AvroType::Int) => AvroType::TimeMillis,
+        ("time-micros", AvroType::Long) => AvroType::TimeMicros,
         ("timestamp-millis" | "local-timestamp-millis", AvroType::Long) => {
             AvroType::Timestamp(TimestampUnit::Millis)
         }
@@ -207,13 +210,19 @@ fn logical(schema: &Json, plain: AvroType) -> AvroType {
 }
 
 fn decimal(schema: &Json, size: Option<usize>) -> Option<AvroType> {
-    let precision = schema["precision"]
-        .as_u64()
-        .filter(|it| (1..=DIGITS_MAX).contains(it))?;
-    let scale = schema["scale"].as_u64().unwrap_or(0);
-    (scale <= precision).then_some(AvroType::Decimal {
-        precision: precision as u8,
-        scale: scale as u8,
-        size,
+    let precision = schema["precision"].as_u64().filter(|it| *it > 0)?;
+    let scale = Some(schema["scale"].as_u64().unwrap_or(0)).filter(|it| *it <= precision)?;
+    Some(if precision <= DIGITS_MAX.into() {
+        AvroType::Decimal {
+            precision: precision as u8,
+            scale: scale as u8,
+            size,
+        }
+    } else {
+        AvroType::WideDecimal {
+            precision,
+            scale: scale.try_into().ok()?,
+            size,
+        }
     })
 }

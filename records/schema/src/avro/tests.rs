@@ -13,7 +13,11 @@ const ORDER: &str = r#"{"type": "record", "name": "Order", "namespace": "shop", 
 fn order(bytes: &[u8]) -> Result<Value, String> {
     AvroType::parse(ORDER, &[])
         .unwrap()
-        .decode(Bytes::copy_from_slice(bytes))
+        .decode(Bytes::copy_from_slice(bytes), &mut strict())
+}
+
+fn strict() -> TimeRange {
+    TimeRange::new(RowRules::Strict(Edition::Level11))
 }
 
 fn text(text: &'static str) -> Value {
@@ -54,7 +58,7 @@ fn damaged_values_cause_errors_but_no_panic() {
 fn a_few_bytes_cannot_decode_into_too_many_values() {
     let nulls = AvroType::parse(r#"{"type": "array", "items": "null"}"#, &[]).unwrap();
     let many = Bytes::from_static(b"\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01");
-    assert!(nulls.decode(many).is_err());
+    assert!(nulls.decode(many, &mut strict()).is_err());
     // Each type occurs twice in the next one, which makes 2^30 types in all.
     let mut fields = r#"{"type": "record", "name": "T0", "fields": []}"#.to_owned();
     for level in 1..30 {
@@ -74,8 +78,8 @@ fn a_few_bytes_cannot_decode_into_too_many_values() {
 fn unknown_and_recursive_names_are_refused() {
     let state = r#"{"type": "fixed", "name": "a.Id", "size": 16, "logicalType": "uuid"}"#;
     let uses = r#"{"type": "record", "name": "a.B", "fields": [{"name": "id", "type": "Id"}]}"#;
-    let known = AvroType::parse(uses, &[state.to_owned()]).unwrap();
-    let id = known.decode(Bytes::from_static(&[0xab; 16]));
+    let known = AvroType::parse(uses, &[state]).unwrap();
+    let id = known.decode(Bytes::from_static(&[0xab; 16]), &mut strict());
     assert_eq!(
         id,
         Ok(Value::Struct(vec![text(

@@ -2,7 +2,8 @@
 
 use serde_json::Value as Json;
 
-use super::{COLUMN_TYPE, column_value};
+use super::time::TimeUnit;
+use super::{COLUMN_TYPE, TIME_UNIT, column_value};
 
 /// The types of all drafts of JSON Schema.
 const TYPES: [&str; 8] = [
@@ -43,6 +44,9 @@ fn collect(schema: &Json, unknown: &mut Vec<String>) {
     let column = Some(&schema[COLUMN_TYPE]).filter(|name| !name.is_null());
     let is_column = |name: &&Json| name.as_str().and_then(column_value::parse_kind).is_some();
     unknown.extend(column.filter(|name| !is_column(name)).map(Json::to_string));
+    let unit = Some(&schema[TIME_UNIT]).filter(|name| !name.is_null());
+    let is_unit = |name: &&Json| name.as_str().and_then(TimeUnit::parse).is_some();
+    unknown.extend(unit.filter(|name| !is_unit(name)).map(Json::to_string));
 
     let named = NAMED.iter().filter_map(|it| schema[*it].as_object());
     let nested = NESTED.iter().flat_map(|keyword| match &schema[*keyword] {

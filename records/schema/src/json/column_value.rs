@@ -6,6 +6,7 @@ use chrono::{DateTime, NaiveDate, NaiveDateTime};
 
 use super::number::{integer, is_number, scaled};
 use super::raw::{RawJson, RawKind};
+use super::time::{self, TimeUnit};
 use crate::column::ColumnKind;
 use crate::scalar;
 use crate::value::Value;
@@ -30,11 +31,7 @@ pub(super) fn parse_kind(name: &str) -> Option<ColumnKind> {
 /// Converts a value for a column of one of these kinds. Returns `None` if it does not fit exactly.
 /// Numbers in text are only converted if `is_lenient`.
 pub(super) fn convert(kind: &ColumnKind, json: RawJson<'_>, is_lenient: bool) -> Option<Value> {
-    let text = match json.kind() {
-        RawKind::Number => Cow::Borrowed(json.as_str()),
-        RawKind::Text => json.text()?,
-        _ => return None,
-    };
+    let text = text_of(json)?;
     let is_number = is_number(&text) && (is_lenient || json.kind() == RawKind::Number);
     match kind {
         ColumnKind::Int if is_number => i32::try_from(integer(&text)?).ok().map(Value::Int),
@@ -44,7 +41,24 @@ pub(super) fn convert(kind: &ColumnKind, json: RawJson<'_>, is_lenient: bool) ->
             fits.then_some(Value::Decimal(number))
         }
         ColumnKind::Date => date(&text),
-        ColumnKind::Timestamp => scalar::timestamp(micros(&text)).ok(),
+        ColumnKind::Timestamp => scalar::timestamp(micros(&text, time::earlier_guess)).ok(),
+        _ => None,
+    }
+}
+
+/// Converts a value for a timestamp. Without a unit, that of numbers is guessed.
+pub(super) fn timestamp(json: RawJson<'_>, unit: Option<TimeUnit>) -> Option<Value> {
+    let of_number = |number: &str| match unit {
+        Some(unit) => unit.micros(number),
+        None => time::guess(number),
+    };
+    scalar::timestamp(micros(&text_of(json)?, of_number)).ok()
+}
+
+fn text_of(json: RawJson<'_>) -> Option<Cow<'_, str>> {
+    match json.kind() {
+        RawKind::Number => Some(Cow::Borrowed(json.as_str())),
+        RawKind::Text => json.text(),
         _ => None,
     }
 }
@@ -59,9 +73,9 @@ fn date(text: &str) -> Option<Value> {
 /// A time in one of the notations that Amazon Data Firehose accepts, in microseconds since
 /// 1970-01-01 UTC: ISO 8601, the same with a space or without a time zone, or a number of seconds or
 /// milliseconds. Shorter fractions of a second are cut off.
-fn micros(text: &str) -> Option<i64> {
+fn micros(text: &str, of_number: impl Fn(&str) -> Option<i64>) -> Option<i64> {
     if is_number(text) {
-        return micros_of_number(text);
+        return of_number(text);
     }
     // `%#z` stands for `Z`, `+01:00`, `+0100` and `+01`.
     let mut zoned = ["%Y-%m-%dT%H:%M:%S%.f%#z", "%Y-%m-%d %H:%M:%S%.f%#z"].into_iter();
@@ -71,18 +85,6 @@ fn micros(text: &str) -> Option<i64> {
     let mut plain = ["%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%d %H:%M:%S%.f"].into_iter();
     let time = plain.find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
     Some(time?.and_utc().timestamp_micros())
-}
-
-fn micros_of_number(text: &str) -> Option<i64> {
-    /// Lower numbers are seconds. In seconds, this is the year 33658.
-    const MILLIS_MIN: u128 = 1_000_000_000_000;
-    /// No clock has more digits after the decimal point.
-    const DIGITS: u8 = 18;
-    let number = scaled(text, DIGITS)?;
-    let is_millis = number.unsigned_abs() >= MILLIS_MIN * 10_u128.pow(DIGITS.into());
-    let digits_of_micros = if is_millis { 3 } else { 6 };
-    let micros = number.div_euclid(10_i128.pow(u32::from(DIGITS) - digits_of_micros));
-    i64::try_from(micros).ok()
 }
 
 #[cfg(test)]
@@ -152,5 +154,30 @@ mod tests {
         );
         check("timestamp", "\"soon\"", None);
         check("timestamp", "true", None);
+    }
+
+    #[test]
+    fn the_unit_of_a_number_is_named_or_guessed() {
+        let check = |json: &str, unit: &str, expected: Option<&str>| {
+            let found = timestamp(RawJson::parse(json).unwrap(), TimeUnit::parse(unit));
+            let expected = expected.map(|time| DateTime::parse_from_rfc3339(time).unwrap());
+            let expected = expected.map(|time| Value::BigInt(time.timestamp_micros()));
+            assert_eq!(found, expected, "{json}");
+        };
+        check("-31536000000", "", Some("1969-01-01T00:00:00Z"));
+        check("946684800000", "", Some("2000-01-01T00:00:00Z"));
+        check("946684800", "", Some("2000-01-01T00:00:00Z"));
+        check("20261226", "", Some("2026-12-26T00:00:00Z"));
+        check("\"20240813\"", "", Some("2024-08-13T00:00:00Z"));
+        check("20261226100000", "", Some("2026-12-26T10:00:00Z"));
+        check("19008000", "", Some("1970-08-09T00:00:00Z"));
+        check("1798279200123456", "", None);
+        check("20261226", "seconds", Some("1970-08-23T12:07:06Z"));
+        check("253402300799", "seconds", Some("9999-12-31T23:59:59Z"));
+        check("1000", "milliseconds", Some("1970-01-01T00:00:01Z"));
+        let precise = Some("2026-12-26T10:00:00.123456Z");
+        check("1798279200123456", "microseconds", precise);
+        check("1798279200123456789", "nanoseconds", precise);
+        check("\"2026-12-26T10:00:00.123456Z\"", "seconds", precise);
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::number::{integer, is_number};
 use super::raw::{RawJson, RawKind};
-use super::{JsonType, column_value, short};
+use super::{JsonType, NameMatching, column_value, short};
 use crate::value::{VALUES_MAX, Value};
 
 /// Decodes a value by its schema and returns it with the number of fields that did not match.
@@ -87,13 +87,15 @@ impl Reader<'_> {
                 JsonType::Object {
                     fields,
                     is_open,
-                    ignores_case,
+                    matching,
+                    ..
                 },
                 RawKind::Object,
             ) => {
-                let place_of = |name: &str| place_of(fields, name, *ignores_case);
+                let place_of = |name: &str| place_of(fields, name, *matching);
                 Some(self.object(fields, place_of, *is_open, json)?)
             }
+            (JsonType::Timestamp(unit), _) => column_value::timestamp(json, *unit),
             (JsonType::Column(kind), _) => column_value::convert(kind, json, self.is_lenient),
             _ if self.is_lenient => self.converted(schema, json),
             _ => None,
@@ -204,12 +206,15 @@ fn mismatch(schema: &JsonType, json: RawJson<'_>) -> DecodeError {
 }
 
 /// The index of the field with this name.
-fn place_of(fields: &[(String, JsonType)], name: &str, ignores_case: bool) -> Option<usize> {
+fn place_of(fields: &[(String, JsonType)], name: &str, matching: NameMatching) -> Option<usize> {
     let exact = fields.binary_search_by(|(field, _)| field.as_str().cmp(name));
     let is_same = |(field, _): &(String, JsonType)| field.eq_ignore_ascii_case(name);
     match exact {
         Ok(place) => Some(place),
-        Err(_) if ignores_case => fields.iter().position(is_same),
+        Err(_) if matching.has_dots_as_underscores && name.contains('.') => {
+            place_of(fields, &name.replace('.', "_"), matching)
+        }
+        Err(_) if matching.ignores_case => fields.iter().position(is_same),
         Err(_) => None,
     }
 }

@@ -1,17 +1,19 @@
-//! Reads the type of values from a JSON Schema.
+//! Reads the type of values from a JSON Schema, by the rules before level 11.
 //!
 //! Tables keep the columns that they have, so types are read as by the brokers that created them.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value as Json;
 
-use super::{COLUMN_TYPE, IGNORE_CASE, JsonType, column_value};
+use super::{COLUMN_TYPE, IGNORE_CASE, JsonType, NameMatching, column_value};
 use crate::rules::{Edition, RowRules};
 
 /// The maximum depth of nested types and the maximum number of types. Anything beyond becomes text.
 const DEPTH_MAX: usize = 16;
 const TYPES_MAX: usize = 10_000;
 
-/// See the [module](self).
+/// Reads one schema.
 pub(super) struct SchemaReader<'a> {
     root: &'a Json,
     rules: RowRules,
@@ -106,8 +108,12 @@ impl<'a> SchemaReader<'a> {
                     fields,
                     // With lenient rules, there is always a column for other fields.
                     is_open: *others != false || matches!(self.rules, RowRules::Lenient(_)),
-                    ignores_case: self.root[IGNORE_CASE] == true
-                        && self.rules.include(Edition::Level7Upgraded),
+                    matching: NameMatching {
+                        ignores_case: self.root[IGNORE_CASE] == true
+                            && self.rules.include(Edition::Level7Upgraded),
+                        has_dots_as_underscores: false,
+                    },
+                    column_names: BTreeMap::new(),
                 }
             }
             None if others.is_object() => JsonType::Map(Box::new(self.read(others))),
@@ -126,7 +132,7 @@ fn only_choice(schema: &Json) -> Option<&Json> {
 }
 
 /// The only type besides null, if there is exactly one.
-fn type_name(schema: &Json) -> Option<&str> {
+pub(super) fn type_name(schema: &Json) -> Option<&str> {
     match &schema["type"] {
         Json::String(name) => Some(name),
         Json::Array(names) => {

@@ -1,5 +1,4 @@
 use super::*;
-use crate::rules::Edition;
 
 const SCHEMA: &str = r##"{"type": "object", "properties": {
     "id": {"type": "integer"},
@@ -19,7 +18,12 @@ fn text(text: &str) -> Value {
 }
 
 fn type_of(schema: &str, rules: RowRules) -> JsonType {
-    JsonType::of(&parse_schema(schema).unwrap(), rules)
+    JsonType::of(
+        &parse_schema(schema).unwrap(),
+        &[],
+        rules,
+        &EarlierColumns::default(),
+    )
 }
 
 fn decode(schema: &JsonType, value: &str, rules: RowRules) -> Result<(Value, u64), String> {
@@ -241,4 +245,92 @@ fn unknown_types_are_found_everywhere_in_a_schema() {
     // A field may have any name.
     let fields = r#"{"properties": {"type": {"type": "string"}, "items": {}}}"#;
     assert_eq!(check_schema(fields), Ok(()));
+}
+
+const NEWEST: RowRules = RowRules::Lenient(Edition::Level11);
+
+/// The columns in Hive's notation, without those for other fields.
+fn described(kind: &ColumnKind) -> String {
+    match kind {
+        ColumnKind::Struct(fields) => {
+            let fields = fields.iter().filter(|field| field.source != Source::Rest);
+            let fields = fields.map(|field| format!("{}:{}", field.name, described(&field.kind)));
+            format!("<{}>", fields.collect::<Vec<_>>().join(","))
+        }
+        ColumnKind::List(element) => format!("[{}]", described(&element.kind)),
+        plain => format!("{plain:?}").to_lowercase(),
+    }
+}
+
+#[test]
+fn a_composed_schema_has_the_fields_of_all_its_parts() {
+    let customer = r##"{"$id": "https://example.com/v1/customer.json", "$ref": "#/$defs/named",
+        "$defs": {"named": {"properties": {"name": {"type": "string"}}}}}"##;
+    let references = [("customer".to_owned(), parse_schema(customer).unwrap())];
+    let check = |schema: &str, expected: &str| {
+        let schema = parse_schema(schema).unwrap();
+        let found = JsonType::of(&schema, &references, NEWEST, &EarlierColumns::default());
+        assert_eq!(described(&found.kind()), expected, "{schema}");
+    };
+    // A part that an inner object uses, too, is not within itself.
+    check(
+        r##"{"allOf": [{"$ref": "#/$defs/base"}, {"properties": {"inner": {"$ref": "#/$defs/base"}}}],
+            "$defs": {"base": {"properties": {"id": {"type": "integer"}}}}}"##,
+        "<id:bigint,inner:<id:bigint>>",
+    );
+    check(
+        r#"{"allOf": [{"properties": {"a": {"minimum": 1}}}, {"properties": {"a": {"type": "number"}}}]}"#,
+        "<a:double>",
+    );
+    for address in [
+        "customer",
+        "./customer.json",
+        "https://example.com/v1/customer.json#/$defs/named",
+    ] {
+        let schema = format!(r#"{{"type": "array", "items": {{"$ref": "{address}"}}}}"#);
+        check(&schema, "[<name:text>]");
+    }
+    check(r#"{"properties": {"a": {"$ref": "unknown"}}}"#, "<a:text>");
+    check(
+        r##"{"properties": {"a": {"allOf": [{"$ref": "#"}]}}}"##,
+        "<a:text>",
+    );
+    check(r##"{"$ref": "#"}"##, "text");
+    assert_eq!(type_of(SCHEMA, NEWEST), type_of(SCHEMA, LENIENT));
+}
+
+#[test]
+fn a_schema_can_name_columns_and_read_dots_as_underscores() {
+    let schema = r#"{"x-klamm-dots-as-underscores": true, "x-klamm-ignore-case": true, "properties": {
+        "fw_version": {"type": "string"}, "timestamp": {"type": "integer", "x-klamm-column": "ts"}}}"#;
+    let schema = type_of(schema, NEWEST);
+    assert_eq!(described(&schema.kind()), "<fw_version:text,ts:bigint>");
+    let found = decode(
+        &schema,
+        r#"{"FW.version": "2", "timestamp": 1, "a.b": 3}"#,
+        NEWEST,
+    );
+    let expected = vec![text("2"), Value::BigInt(1), text(r#"{"a.b":3}"#)];
+    assert_eq!(found, Ok((Value::Struct(expected), 0)));
+}
+
+#[test]
+fn half_of_a_surrogate_pair_is_found() {
+    for whole in [
+        r#""\ud83d\uDE00""#,
+        r#""\\ud83d""#,
+        r#""\u00e4\n""#,
+        r"\",
+        r"\u12",
+    ] {
+        assert_eq!(check_surrogates(whole.as_bytes()), Ok(()), "{whole}");
+    }
+    for half in [
+        r#""\ud83d""#,
+        r#"{"\uDE00": 1}"#,
+        r#""\ud83d\ud83d\ude00""#,
+        r"\\\ud83d",
+    ] {
+        assert!(check_surrogates(half.as_bytes()).is_err(), "{half}");
+    }
 }

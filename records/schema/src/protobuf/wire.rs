@@ -22,6 +22,18 @@ pub(super) fn take_field(input: &mut Bytes) -> Result<Option<(u32, Wire)>, Strin
     let tag = take_varint(input)?;
     let number = u32::try_from(tag >> 3).map_err(|_| "a field has no such number")?;
     let value = match tag & 7 {
+        GROUP_START => Wire::Sized(take_group(input)?),
+        shape => take_value(shape, input)?,
+    };
+    Ok(Some((number, value)))
+}
+
+/// The shapes of the tags around a group, which is a message without a length.
+const GROUP_START: u64 = 3;
+const GROUP_END: u64 = 4;
+
+fn take_value(shape: u64, input: &mut Bytes) -> Result<Wire, String> {
+    Ok(match shape {
         0 => Wire::Varint(take_varint(input)?),
         1 => Wire::Fixed64(take_array(input)?),
         2 => {
@@ -30,8 +42,22 @@ pub(super) fn take_field(input: &mut Bytes) -> Result<Option<(u32, Wire)>, Strin
         }
         5 => Wire::Fixed32(take_array(input)?),
         other => return Err(format!("a field has the unknown shape {other}")),
-    };
-    Ok(Some((number, value)))
+    })
+}
+
+/// Takes the fields of a group, and the tag that ends it.
+fn take_group(input: &mut Bytes) -> Result<Bytes, String> {
+    let all = input.clone();
+    let mut depth = 0_usize;
+    loop {
+        let size = all.len() - input.len();
+        match take_varint(input)? & 7 {
+            GROUP_END if depth == 0 => return Ok(all.slice(..size)),
+            GROUP_END => depth -= 1,
+            GROUP_START => depth += 1,
+            shape => drop(take_value(shape, input)?),
+        }
+    }
 }
 
 pub(crate) fn take_varint(input: &mut Bytes) -> Result<u64, String> {

@@ -3,14 +3,18 @@
 use klamm_schema::{Column, ColumnKind};
 
 use super::place::Place;
-use super::{TableDefinition, view};
+use super::{TableDefinition, comment, view};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
     view::over_places(table, |name, place| create(table, name, place))
 }
 
 fn create(table: &TableDefinition, name: &str, place: &Place) -> String {
-    let column = |column: &Column| format!("  `{}` {}", column.name, quoted_type(&column.kind));
+    let column = |column: &Column| {
+        let comment = comment::of(column).map(|it| format!(" COMMENT {}", text(&it)));
+        let (kind, comment) = (quoted_type(&column.kind), comment.unwrap_or_default());
+        format!("  `{}` {kind}{comment}", column.name)
+    };
     let columns: Vec<_> = table.columns.iter().map(column).collect();
     let keys = place.projections();
     let keys: Vec<_> = keys

@@ -2,13 +2,18 @@
 
 use super::place::Place;
 use super::projection::Projection;
-use super::{TableDefinition, text};
+use super::{TableDefinition, comment, text};
 use crate::prefix::{Folder, FolderPart, HIVE_NULL, KeyKind};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
     let selects: Vec<_> = table.places.iter().map(select).collect();
+    // `COMMENT ON` would fail for a column that no file has yet.
+    let comments = table.columns.iter().filter_map(|column| {
+        comment::of(column).map(|comment| format!("-- {}: {comment}\n", column.name))
+    });
+    let comments: String = comments.collect();
     format!(
-        "CREATE OR REPLACE VIEW \"{}\" AS\n{};\n",
+        "CREATE OR REPLACE VIEW \"{}\" AS\n{comments}{};\n",
         table.name,
         selects.join("\nUNION ALL BY NAME\n"),
     )

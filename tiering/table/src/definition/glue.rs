@@ -3,8 +3,8 @@
 use klamm_schema::Column;
 use serde_json::{Map, Value, json};
 
-use super::TableDefinition;
 use super::athena::{hive_type, properties};
+use super::{TableDefinition, comment};
 
 /// The input of `CreateTable` and `UpdateTable`, without the database.
 pub(super) fn request(table: &TableDefinition) -> String {
@@ -13,7 +13,13 @@ pub(super) fn request(table: &TableDefinition) -> String {
 }
 
 pub(super) fn table_input(table: &TableDefinition) -> Value {
-    let column = |column: &Column| json!({"Name": column.name, "Type": hive_type(&column.kind)});
+    let column = |column: &Column| {
+        let mut described = json!({"Name": column.name, "Type": hive_type(&column.kind)});
+        if let Some(comment) = comment::of(column) {
+            described["Comment"] = comment.into();
+        }
+        described
+    };
     let columns: Vec<_> = table.columns.iter().map(column).collect();
     let place = table.place_of_new_files();
     let keys = place.projections();

@@ -4,14 +4,18 @@ use klamm_schema::{Column, ColumnKind};
 
 use super::place::Place;
 use super::projection::{Projection, unit_of};
-use super::{TableDefinition, text, view};
+use super::{TableDefinition, comment, text, view};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
     view::over_places(table, |name, place| create(table, name, place))
 }
 
 fn create(table: &TableDefinition, name: &str, place: &Place) -> String {
-    let column = |column: &Column| format!("  \"{}\" {}", column.name, trino_type(&column.kind));
+    let column = |column: &Column| {
+        let comment = comment::of(column).map(|it| format!(" COMMENT {}", text(&it)));
+        let (kind, comment) = (trino_type(&column.kind), comment.unwrap_or_default());
+        format!("  \"{}\" {kind}{comment}", column.name)
+    };
     let mut columns: Vec<_> = table.columns.iter().map(column).collect();
     columns.extend(
         place

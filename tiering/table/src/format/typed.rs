@@ -53,7 +53,11 @@ impl Typed {
         let common = match format {
             ValueFormat::Raw => Some(ValueType::raw(rules)),
             ValueFormat::Json => Some(ValueType::json_text(rules)),
-            ValueFormat::JsonSchema(Some(schema)) => Some(ValueType::json(schema, rules)),
+            ValueFormat::JsonSchema(Some(schema)) => Some(ValueType::json(
+                schema,
+                rules,
+                &typed.agreed.earlier_columns(),
+            )),
             ValueFormat::JsonSchema(None) | ValueFormat::Avro | ValueFormat::Protobuf => None,
         };
         typed.common = common.map(|kind| Reader::new(kind, &mut typed.needed));
@@ -127,7 +131,7 @@ impl Typed {
         let needed = &mut self.needed;
         let reader = self.readers.entry((frame.id, path));
         let reader = reader.or_insert_with_key(|(_, path)| {
-            let value_type = source.value_type(path, needed.rules())?;
+            let value_type = source.value_type(path, needed.rules(), &needed.earlier_columns())?;
             Ok(Reader::new(value_type, needed))
         });
         match reader {

@@ -5,13 +5,20 @@
 //!     {"id": 1000, "name": "price", "type": "double"},
 //!     {"id": 1001, "name": "tags", "type": {"list": {"id": 1002, "name": "element", "type": "text"}}}]}
 //! ```
+//! The rules of level 11 only add to this, so that earlier versions can still read it:
+//!
+//! | key | meaning |
+//! |---|---|
+//! | `"level": 11` | the rules apply; `rules` then names those that created the earlier columns |
+//! | `"earlier_ids": 1002` | columns with lower ids were created by earlier rules |
+//! | `"field": "userId"`, `"holds": "rest"` | the source of a column |
 
 use std::fmt;
 
-use klamm_schema::{Column, ColumnKind, RowRules};
+use klamm_schema::{Column, ColumnKind, Edition, RowRules, Source};
 use serde_json::{Value, json};
 
-use super::{InvalidTableSchema, TableSchema};
+use super::{InvalidTableSchema, TableSchema, Upgrade};
 
 /// Kinds without nested columns.
 const PLAIN: &[(&str, ColumnKind)] = &[
@@ -26,13 +33,31 @@ const PLAIN: &[(&str, ColumnKind)] = &[
     ("binary", ColumnKind::Binary),
 ];
 
+/// Sources that are no field.
+const SOURCES: &[(&str, Source)] = &[
+    ("rest", Source::Rest),
+    ("root", Source::Root),
+    ("unparsed", Source::Unparsed),
+];
+
+/// The level of `klamm.version` that stands for [`Edition::Level11`].
+const LEVEL: u64 = 11;
+
 /// Writes the format that [`TableSchema::parse`] reads.
 impl fmt::Display for TableSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let columns: Vec<_> = self.columns.iter().map(write_column).collect();
         let mut schema =
             json!({"version": self.version, "next_id": self.next_id, "columns": columns});
-        if let Some(name) = self.rules.name() {
+        let mut rules = self.rules;
+        if rules.include(Edition::Level11) {
+            schema["level"] = LEVEL.into();
+            rules = rules.in_edition(self.upgrade.map_or(Edition::Level7, |it| it.edition));
+        }
+        if let Some(upgrade) = self.upgrade {
+            schema["earlier_ids"] = upgrade.next_id.into();
+        }
+        if let Some(name) = rules.name() {
             schema["rules"] = name.into();
         }
         schema.fmt(f)
@@ -47,7 +72,19 @@ impl TableSchema {
             serde_json::from_str(text).map_err(|error| invalid(&error.to_string()))?;
         let version = schema["version"].as_u64();
         let next_id = schema["next_id"].as_i64();
+        let named = match &schema["rules"] {
+            Value::Null => RowRules::default(),
+            name => name
+                .as_str()
+                .and_then(RowRules::named)
+                .ok_or_else(|| invalid("rules"))?,
+        };
+        let earlier_ids = schema["earlier_ids"]
+            .as_i64()
+            .and_then(|it| it.try_into().ok());
+        let upgrade = named.edition().zip(earlier_ids);
         Ok(Self {
+            upgrade: upgrade.map(|(edition, next_id)| Upgrade { edition, next_id }),
             version: version
                 .and_then(|it| it.try_into().ok())
                 .ok_or_else(|| invalid("version"))?,
@@ -55,12 +92,10 @@ impl TableSchema {
                 .and_then(|it| it.try_into().ok())
                 .ok_or_else(|| invalid("next_id"))?,
             columns: read_columns(&schema["columns"]).ok_or_else(|| invalid("columns"))?,
-            rules: match &schema["rules"] {
-                Value::Null => RowRules::default(),
-                name => name
-                    .as_str()
-                    .and_then(RowRules::named)
-                    .ok_or_else(|| invalid("rules"))?,
+            rules: match schema["level"].as_u64() {
+                None => named,
+                Some(LEVEL) => named.in_edition(Edition::Level11),
+                Some(_) => return Err(invalid("level")),
             },
         })
     }
@@ -71,6 +106,12 @@ fn write_column(column: &Column) -> Value {
         json!({"id": column.id, "name": column.name, "type": write_kind(&column.kind)});
     if !column.is_nullable {
         written["required"] = true.into();
+    }
+    if let Source::Field(name) = &column.source {
+        written["field"] = name.as_str().into();
+    }
+    if let Some((name, _)) = SOURCES.iter().find(|(_, it)| *it == column.source) {
+        written["holds"] = (*name).into();
     }
     written
 }
@@ -101,6 +142,11 @@ fn read_column(column: &Value) -> Option<Column> {
         name: column["name"].as_str()?.to_owned(),
         kind: read_kind(&column["type"])?,
         is_nullable: column["required"] != true,
+        source: match (column["field"].as_str(), column["holds"].as_str()) {
+            (Some(field), _) => Source::Field(field.to_owned()),
+            (None, Some(name)) => SOURCES.iter().find(|(known, _)| *known == name)?.1.clone(),
+            (None, None) => Source::Unknown,
+        },
     })
 }
 

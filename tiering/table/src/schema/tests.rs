@@ -98,7 +98,12 @@ fn a_change_increases_the_version_and_keeps_ids() {
 #[test]
 fn an_upgraded_table_keeps_the_rules_for_its_columns() {
     let check = |schema: &TableSchema, has_level_7: bool, expected: Edition| {
-        let edition = schema.next_edition(has_level_7);
+        let supported = if has_level_7 {
+            Edition::Level7
+        } else {
+            Edition::Level6
+        };
+        let edition = schema.next_edition(supported);
         assert_eq!(edition, expected, "{schema}");
         let next = schema.with_rules(RowRules::Lenient(edition));
         assert_eq!(TableSchema::parse(&next.to_string()), Ok(next.clone()));
@@ -149,4 +154,83 @@ fn invalid_schemas_are_refused() {
             "{other}"
         );
     }
+}
+
+const NEWEST: RowRules = RowRules::Lenient(Edition::Level11);
+
+/// Admits numbers with these names, before an upgrade and after it. Checks the columns of the last
+/// schema's fields.
+fn check_owners(before: &[&[&str]], after: &[&[&str]], expected: &[&str]) {
+    let admit = |schema: &mut TableSchema, names: &[&str]| {
+        let fields: Vec<_> = names.iter().map(|it| field(it, ColumnKind::Int)).collect();
+        schema.admit(&fields)
+    };
+    let mut schema = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level7));
+    before
+        .iter()
+        .for_each(|names| drop(admit(&mut schema, names)));
+    let mut schema = schema.with_rules(NEWEST);
+    let mut last = None;
+    for names in after {
+        last = Some(admit(&mut schema, names));
+        assert_eq!(
+            TableSchema::parse(&schema.to_string()).as_ref(),
+            Ok(&schema)
+        );
+    }
+    let Some(Fit::Struct { places, .. }) = last else {
+        panic!("{last:?}");
+    };
+    let names = places
+        .iter()
+        .map(|(place, _)| &*schema.columns()[*place].name);
+    assert_eq!(names.collect::<Vec<_>>(), expected, "{before:?} {after:?}");
+}
+
+#[test]
+fn a_field_keeps_its_column() {
+    check_owners(
+        &[],
+        &[&["userId"], &["userID", "userId"]],
+        &["userid__2", "userid"],
+    );
+    check_owners(&[], &[&["a.b"], &["a_b"]], &["a_b__2"]);
+    check_owners(&[], &[&["温度"], &["气压", "温度"]], &["气压", "温度"]);
+}
+
+#[test]
+fn fields_take_their_columns_from_before_an_upgrade() {
+    let old: &[&str] = &["dt", "userId", "温度", "湿度"];
+    check_owners(&[old], &[old], &["dt_", "userid", "__", "____2"]);
+    let new = &["userID", "userId", "气压", "温度", "湿度"];
+    check_owners(
+        &[old],
+        &[old, new],
+        &["userid__2", "userid", "气压", "__", "____2"],
+    );
+    // The column of a field that was removed is not free for a later one.
+    check_owners(&[old], &[&["温度"], &["气压", "温度"]], &["气压", "__"]);
+    // One of the two is new, but it is unknown which.
+    let both = &["userID", "userId"];
+    check_owners(&[old], &[both], &["userid__2", "userid__3"]);
+    check_owners(&[old], &[both, &["USERID"]], &["userid__4"]);
+}
+
+#[test]
+fn the_rules_of_level_11_are_stored_as_additions() {
+    let mut schema = TableSchema::default().with_rules(RowRules::Strict(Edition::Level6));
+    let fields = [field("A", ColumnKind::Int)];
+    schema.admit(&fields);
+    let rules = RowRules::Strict(schema.next_edition(Edition::Level11));
+    let mut schema = schema.with_rules(rules);
+    schema.admit(&fields);
+    let expected = serde_json::json!({
+        "version": 4, "next_id": 1001, "rules": "strict-7-upgraded", "level": 11, "earlier_ids": 1001,
+        "columns": [{"id": 1000, "name": "a", "type": "int", "field": "A"}],
+    });
+    assert_eq!(
+        schema.to_string().parse::<serde_json::Value>().unwrap(),
+        expected
+    );
+    assert_eq!(schema.next_edition(Edition::Level7), Edition::Level11);
 }

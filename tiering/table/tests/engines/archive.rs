@@ -7,8 +7,8 @@ use klamm_model::{
     LeaderEpoch, Offset, PartitionIndex, RecordBatch, Timestamp, TopicId, TopicName,
 };
 use klamm_table::{
-    RegisteredSchema, SchemaChanged, SchemaId, SchemaWanted, TableBuilder, TableConfig,
-    TableDefinition, TableFile, TableFiles, TablePlan, TableSchema,
+    Edition, RegisteredSchema, RowRules, SchemaChanged, SchemaId, SchemaWanted, TableBuilder,
+    TableConfig, TableDefinition, TableFile, TableFiles, TablePlan, TableSchema,
 };
 use klamm_tiering::ObjectName;
 
@@ -30,7 +30,7 @@ impl Archive {
         Self {
             dir: tempfile::tempdir().unwrap(),
             config,
-            schema: TableSchema::default(),
+            schema: TableSchema::default().with_rules(RowRules::Lenient(Edition::Level11)),
             registry: BTreeMap::new(),
         }
     }

@@ -89,9 +89,9 @@ fn statement(table: &TableDefinition) -> String {
     ddl.trim_end().trim_end_matches(';').to_owned()
 }
 
-/// Fields whose names are keywords or start with `_`.
+/// Fields whose names are keywords, start with `_`, or have quotes.
 const SCHEMA: &str = r#"{"type": "object", "properties": {
-    "date": {"type": "string"},
+    "date": {"type": "string"}, "it's \"q\" `b`; \\": {"type": "string"},
     "range": {"type": "object", "properties": {
         "int": {"type": "integer"}, "from": {"type": "string"}, "_id": {"type": "string"}}}}}"#;
 
@@ -115,6 +115,8 @@ fn statements_for_athena_are_valid_for_any_field_names() {
         assert!(trees[0].contains(field), "{}", trees[0]);
     }
     assert!(trees[0].contains("`date_` tok_string"), "{}", trees[0]);
+    let comment = r#"tok_string field "it's \"q\" `b`; \\")"#;
+    assert!(trees[0].contains(comment), "{}", trees[0]);
 }
 
 #[test]

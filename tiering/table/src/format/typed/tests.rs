@@ -1,8 +1,9 @@
 use klamm_model::{Offset, Timestamp};
-use klamm_schema::{Edition, JsonSchema, RowRules};
+use klamm_schema::{ColumnKind, Edition, JsonSchema, Reference, RowRules};
 use proptest::prelude::*;
 
 use super::*;
+use crate::definition::hive_type;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
@@ -191,6 +192,155 @@ fn mismatched_fields_are_counted() {
     assert!(strict.decode(&value).is_err());
 }
 
+const NEWEST: RowRules = RowRules::Lenient(Edition::Level11);
+
+/// Decodes a value in a table, and returns the table's columns in Hive's notation.
+fn admit(table: &mut TableSchema, format: &ValueFormat, files: &[&str], value: &[u8]) -> String {
+    let (schema, references) = files.split_last().unwrap();
+    let reference = |text: &&str| Reference {
+        name: "other".to_owned(),
+        schema: Some((*text).to_owned()),
+    };
+    let schema = RegisteredSchema {
+        schema: (*schema).to_owned(),
+        references: references.iter().map(reference).collect(),
+    };
+    let mut typed = Typed::new(format, table.clone());
+    typed.learn(SchemaId::Number(1), Some(&schema));
+    typed.decode(&framed(1, value)).unwrap();
+    *table = TableSchema::parse(&typed.needed.to_string()).unwrap();
+    let columns = hive_type(&ColumnKind::Struct(table.columns().to_vec()));
+    columns.replace(",_rest:string", "")
+}
+
+/// Checks the columns that a value has in a new table, and that a table from before level 11 keeps
+/// its own.
+fn check_upgrade(format: &ValueFormat, files: &[&str], value: &[u8], [earlier, new]: [&str; 2]) {
+    let mut table = TableSchema::default().with_rules(NEWEST);
+    assert_eq!(
+        admit(&mut table, format, files, value),
+        format!("struct<{new}>")
+    );
+    let earlier = format!("struct<{earlier}>");
+    let mut table = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level7));
+    assert_eq!(admit(&mut table, format, files, value), earlier);
+    let mut table = table.with_rules(NEWEST);
+    // The first time, the columns do not know their fields yet.
+    for _ in 0..2 {
+        assert_eq!(admit(&mut table, format, files, value), earlier);
+    }
+}
+
+fn wide_decimal(precision: u8) -> String {
+    format!(
+        r#"{{"type": "bytes", "logicalType": "decimal", "precision": {precision}, "scale": 4}}"#
+    )
+}
+
+#[test]
+fn avro_decimals_are_numbers_unless_their_column_is_binary() {
+    let (connect, wide) = (wide_decimal(64), wide_decimal(50));
+    let fields = format!(
+        r#"{{"name": "a", "type": ["null", {connect}]}}, {{"name": "b", "type": {{"type": "map", "values": {wide}}}}},
+        {{"name": "c", "type": ["int", {connect}]}}"#
+    );
+    let columns = [
+        "a:binary,b:map<string,binary>,c:struct<int:int,bytes:binary>",
+        "a:decimal(38,4),b:map<string,string>,c:struct<int:int,bytes:decimal(38,4)>",
+    ];
+    check_upgrade(
+        &ValueFormat::Avro,
+        &[&avro(&fields).schema],
+        b"\0\0\0\0",
+        columns,
+    );
+
+    let mut table = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level7));
+    let field = |name| format!(r#"{{"name": "{name}", "type": {connect}}}"#);
+    admit(
+        &mut table,
+        &ValueFormat::Avro,
+        &[&avro(&field("old")).schema],
+        b"\0",
+    );
+    let both = avro(&[field("old"), field("new")].join(",")).schema;
+    let columns = admit(
+        &mut table.with_rules(NEWEST),
+        &ValueFormat::Avro,
+        &[&both],
+        b"\0\0",
+    );
+    assert_eq!(columns, "struct<old:binary,new:decimal(38,4)>");
+}
+
+#[test]
+fn protobuf_messages_are_readable_unless_they_have_earlier_columns() {
+    let time = "package google.protobuf; message Timestamp { optional int64 seconds = 1; }";
+    let file = r#"syntax = "proto3"; message M {
+        repeated M inner = 1; map<string, google.protobuf.Struct> details = 2;
+        google.protobuf.Timestamp at = 3; repeated Entry tags = 4;
+        message Entry { option map_entry = true; string key = 1; int32 value = 2; } }"#;
+    let columns = [
+        "inner:array<binary>,details:map<string,binary>,at:struct<seconds:bigint>,tags:array<struct<key:string,value:int>>",
+        "inner:array<string>,details:map<string,string>,at:timestamp,tags:map<string,int>",
+    ];
+    check_upgrade(&ValueFormat::Protobuf, &[time, file], b"\0", columns);
+}
+
+#[test]
+fn composed_json_schemas_have_columns_unless_they_were_text() {
+    let format = ValueFormat::JsonSchema(None);
+    let other = r#"{"properties": {"name": {"type": "string"}}}"#;
+    let schema = r#"{"properties": {"customer": {"$ref": "other"}}}"#;
+    let columns = ["customer:string", "customer:struct<name:string>"];
+    check_upgrade(&format, &[other, schema], b"{}", columns);
+    let schema = r#"{"allOf": [{"$ref": "other"}, {"properties": {"id": {"type": "integer"}}}]}"#;
+    check_upgrade(
+        &format,
+        &[other, schema],
+        b"{}",
+        ["value:string", "id:bigint,name:string"],
+    );
+
+    // The column of the format `json` is not that of a schema.
+    let table = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level7));
+    let table = Typed::new(&ValueFormat::Json, table)
+        .needed
+        .with_rules(NEWEST);
+    let mut table = Typed::new(&ValueFormat::Json, table).needed;
+    let columns = admit(&mut table, &format, &[other, schema], b"{}");
+    assert_eq!(columns, "struct<value:string,id:bigint,name:string>");
+}
+
+#[test]
+fn a_time_that_no_column_can_hold_is_a_mismatch() {
+    let day = r#"{"name": "day", "type": {"type": "int", "logicalType": "date"}}"#;
+    let schema = avro(&format!("{NUMBER}, {day}")).schema;
+    // Day 213,503,982, which wraps around to 1970 in microseconds.
+    let value = framed(1, b"\x0e\xdc\xbf\xce\xcb\x01");
+    let mut typed = settled(&ValueFormat::Avro, NEWEST, &schema, &value);
+    let before = typed.mismatches();
+    assert_eq!(typed.decode(&value), Ok(vec![Value::Int(7), Value::Null]));
+    assert_eq!(typed.mismatches() - before, 1);
+    for rules in [
+        RowRules::Strict(Edition::Level11),
+        RowRules::Lenient(Edition::Level7),
+    ] {
+        let refused = settled(&ValueFormat::Avro, rules, &schema, &value).decode(&value);
+        assert!(refused.unwrap_err().to_string().contains("years 1 to 9999"));
+    }
+}
+
+#[test]
+fn half_of_a_surrogate_pair_is_an_error() {
+    let schema = JsonSchema::parse(r#"{"properties": {"a": {"type": "integer"}}}"#).unwrap();
+    let value = record(r#"{"note": "cut \ud83d"}"#);
+    for format in [ValueFormat::Json, ValueFormat::JsonSchema(Some(schema))] {
+        let found = settled(&format, NEWEST, "", &value).decode(&value);
+        assert!(matches!(found, Err(NotDecoded::NotJson(_))), "{found:?}");
+    }
+}
+
 proptest! {
     #[test]
     fn arbitrary_input_never_panics(schema: Vec<u8>, value: Vec<u8>, file in file_of_messages()) {
@@ -199,10 +349,12 @@ proptest! {
             references: Vec::new(),
         };
         let check = |format: ValueFormat, schema: RegisteredSchema| {
-            let mut typed = Typed::new(&format, TableSchema::default());
-            typed.learn(SchemaId::Number(1), Some(&schema));
-            let _ = typed.decode(&framed(1, &value));
-            let _ = typed.decode(&framed(1, &[&[0], &value[..]].concat()));
+            for rules in [RowRules::Original, NEWEST] {
+                let mut typed = Typed::new(&format, TableSchema::default().with_rules(rules));
+                typed.learn(SchemaId::Number(1), Some(&schema));
+                let _ = typed.decode(&framed(1, &value));
+                let _ = typed.decode(&framed(1, &[&[0], &value[..]].concat()));
+            }
         };
         check(ValueFormat::Protobuf, registered(&schema));
         check(ValueFormat::Protobuf, registered(&file));

@@ -1,0 +1,94 @@
+//! The types that registries know without a reference, so that schemas import them without one.
+//!
+//! Their names and field numbers are those of Protobuf's well-known types, of `google.type`, and of
+//! Confluent's `confluent.type`. Types that describe schemas themselves are left out.
+
+use super::Kind;
+
+/// One file for each package.
+pub(super) const FILES: [&str; 3] = [
+    r#"syntax = "proto3"; package google.protobuf;
+    message Any { string type_url = 1; bytes value = 2; }
+    message Duration { int64 seconds = 1; int32 nanos = 2; }
+    message Timestamp { int64 seconds = 1; int32 nanos = 2; }
+    message Empty {}
+    message FieldMask { repeated string paths = 1; }
+    message SourceContext { string file_name = 1; }
+    message Struct { map<string, Value> fields = 1; }
+    message ListValue { repeated Value values = 1; }
+    message Value { oneof kind { NullValue null_value = 1; double number_value = 2;
+        string string_value = 3; bool bool_value = 4; Struct struct_value = 5; ListValue list_value = 6; } }
+    enum NullValue { NULL_VALUE = 0; }
+    message DoubleValue { double value = 1; }
+    message FloatValue { float value = 1; }
+    message Int64Value { int64 value = 1; }
+    message UInt64Value { uint64 value = 1; }
+    message Int32Value { int32 value = 1; }
+    message UInt32Value { uint32 value = 1; }
+    message BoolValue { bool value = 1; }
+    message StringValue { string value = 1; }
+    message BytesValue { bytes value = 1; }"#,
+    r#"syntax = "proto3"; package google.type;
+    message Color { float red = 1; float green = 2; float blue = 3; google.protobuf.FloatValue alpha = 4; }
+    message Date { int32 year = 1; int32 month = 2; int32 day = 3; }
+    message DateTime { int32 year = 1; int32 month = 2; int32 day = 3; int32 hours = 4; int32 minutes = 5;
+        int32 seconds = 6; int32 nanos = 7;
+        oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; } }
+    message TimeZone { string id = 1; string version = 2; }
+    message Decimal { string value = 1; }
+    message Expr { string expression = 1; string title = 2; string description = 3; string location = 4; }
+    message Fraction { int64 numerator = 1; int64 denominator = 2; }
+    message Interval { google.protobuf.Timestamp start_time = 1; google.protobuf.Timestamp end_time = 2; }
+    message LatLng { double latitude = 1; double longitude = 2; }
+    message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }
+    message PhoneNumber { message ShortCode { string region_code = 1; string number = 2; }
+        oneof kind { string e164_number = 1; ShortCode short_code = 2; } string extension = 3; }
+    message PostalAddress { int32 revision = 1; string region_code = 2; string language_code = 3;
+        string postal_code = 4; string sorting_code = 5; string administrative_area = 6; string locality = 7;
+        string sublocality = 8; repeated string address_lines = 9; repeated string recipients = 10;
+        string organization = 11; }
+    message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }
+    message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }
+    enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4;
+        QUARTER = 5; HALF = 6; YEAR = 7; }
+    enum DayOfWeek { DAY_OF_WEEK_UNSPECIFIED = 0; MONDAY = 1; TUESDAY = 2; WEDNESDAY = 3; THURSDAY = 4;
+        FRIDAY = 5; SATURDAY = 6; SUNDAY = 7; }
+    enum Month { MONTH_UNSPECIFIED = 0; JANUARY = 1; FEBRUARY = 2; MARCH = 3; APRIL = 4; MAY = 5; JUNE = 6;
+        JULY = 7; AUGUST = 8; SEPTEMBER = 9; OCTOBER = 10; NOVEMBER = 11; DECEMBER = 12; }"#,
+    r#"syntax = "proto3"; package confluent.type;
+    message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }
+    message Variant { bytes metadata = 1; bytes value = 2; }"#,
+];
+
+/// The messages that stand for JSON.
+pub(super) const STRUCT: &str = ".google.protobuf.Struct";
+pub(super) const LIST: &str = ".google.protobuf.ListValue";
+pub(super) const VALUE: &str = ".google.protobuf.Value";
+
+/// The kind of a message that stands for a single value; `None` for all other messages.
+pub(super) fn single_value(name: &str) -> Option<Kind> {
+    match name {
+        ".google.protobuf.Duration" => Some(Kind::Duration),
+        ".confluent.type.Decimal" => Some(Kind::Decimal),
+        STRUCT | LIST | VALUE => Some(Kind::Json(name.to_owned())),
+        _ => timestamp_or_wrapper(name),
+    }
+}
+
+/// The part of [`single_value`] that the rules before level 11 know.
+pub(super) fn timestamp_or_wrapper(name: &str) -> Option<Kind> {
+    let wrapped = match name.strip_prefix(".google.protobuf.")? {
+        "Timestamp" => return Some(Kind::Timestamp),
+        "DoubleValue" => Kind::Double,
+        "FloatValue" => Kind::Float,
+        "Int64Value" => Kind::Int64,
+        "UInt64Value" => Kind::UInt64,
+        "Int32Value" => Kind::Int32,
+        "UInt32Value" => Kind::UInt32,
+        "BoolValue" => Kind::Boolean,
+        "StringValue" => Kind::Text,
+        "BytesValue" => Kind::Bytes,
+        _ => return None,
+    };
+    Some(Kind::Wrapped(Box::new(wrapped)))
+}

@@ -151,8 +151,8 @@ pub(crate) struct RegistrySchemas {
 }
 
 impl Schemas for RegistrySchemas {
-    fn schema(&self, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
-        let schema = self.registry.schema(id, self.clock.now());
+    fn schema(&self, subject: &str, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
+        let schema = self.registry.schema(subject, id, self.clock.now());
         schema.map_err(|error| error.to_string())
     }
 }

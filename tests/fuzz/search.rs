@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 struct OneSchema(Arc<RegisteredSchema>);
 
 impl Schemas for OneSchema {
-    fn schema(&self, _: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
+    fn schema(&self, _: &str, _: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
         Ok(Some(Arc::clone(&self.0)))
     }
 }

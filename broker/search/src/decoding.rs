@@ -42,7 +42,7 @@ impl Decoders {
     pub(crate) fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
         match topic {
             OFFSETS_TOPIC => Self::Offsets,
-            _ => Self::Registry(Registry::new(schemas)),
+            _ => Self::Registry(Registry::new(format!("{topic}-value"), schemas)),
         }
     }
 

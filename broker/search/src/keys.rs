@@ -20,7 +20,7 @@ pub(crate) struct KeyDecoder(Option<Registry>);
 
 impl KeyDecoder {
     pub(crate) fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
-        Self((topic != OFFSETS_TOPIC).then(|| Registry::new(schemas)))
+        Self((topic != OFFSETS_TOPIC).then(|| Registry::new(format!("{topic}-key"), schemas)))
     }
 
     /// The key as JSON text.

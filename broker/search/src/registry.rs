@@ -12,11 +12,12 @@ use klamm_schema::{Decoded, Decoder, FramedValue, RegisteredSchema, SchemaId};
 
 /// A schema registry.
 pub trait Schemas: Send + Sync {
-    /// The schema with this id; `None` if the registry has none. The call may block.
+    /// The schema with this id in a record of a subject, such as `orders-value`; `None` if the
+    /// registry has none. The call may block.
     ///
     /// # Errors
     /// The registry cannot be asked. The text is shown as the `problem` of records.
-    fn schema(&self, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String>;
+    fn schema(&self, subject: &str, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String>;
 }
 
 /// Parsed schemas that a search keeps.
@@ -33,6 +34,7 @@ const LIKELY_ID_MAX: i32 = 1 << 20;
 /// See the [module](self).
 pub(crate) struct Registry {
     schemas: Arc<dyn Schemas>,
+    subject: String,
     /// The schemas that exist, with the reason if one cannot be used.
     decoders: BTreeMap<SchemaId, Result<Decoder, String>>,
     /// The ids whose request failed, with the reason.
@@ -42,9 +44,10 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    pub(crate) fn new(schemas: Arc<dyn Schemas>) -> Self {
+    pub(crate) fn new(subject: String, schemas: Arc<dyn Schemas>) -> Self {
         Self {
             schemas,
+            subject,
             decoders: BTreeMap::new(),
             failures: Vec::new(),
             likely_misses: Vec::new(),
@@ -87,7 +90,7 @@ impl Registry {
                 "schema {id} was not requested, because too many ids were unknown"
             ));
         }
-        match self.schemas.schema(id) {
+        match self.schemas.schema(&self.subject, id) {
             Ok(Some(schema)) => Ok(schema),
             Ok(None) => {
                 misses.push(id);
@@ -119,7 +122,7 @@ mod tests {
     /// Decodes a value for each id, and returns the number of requests and of decoded values.
     fn run(ids: impl IntoIterator<Item = i32>) -> (usize, usize) {
         let schemas = Arc::new(SampleSchemas::default());
-        let mut registry = Registry::new(schemas.clone());
+        let mut registry = Registry::new("t-value".to_owned(), schemas.clone());
         let decodes = |id: &i32| {
             let record = record("", [&[0][..], &id.to_be_bytes(), &ORDER[5..]].concat());
             registry

@@ -26,7 +26,7 @@ impl SampleSchemas {
 }
 
 impl Schemas for SampleSchemas {
-    fn schema(&self, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
+    fn schema(&self, _: &str, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
         self.0.fetch_add(1, Ordering::Relaxed);
         let schema = match id {
             SchemaId::Number(ORDER_ID) => {

@@ -63,7 +63,7 @@ fn answer(
     let id = request
         .split_whitespace()
         .nth(1)
-        .and_then(|path| path.strip_prefix("/schemas/ids/"));
+        .and_then(|path| path.strip_prefix("/schemas/ids/")?.split('?').next());
     let schema = id.and_then(|id| schemas.get(&id.parse().ok()?));
     let (status, body) = match schema {
         _ if !is_well => (

@@ -226,13 +226,13 @@ fn build(
     registry: &Registry,
     now: Instant,
 ) -> Result<Result<TableFiles, SchemaChanged>, TableError> {
-    let range = plan.range;
+    let (range, subject) = (plan.range, plan.subject());
     let mut builder = TableBuilder::new(plan, config);
     records.each(range.base(), |batch| {
         // The batches that were read from the archive may extend beyond the plan.
         let is_planned = batch.base_offset() < range.end();
         while is_planned && let Err(SchemaWanted(id)) = builder.add(batch) {
-            builder.learn(id, registry.schema(id, now)?.as_deref());
+            builder.learn(id, registry.schema(&subject, id, now)?.as_deref());
         }
         Ok(is_planned)
     })?;

@@ -107,7 +107,7 @@ impl ErrorFile {
             let attempt = self.attempt;
             let tried = archive.run_blocking(move || {
                 redrive(&content, (&plan, attempt), &config, &done, |id| {
-                    registry.schema(id, now)
+                    registry.schema(&plan.subject(), id, now)
                 })
             });
             match tried.await {

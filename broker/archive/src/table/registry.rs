@@ -4,8 +4,12 @@
 //! If the registry is unavailable or refuses a request, the tables that need it wait. Records only
 //! become errors if the registry says that it does not know a schema. Answers are cached for a
 //! limited time, because a schema can be registered late, and a registry can be replaced.
+//!
+//! Each *context* of a registry counts its own ids. The subject in a request tells the registry in
+//! which context to look, and the references of a schema are in the context of its subject.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -23,7 +27,7 @@ const KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 /// How long the answer that an id is unknown is cached.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
 
-/// Limit for nested references. Schemas that exceed it refer to each other in a circle.
+/// Limit for nested references.
 const DEPTH_MAX: usize = 32;
 
 /// Why a schema could not be fetched.
@@ -39,12 +43,12 @@ pub enum RegistryError {
     Malformed(&'static str),
 }
 
-/// See the [module](self).
+/// The client, with its cached answers.
 pub struct Registry {
     config: Option<RegistryConfig>,
     client: WebClient,
     runtime: Handle,
-    known: Mutex<BTreeMap<SchemaId, Known>>,
+    known: Mutex<BTreeMap<(String, SchemaId), Known>>,
 }
 
 /// A cached answer.
@@ -55,12 +59,28 @@ struct Known {
 
 impl Known {
     fn is_recent(&self, now: Instant) -> bool {
-        let limit = match self.schema {
-            Some(_) => KEPT_FOR,
-            None => UNKNOWN_FOR,
+        let limit = if self.is_complete() {
+            KEPT_FOR
+        } else {
+            UNKNOWN_FOR
         };
         now.since(self.since) < limit
     }
+
+    /// Whether the registry had the schema and all its references.
+    fn is_complete(&self) -> bool {
+        let has_all = |it: &RegisteredSchema| it.references.iter().all(|one| one.schema.is_some());
+        self.schema.as_deref().is_some_and(has_all)
+    }
+}
+
+/// The references that were collected for one schema.
+#[derive(Default)]
+struct References {
+    /// Each comes after those that it refers to itself.
+    found: Vec<Reference>,
+    /// Their names and paths, including those whose own references are still being collected.
+    asked: BTreeSet<(String, String)>,
 }
 
 impl Registry {
@@ -73,25 +93,20 @@ impl Registry {
         }
     }
 
-    /// Returns the schema of an id; `None` if the registry has none. Blocks on the network, so only
-    /// background threads may call it.
+    /// Returns the schema of an id that a record of a subject has, such as `orders-value`; `None` if
+    /// the registry has none. Blocks on the network, so only background threads may call it.
     pub fn schema(
         &self,
+        subject: &str,
         id: SchemaId,
         now: Instant,
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
         let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = known().get(&id).filter(|known| known.is_recent(now)) {
+        let key = (subject.to_owned(), id);
+        if let Some(known) = known().get(&key).filter(|known| known.is_recent(now)) {
             return Ok(known.schema.clone());
         }
-        let path = match id {
-            SchemaId::Number(number) => format!("schemas/ids/{number}"),
-            SchemaId::Guid(_) => format!("schemas/guids/{id}"),
-        };
-        let schema = match self.ask(&path)? {
-            Some(answer) => Some(Arc::new(self.with_references(&path, &answer)?)),
-            None => None,
-        };
+        let schema = self.fetch(subject, id)?.map(Arc::new);
         let answer = Known {
             schema: schema.clone(),
             since: now,
@@ -99,82 +114,104 @@ impl Registry {
         let mut known = known();
         // Values that only seem to name a schema must not fill the memory.
         known.retain(|_, known| known.is_recent(now));
-        known.insert(id, answer);
+        known.insert(key, answer);
         Ok(schema)
     }
 
     /// Drops cached answers for unknown ids, so that the registry is asked again.
     pub(super) fn forget_unknown(&self) {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.retain(|_, known| known.schema.is_some());
+        known.retain(|_, known| known.is_complete());
     }
 
-    fn with_references(
+    fn fetch(
         &self,
-        path: &str,
-        answer: &Value,
-    ) -> Result<RegisteredSchema, RegistryError> {
-        let mut references = Vec::new();
-        self.collect("", path, answer, 0, &mut references)?;
-        let schema = references.pop().expect("the schema itself comes last");
-        let schema = schema.schema.unwrap_or_default();
-        Ok(RegisteredSchema { schema, references })
+        subject: &str,
+        id: SchemaId,
+    ) -> Result<Option<RegisteredSchema>, RegistryError> {
+        let paths = match id {
+            // Some registries find only the ids of the subject itself, but producers may name their
+            // subjects after the type.
+            SchemaId::Number(_) => vec![path_of_id(&id, subject), format!("schemas/ids/{id}")],
+            SchemaId::Guid(_) => vec![format!("schemas/guids/{id}")],
+        };
+        for path in paths {
+            if let Some(answer) = self.ask(&path)? {
+                let mut references = References::default();
+                self.collect(&answer, 0, &mut references)?;
+                return Ok(Some(RegisteredSchema {
+                    schema: self.text(&path, &answer)?,
+                    references: references.found,
+                }));
+            }
+        }
+        Ok(None)
     }
 
-    /// Appends a schema to `texts`, after all schemas that it refers to. `path` is the URL path
-    /// under which the registry offers it in other formats.
+    /// Collects the references of the schema in an answer.
     fn collect(
         &self,
-        name: &str,
-        path: &str,
         answer: &Value,
         depth: usize,
-        texts: &mut Vec<Reference>,
+        references: &mut References,
     ) -> Result<(), RegistryError> {
         if depth > DEPTH_MAX {
             return Err(RegistryError::Malformed(
-                "its references are nested too deeply or circular",
+                "its references are nested too deeply",
             ));
         }
         for reference in answer["references"].as_array().into_iter().flatten() {
-            let path =
-                path_of(reference).ok_or(RegistryError::Malformed("a malformed reference"))?;
-            let referred = self.ask(&path)?;
-            let referred =
-                referred.ok_or(RegistryError::Malformed("a reference to a missing schema"))?;
-            let path = match referred["id"].as_i64() {
-                Some(id) => format!("schemas/ids/{id}"),
-                None => path,
-            };
-            let name = reference["name"].as_str().unwrap_or_default();
-            self.collect(name, &path, &referred, depth + 1, texts)?;
-        }
-        let descriptor = match answer["schemaType"] == "PROTOBUF" {
-            true => self.descriptor(path)?,
-            false => None,
-        };
-        let text = match (descriptor, &answer["schema"]) {
-            (Some(descriptor), _) => descriptor,
-            (None, Value::String(text)) => text.clone(),
-            (None, Value::Null) => return Err(RegistryError::Malformed("no schema")),
-            // The schema is plain JSON instead of a string that contains JSON.
-            (None, schema) => schema.to_string(),
-        };
-        let text = Reference {
-            name: name.to_owned(),
-            schema: Some(text),
-        };
-        if !texts.contains(&text) {
-            texts.push(text);
+            let target = reference["subject"]
+                .as_str()
+                .zip(reference["version"].as_i64());
+            let (subject, version) =
+                target.ok_or(RegistryError::Malformed("a malformed reference"))?;
+            let subject = in_context_of(answer["subject"].as_str().unwrap_or_default(), subject);
+            // Records outlive the subjects of their schemas.
+            let path = format!(
+                "subjects/{}/versions/{version}?deleted=true",
+                escaped(&subject)
+            );
+            let name = reference["name"].as_str().unwrap_or(&subject).to_owned();
+            if !references.asked.insert((name.clone(), path.clone())) {
+                continue;
+            }
+            let mut schema = None;
+            if let Some(referred) = self.ask(&path)? {
+                self.collect(&referred, depth + 1, references)?;
+                let subject = referred["subject"].as_str().unwrap_or(&subject);
+                let path = referred["id"]
+                    .as_i64()
+                    .map_or(path, |id| path_of_id(&id, subject));
+                schema = Some(self.text(&path, &referred)?);
+            }
+            references.found.push(Reference { name, schema });
         }
         Ok(())
+    }
+
+    /// The schema in an answer. `path` is the URL path under which the registry offers it in other
+    /// formats.
+    fn text(&self, path: &str, answer: &Value) -> Result<String, RegistryError> {
+        if answer["schemaType"] == "PROTOBUF"
+            && let Some(descriptor) = self.descriptor(path)?
+        {
+            return Ok(descriptor);
+        }
+        match &answer["schema"] {
+            Value::String(text) => Ok(text.clone()),
+            Value::Null => Err(RegistryError::Malformed("no schema")),
+            // The schema is plain JSON instead of a string that contains JSON.
+            schema => Ok(schema.to_string()),
+        }
     }
 
     /// Returns the compiled form of a Protobuf file; `None` if the registry has only the text. Some
     /// registries ignore the requested format, and some refuse it, always or for files that import
     /// others.
     fn descriptor(&self, path: &str) -> Result<Option<String>, RegistryError> {
-        match self.ask(&format!("{path}?format=serialized")) {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        match self.ask(&format!("{path}{separator}format=serialized")) {
             Ok(answer) => Ok(answer.and_then(|it| Some(it["schema"].as_str()?.to_owned()))),
             Err(RegistryError::Refused { .. } | RegistryError::Malformed(_)) => Ok(None),
             Err(error) => Err(error),
@@ -210,16 +247,29 @@ fn is_unknown(code: i64) -> bool {
     (40_401..=40_403).contains(&code)
 }
 
-fn path_of(reference: &Value) -> Option<String> {
-    let subject = reference["subject"].as_str()?;
-    let version = reference["version"].as_i64()?;
-    let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"-_.".contains(&octet);
-    let subject = subject.bytes().map(|octet| match is_plain(octet) {
-        true => char::from(octet).to_string(),
-        false => format!("%{octet:02X}"),
-    });
-    let subject: String = subject.collect();
-    Some(format!("subjects/{subject}/versions/{version}"))
+fn path_of_id(id: &dyn Display, subject: &str) -> String {
+    format!("schemas/ids/{id}?subject={}", escaped(subject))
+}
+
+/// A subject in the context of another one, unless it names its own: `:.context:subject`.
+fn in_context_of(parent: &str, subject: &str) -> String {
+    match parent
+        .strip_prefix(":.")
+        .and_then(|rest| rest.split_once(':'))
+    {
+        Some((context, _)) if !subject.starts_with(":.") => format!(":.{context}:{subject}"),
+        _ => subject.to_owned(),
+    }
+}
+
+fn escaped(subject: &str) -> String {
+    let escape = |octet: u8| match octet {
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' => {
+            char::from(octet).to_string()
+        }
+        _ => format!("%{octet:02X}"),
+    };
+    subject.bytes().map(escape).collect()
 }
 
 #[cfg(test)]
@@ -227,6 +277,7 @@ mod tests {
     use super::*;
     use crate::http_client::Asked;
 
+    const SUBJECT: &str = "t-value";
     const ORDER: &str = "syntax = \"proto3\"; import \"id.proto\"; message Order { Id id = 1; }";
     const ID: &str = "message Id { optional int32 value = 1; }";
 
@@ -234,16 +285,19 @@ mod tests {
     fn answer(url: String, _: Option<String>) -> Asked {
         let path = url.strip_prefix("http://registry/").expect("its URL");
         let (status, body) = match path {
-            "schemas/ids/1" => {
+            "schemas/ids/1?subject=t-value" => {
                 let references = r#"[{"name": "id.proto", "subject": "an id", "version": 3}]"#;
                 let schema = Value::from(ORDER);
                 let body = format!(
-                    r#"{{"schemaType": "PROTOBUF", "schema": {schema}, "references": {references}}}"#
+                    r#"{{"subject": ":.eu:t-value", "schemaType": "PROTOBUF", "schema": {schema}, "references": {references}}}"#
                 );
                 (200, body)
             }
-            "schemas/ids/1?format=serialized" => (500, "not with references".to_owned()),
-            "subjects/an%20id/versions/3" | "schemas/ids/2?format=serialized" => {
+            "schemas/ids/1?subject=t-value&format=serialized" => {
+                (500, "not with references".to_owned())
+            }
+            "subjects/%3A.eu%3Aan%20id/versions/3?deleted=true"
+            | "schemas/ids/2?subject=%3A.eu%3Aan%20id&format=serialized" => {
                 let schema = Value::from(ID);
                 let body = format!(r#"{{"id": 2, "schemaType": "PROTOBUF", "schema": {schema}}}"#);
                 (200, body)
@@ -251,8 +305,18 @@ mod tests {
             "schemas/guids/00000000-0000-0000-0000-000000000001" => {
                 (200, r#"{"schema": {"type": "object"}}"#.to_owned())
             }
-            "schemas/ids/3" => (404, r#"{"error_code": 40403}"#.to_owned()),
-            "schemas/ids/4" => (404, r#"{"error_code": 404}"#.to_owned()),
+            "schemas/ids/5" => {
+                let references = r#"[{"name": "Gone", "subject": "gone", "version": 1}]"#;
+                (
+                    200,
+                    format!(r#"{{"schema": "Gone", "references": {references}}}"#),
+                )
+            }
+            "schemas/ids/3" | "schemas/ids/3?subject=t-value" | "schemas/ids/5?subject=t-value" => {
+                (404, r#"{"error_code": 40403}"#.to_owned())
+            }
+            "subjects/gone/versions/1?deleted=true" => (404, r#"{"error_code": 40401}"#.to_owned()),
+            "schemas/ids/4?subject=t-value" => (404, r#"{"error_code": 404}"#.to_owned()),
             _ => (404, "no such page".to_owned()),
         };
         let body = body.into_bytes();
@@ -276,7 +340,7 @@ mod tests {
     #[test]
     fn files_are_taken_as_text_from_registries_without_descriptors() {
         with_registry(|registry| {
-            let schema = registry.schema(SchemaId::Number(1), Instant::START);
+            let schema = registry.schema(SUBJECT, SchemaId::Number(1), Instant::START);
             let expected = RegisteredSchema {
                 schema: ORDER.to_owned(),
                 references: vec![Reference {
@@ -285,12 +349,28 @@ mod tests {
                 }],
             };
             assert_eq!(schema.unwrap().as_deref(), Some(&expected));
-            let schema = registry.schema(SchemaId::Guid(1), Instant::START).unwrap();
+            let schema = registry
+                .schema(SUBJECT, SchemaId::Guid(1), Instant::START)
+                .unwrap();
             assert_eq!(schema.unwrap().schema, r#"{"type":"object"}"#);
-            let unknown = registry.schema(SchemaId::Guid(2), Instant::START);
+            let unknown = registry.schema(SUBJECT, SchemaId::Guid(2), Instant::START);
             assert_eq!(unknown.unwrap(), None);
-            let refused = registry.schema(SchemaId::Number(4), Instant::START);
+            let refused = registry.schema(SUBJECT, SchemaId::Number(4), Instant::START);
             assert!(matches!(refused, Err(RegistryError::Refused { .. })));
+        });
+    }
+
+    #[test]
+    fn a_reference_that_is_gone_is_an_answer_until_it_is_forgotten() {
+        with_registry(|registry| {
+            let schema = registry.schema(SUBJECT, SchemaId::Number(5), Instant::START);
+            let gone = Reference {
+                name: "Gone".to_owned(),
+                schema: None,
+            };
+            assert_eq!(schema.unwrap().unwrap().references, [gone]);
+            registry.forget_unknown();
+            assert!(registry.known.lock().unwrap().is_empty());
         });
     }
 
@@ -299,11 +379,13 @@ mod tests {
         with_registry(|registry| {
             let is_known = |id, now| {
                 let known = registry.known.lock().unwrap();
-                known.get(&id).is_some_and(|known| known.is_recent(now))
+                known
+                    .get(&(SUBJECT.to_owned(), id))
+                    .is_some_and(|known| known.is_recent(now))
             };
             let (known, unknown) = (SchemaId::Number(1), SchemaId::Number(3));
             for id in [known, unknown] {
-                registry.schema(id, Instant::START).unwrap();
+                registry.schema(SUBJECT, id, Instant::START).unwrap();
                 assert!(is_known(id, Instant::START));
             }
             let later = Instant::START + UNKNOWN_FOR;

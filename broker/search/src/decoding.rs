@@ -78,6 +78,10 @@ fn with_format(decoded: Decoded) -> (Format, String) {
 }
 
 impl Decoding {
+    pub(crate) fn has_failed(&self) -> bool {
+        self.schema.is_some() && matches!(self.result, Some(Err(_)))
+    }
+
     pub(crate) fn json(&self) -> Option<&str> {
         let (_, json) = self.result.as_ref()?.as_ref().ok()?;
         Some(json)
@@ -117,7 +121,7 @@ impl Format {
 }
 
 /// Short binary values are often valid UTF-8, but they contain these bytes, and text does not.
-fn is_unprintable(byte: u8) -> bool {
+pub(crate) fn is_unprintable(byte: u8) -> bool {
     const ESCAPE: u8 = 0x1b;
     byte < b' ' && !byte.is_ascii_whitespace() && byte != ESCAPE
 }

@@ -1,4 +1,5 @@
-//! Converts keys to JSON if they have a schema. Others are no problem, since most keys have none.
+//! Converts keys to JSON if they have a schema or are integers. Others are no problem, since most
+//! keys are text.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_model::record_batch::{Header, Record};
 use klamm_schema::FramedValue;
 
-use crate::decoding::has_possible_id;
+use crate::decoding::{has_possible_id, is_unprintable};
 use crate::registry::{Registry, Schemas};
 
 /// The headers in which producers may put the ids of schemas.
@@ -18,13 +19,35 @@ const VALUE_HEADER: &str = "__value_schema_id";
 #[derive(Debug)]
 pub(crate) struct KeyDecoder(Option<Registry>);
 
+/// The result of decoding a key.
+#[derive(Debug, Default)]
+pub(crate) struct DecodedKey {
+    /// The key as JSON text.
+    pub(crate) json: Option<String>,
+    /// Whether the key names a schema, but could not be decoded in any way.
+    pub(crate) has_failed: bool,
+}
+
 impl KeyDecoder {
     pub(crate) fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
         Self((topic != OFFSETS_TOPIC).then(|| Registry::new(format!("{topic}-key"), schemas)))
     }
 
-    /// The key as JSON text.
-    pub(crate) fn decode(&mut self, record: &Record) -> Option<String> {
+    pub(crate) fn decode(&mut self, record: &Record) -> DecodedKey {
+        let (Some(registry), Some(key)) = (&mut self.0, &record.key) else {
+            return DecodedKey::default();
+        };
+        let decoded = Self::frame(record).map(|framed| registry.decode(framed));
+        let names_schema = decoded.is_some();
+        let json = decoded.and_then(Result::ok).map(|decoded| decoded.json);
+        let json = json.or_else(|| Some(integer(key)?.to_string()));
+        DecodedKey {
+            has_failed: names_schema && json.is_none(),
+            json,
+        }
+    }
+
+    fn frame(record: &Record) -> Option<FramedValue> {
         let key = record.key.as_ref()?;
         let header = record.headers.iter().rfind(|one| one.key == KEY_HEADER);
         if header.is_none() && !matches!(key.first(), Some(0 | 1)) {
@@ -41,7 +64,17 @@ impl KeyDecoder {
             headers: Vec::from_iter(header),
             ..*record
         });
-        let decoded = self.0.as_mut()?.decode(framed.filter(has_possible_id)?);
-        Some(decoded.ok()?.json)
+        framed.filter(has_possible_id)
     }
+}
+
+/// Reads a key as Kafka's `IntegerSerializer` and `LongSerializer` write it, unless it is text.
+fn integer(key: &[u8]) -> Option<i64> {
+    let number = match key.len() {
+        4 => i32::from_be_bytes(*key.first_chunk()?).into(),
+        8 => i64::from_be_bytes(*key.first_chunk()?),
+        _ => return None,
+    };
+    let is_text = std::str::from_utf8(key).is_ok() && !key.iter().copied().any(is_unprintable);
+    (!is_text).then_some(number)
 }

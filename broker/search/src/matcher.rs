@@ -21,6 +21,7 @@ pub struct Matcher {
     presentation: Presentation,
     decoders: Decoders,
     keys: KeyDecoder,
+    undecoded: u64,
 }
 
 /// The form of the lines. The default is the line of `klamm consume --output json`.
@@ -47,7 +48,14 @@ impl Matcher {
             presentation,
             keys: KeyDecoder::new(topic, schemas.clone()),
             decoders: Decoders::new(topic, schemas),
+            undecoded: 0,
         }
+    }
+
+    /// Number of records so far that did not match, but might if the query could have read their
+    /// value or key: it names a schema, and could not be decoded.
+    pub fn undecoded(&self) -> u64 {
+        self.undecoded
     }
 
     /// Appends the record's line, with its line break, if the record matches. Returns whether it
@@ -61,9 +69,12 @@ impl Matcher {
     ) -> bool {
         let decoding = LazyCell::new(|| self.decoders.decode(record));
         let key = LazyCell::new(|| self.keys.decode(record));
-        let (decoded, decoded_key) = (|| &*decoding, || key.as_deref());
+        let (decoded, decoded_key) = (|| &*decoding, || key.json.as_deref());
         let subject = Subject::new(partition, record, &decoded, &decoded_key);
         if !self.query.matches(&subject) {
+            let has_failed = LazyCell::get(&decoding).is_some_and(Decoding::has_failed)
+                || LazyCell::get(&key).is_some_and(|key| key.has_failed);
+            self.undecoded += u64::from(has_failed);
             return false;
         }
         let mut line = line(&self.topic, partition, record);
@@ -71,7 +82,7 @@ impl Matcher {
             decodes,
             preview_bytes,
         } = self.presentation;
-        let mut details = decodes.then(|| Details::new(&decoding, key.as_deref(), line.value));
+        let mut details = decodes.then(|| Details::new(&decoding, key.json.as_deref(), line.value));
         let is_truncated = preview_bytes.map(|max| truncate(&mut line, details.as_mut(), max));
         line.write_with(out, |object| {
             if let Some(details) = details {

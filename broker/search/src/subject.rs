@@ -40,7 +40,7 @@ impl<'a> Subject<'a> {
         (self.decoding)().json()
     }
 
-    /// The key as JSON text, if it has a schema and could be decoded.
+    /// The key as JSON text, if it could be decoded.
     pub(crate) fn decoded_key(&self) -> Option<&'a str> {
         (self.decoded_key)()
     }

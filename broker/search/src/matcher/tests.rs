@@ -206,3 +206,47 @@ fn a_value_is_decoded_only_if_needed() {
     check(None, Some(r#"value.id == 1 && key == "other""#), 0);
     check(Some("k"), Some("value.id == 1"), 1);
 }
+
+#[test]
+fn keys_of_four_or_eight_bytes_are_integers_unless_they_are_text() {
+    let check = |key: &[u8], expected: Option<&str>| {
+        check(
+            "t",
+            DECODED,
+            &record(key, "v"),
+            json!({"decoded_key": expected}),
+        );
+    };
+    check(&4711_i32.to_be_bytes(), Some("4711"));
+    check(&(-1_i32).to_be_bytes(), Some("-1"));
+    // This one seems to have a schema id.
+    check(&(1_i64 << 40).to_be_bytes(), Some("1099511627776"));
+    check("Köln!!!".as_bytes(), None);
+    check(b"\0\0\x01", None);
+    let long = record(4711_i64.to_be_bytes(), "v");
+    let finds = |key, filter| matches(Query::new(key, None, filter).unwrap(), &long);
+    assert!(finds(Some("4711"), None) && finds(None, Some("key > 4710")));
+    assert!(!finds(Some("4712"), None));
+}
+
+#[test]
+fn records_that_a_query_could_not_read_are_counted() {
+    let unknown = b"\0\0\0\0\x09x";
+    let records = [
+        record("k", unknown),
+        record(unknown, "v"),
+        record("k", ORDER),
+    ];
+    let check = |filter: &str, expected: u64| {
+        let query = Query::new(None, None, Some(filter)).unwrap();
+        let mut matcher = Matcher::new("t", query, DECODED, Arc::new(SampleSchemas::default()));
+        for record in &records {
+            matcher.write_if_matches(0, record, false, &mut Vec::new());
+        }
+        assert_eq!(matcher.undecoded(), expected, "{filter}");
+    };
+    check("value.id == 1", 1);
+    check("value.id == 1 || key.id == 1", 2);
+    check("value.id != 1", 0);
+    check("offset == 0", 0);
+}

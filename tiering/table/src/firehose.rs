@@ -5,12 +5,17 @@
 //! being dropped silently.
 
 mod glue;
+mod query;
 
 use std::fmt;
 
 use serde_json::Value;
 
-use crate::prefix::{FieldPath, InvalidPrefix, Prefix};
+use crate::prefix::{HIVE_NULL, InvalidPrefix, Prefix};
+use query::PartitionKey;
+
+/// The start of a field in a prefix.
+const QUERY_START: &str = "!{partitionKeyFromQuery:";
 
 /// The settings of a topic that replaces a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,7 +59,7 @@ impl FirehoseImport {
         let mut import = Self::default();
         import.set("remote.storage.enable", "true");
         import.set("klamm.table.enable", "true");
-        import.read_columns(&bucket["DataFormatConversionConfiguration"], table)?;
+        import.read_columns(bucket, table)?;
         import.read_buffering(&bucket["BufferingHints"]);
         import.read_prefix(bucket);
         import.read_error_prefix(bucket);
@@ -86,13 +91,33 @@ impl FirehoseImport {
 
     /// Sets the format of values. If the stream writes Parquet or ORC, the columns come from a Glue
     /// table.
-    fn read_columns(&mut self, conversion: &Value, table: Option<&str>) -> Result<(), NotFirehose> {
+    fn read_columns(&mut self, bucket: &Value, table: Option<&str>) -> Result<(), NotFirehose> {
+        let conversion = &bucket["DataFormatConversionConfiguration"];
         let is_converted = conversion["Enabled"] == true;
+        let is_compressed = processors(bucket).any(|it| it["Type"] == "Decompression");
+        if is_compressed {
+            let result = match table {
+                Some(_) => "are errors",
+                None => "stay compressed in the column value",
+            };
+            self.warn(format!(
+                "values that producers have compressed {result}: send them uncompressed, and set compression.type in the producers"
+            ));
+        }
         let Some(table) = table else {
-            self.set("klamm.table.value.format", "json");
-            match is_converted {
-                true => self.warn_of_missing_table(&conversion["SchemaConfiguration"]),
-                false => self.warn("files are in Parquet; the stream wrote the values unchanged"),
+            self.set(
+                "klamm.table.value.format",
+                if is_compressed { "raw" } else { "json" },
+            );
+            if is_converted {
+                self.warn_of_missing_table(&conversion["SchemaConfiguration"]);
+            } else if is_compressed {
+                self.warn("files are in Parquet; the stream wrote the values unchanged");
+            } else {
+                self.warn(
+                    "files are in Parquet, and values that are not JSON are errors; the stream wrote any values unchanged. \
+                     For plain text or binary values, set klamm.table.value.format=raw",
+                );
             }
             return Ok(());
         };
@@ -106,9 +131,6 @@ impl FirehoseImport {
             self.warn(format!(
                 "these columns have another type or name: {changed}"
             ));
-        }
-        if open_x["ConvertDotsInJsonKeysToUnderscores"] == true {
-            self.warn("the names of fields have dots: write them in the schema as in the records");
         }
         if let Some(formats) = reader["HiveJsonSerDe"]["TimestampFormats"].as_array() {
             let formats: Vec<_> = formats.iter().filter_map(Value::as_str).collect();
@@ -131,24 +153,45 @@ impl FirehoseImport {
 
     fn read_prefix(&mut self, bucket: &Value) {
         let mut prefix = bucket["Prefix"].as_str().unwrap_or_default().to_owned();
-        if !prefix.contains("!{timestamp:") {
+        let is_dynamic = bucket["DynamicPartitioningConfiguration"]["Enabled"] == true;
+        if !prefix.contains("!{timestamp:") && !is_dynamic {
             // The expression that Firehose appends to a prefix without a timestamp.
             prefix += "!{timestamp:yyyy/MM/dd/HH}/";
         }
-        for (name, path) in partition_keys(bucket) {
-            let by_name = format!("!{{partitionKeyFromQuery:{name}}}");
-            match FieldPath::parse(&path) {
-                Some(_) => {
-                    let path = path.trim_start_matches('.');
-                    prefix =
-                        prefix.replace(&by_name, &format!("!{{partitionKeyFromQuery:{path}}}"));
-                }
-                None => self.warn(format!(
-                    "the field {name} is used unchanged: the expression {path} is more than a path"
-                )),
+        let keys = partition_keys(bucket);
+        let mut parts = prefix.split(QUERY_START);
+        let mut converted = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (name, rest) = part.split_once('}').unwrap_or((part, ""));
+            let expression = keys.iter().find(|(key, _)| key == name);
+            converted += &match expression {
+                Some((_, expression)) => self.convert_key(name, expression),
+                None => format!("{QUERY_START}{name}}}"),
+            };
+            converted += rest;
+        }
+        self.set_prefix("klamm.table.prefix", &converted, Prefix::of_rows, "tables/");
+    }
+
+    /// Returns the part of a prefix that stands for the key of a query.
+    fn convert_key(&mut self, name: &str, expression: &str) -> String {
+        match PartitionKey::parse(expression) {
+            Some(PartitionKey::Field(path)) => format!("{QUERY_START}{path}}}"),
+            Some(PartitionKey::Time { path, pattern }) => {
+                self.warn(format!(
+                    "the folder for {name} comes from the timestamp of the Kafka record instead of the field {path}: let producers set \
+                     it to that time. Rows that are more than 7 days old are in the folder of the time at which they are written"
+                ));
+                format!("!{{timestamp:{pattern}}}")
+            }
+            None => {
+                self.warn(format!(
+                    "the expression {expression} is not supported: rows are in the folder {HIVE_NULL} unless producers add its \
+                     result as the field {name}"
+                ));
+                format!("{QUERY_START}{name}}}")
             }
         }
-        self.set_prefix("klamm.table.prefix", &prefix, Prefix::of_rows, "tables/");
     }
 
     fn read_error_prefix(&mut self, bucket: &Value) {
@@ -206,10 +249,14 @@ impl FirehoseImport {
                 Some("Lambda") => {
                     self.warn("records are not transformed: there is no Lambda function")
                 }
-                // This extracts the fields for the prefix, which `read_prefix` handles.
-                Some("MetadataExtraction") | None => {}
-                // Rows in files need none of these.
-                Some("AppendDelimiterToRecord" | "Decompression" | "CloudWatchLogProcessing") => {}
+                Some("RecordDeAggregation") => self.warn(
+                    "values are not split: one with several JSON documents is an error, so send a record for each",
+                ),
+                Some("CloudWatchLogProcessing") => self.warn(
+                    "log events are not extracted: each record of CloudWatch Logs is one row, with all its events",
+                ),
+                // `read_prefix` and `read_columns` handle these, and rows need no delimiter.
+                Some("MetadataExtraction" | "Decompression" | "AppendDelimiterToRecord") | None => {}
                 Some(other) => self.warn(format!("records are not processed by {other}")),
             }
         }
@@ -260,15 +307,7 @@ fn partition_keys(bucket: &Value) -> Vec<(String, String)> {
     let is_query = |parameter: &&Value| parameter["ParameterName"] == "MetadataExtractionQuery";
     let queries = parameters.flatten().filter(is_query);
     let queries = queries.filter_map(|parameter| parameter["ParameterValue"].as_str());
-    let fields = queries.flat_map(|query| {
-        let query = query.trim().trim_start_matches('{').trim_end_matches('}');
-        query.split(',')
-    });
-    let pairs = fields.filter_map(|field| field.split_once(':'));
-    let clean = |text: &str| text.trim().trim_matches('"').to_owned();
-    pairs
-        .map(|(name, path)| (clean(name), clean(path)))
-        .collect()
+    queries.flat_map(query::keys).collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! Converts the columns of a Glue table into a JSON Schema, so that rows have the same columns as
 //! with Firehose.
 
-use klamm_schema::{COLUMN_TYPE, Edition, IGNORE_CASE, JsonSchema, RowRules};
+use klamm_schema::{
+    COLUMN_NAME, COLUMN_TYPE, DOTS_AS_UNDERSCORES, Edition, IGNORE_CASE, JsonSchema, RowRules,
+};
 use serde_json::{Map, Value, json};
 
 use crate::config::ValueFormat;
@@ -33,16 +35,24 @@ impl Columns {
             let mut rest = kind;
             let schema = read_type(&mut rest).filter(|_| rest.is_empty());
             let schema = schema.ok_or_else(|| format!("{name} has the unknown type {kind}"))?;
-            let field = reading["ColumnToJsonKeyMappings"][name].as_str();
-            let field = field.unwrap_or(name);
             let before = format!("{name} {kind}").to_lowercase().replace(", ", ",");
-            let now = column_of(field, &schema);
+            let (field, schema) = mapped(name, schema, &reading["ColumnToJsonKeyMappings"]);
+            let now = column_of(&field, &schema);
+            if properties.contains_key(&field) {
+                changed.push(format!(
+                    "{before} (now none, because another column has {field})"
+                ));
+                continue;
+            }
             if now != before {
                 changed.push(format!("{before} (now {now})"));
             }
-            properties.insert(field.to_owned(), schema);
+            properties.insert(field, schema);
         }
         let mut schema = json!({"type": "object", "properties": properties});
+        if reading["ConvertDotsInJsonKeysToUnderscores"] == true {
+            schema[DOTS_AS_UNDERSCORES] = true.into();
+        }
         if reading["CaseInsensitive"] != false {
             schema[IGNORE_CASE] = true.into();
         }
@@ -50,11 +60,35 @@ impl Columns {
     }
 }
 
+/// Returns the field of a column and its schema, in which the nested columns have their fields, too.
+fn mapped(column: &str, mut schema: Value, mappings: &Value) -> (String, Value) {
+    map_nested(&mut schema, mappings);
+    let mut mappings = mappings.as_object().into_iter().flatten();
+    let mapping = mappings.find(|(name, _)| name.eq_ignore_ascii_case(column));
+    let Some(field) = mapping.and_then(|(_, field)| field.as_str()) else {
+        return (column.to_owned(), schema);
+    };
+    schema[COLUMN_NAME] = column.into();
+    (field.to_owned(), schema)
+}
+
+fn map_nested(schema: &mut Value, mappings: &Value) {
+    for keyword in ["items", "additionalProperties"] {
+        if let Some(nested) = schema.get_mut(keyword) {
+            map_nested(nested, mappings);
+        }
+    }
+    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+        let columns = std::mem::take(properties).into_iter();
+        properties.extend(columns.map(|(column, schema)| mapped(&column, schema, mappings)));
+    }
+}
+
 /// The name and type of the column for a field with this schema, in Hive's notation.
 fn column_of(field: &str, schema: &Value) -> String {
     let schema = json!({"additionalProperties": false, "properties": {field: schema}});
     let schema = JsonSchema::parse(&schema.to_string()).expect("the schema is an object");
-    let empty = TableSchema::default().with_rules(RowRules::Strict(Edition::Level7));
+    let empty = TableSchema::default().with_rules(RowRules::Strict(Edition::Level11));
     let payload = Payload::new(&ValueFormat::JsonSchema(Some(schema)), empty);
     let columns = payload.changed().map(TableSchema::columns);
     let column = &columns.expect("a field needs a column")[0];

@@ -68,6 +68,71 @@ fn a_prefix_without_expressions_gets_the_hours_that_firehose_adds() {
     check("a/!{partitionKeyFromLambda:x}/", None);
 }
 
+fn import(prefix: &str, processor: serde_json::Value) -> String {
+    let stream = serde_json::json!({"Destinations": [{"ExtendedS3DestinationDescription": {
+        "Prefix": prefix, "DynamicPartitioningConfiguration": {"Enabled": true},
+        "ProcessingConfiguration": {"Enabled": true, "Processors": [processor]}}}]});
+    FirehoseImport::read(&stream.to_string(), None)
+        .unwrap()
+        .to_string()
+}
+
+#[test]
+fn keys_of_a_query_become_fields_or_times() {
+    let check = |query: &str, expected: &str, warning: &str| {
+        let parameter = serde_json::json!({"ParameterName": "MetadataExtractionQuery", "ParameterValue": query});
+        let processor =
+            serde_json::json!({"Type": "MetadataExtraction", "Parameters": [parameter]});
+        let text = import(
+            "a=!{partitionKeyFromQuery:a}/b=!{partitionKeyFromQuery:b}/",
+            processor,
+        );
+        let expected = expected.replace("field:", "partitionKeyFromQuery:");
+        assert!(
+            text.contains(&format!("klamm.table.prefix={expected}\n")),
+            "{text}"
+        );
+        assert!(text.contains(warning), "{text}");
+    };
+    check("{a: .b, b: .a}", "a=!{field:b}/b=!{field:a}/", "");
+    check(
+        r#"{a, "b": (.x."y-z" | tostring)}"#,
+        "a=!{field:a}/b=!{field:x.y-z}/",
+        "",
+    );
+    check(
+        r#"{a:.at| strftime("%Y"),b:.at|strftime("%FT%H")}"#,
+        "a=!{timestamp:yyyy}/b=!{timestamp:yyyy-MM-dd'T'HH}/",
+        "the folder for a comes from the timestamp of the Kafka record instead of the field at",
+    );
+    check(
+        r#"{a: .x | sub(",b:"; ""), b: .y}"#,
+        "a=!{field:a}/b=!{field:y}/",
+        "rows are in the folder __HIVE_DEFAULT_PARTITION__ unless producers add its result as the field a",
+    );
+}
+
+#[test]
+fn comments_say_which_values_do_not_become_the_same_rows() {
+    let check = |processor: &str, expected: &[&str]| {
+        let text = import("a/", serde_json::json!({"Type": processor}));
+        assert!(expected.iter().all(|part| text.contains(part)), "{text}");
+    };
+    check(
+        "AppendDelimiterToRecord",
+        &["values that are not JSON are errors"],
+    );
+    check(
+        "Decompression",
+        &["stay compressed", "\nklamm.table.value.format=raw"],
+    );
+    check(
+        "RecordDeAggregation",
+        &["several JSON documents is an error"],
+    );
+    check("CloudWatchLogProcessing", &["log events are not extracted"]);
+}
+
 #[test]
 fn columns_are_those_of_the_table_in_glue() {
     let table = r#"{"Table": {"Name": "orders", "StorageDescriptor": {"Columns": [
@@ -78,7 +143,8 @@ fn columns_are_those_of_the_table_in_glue() {
         {"Name": "ts", "Type": "timestamp"}]}}}"#;
     let stream = r#"{"Destinations": [{"ExtendedS3DestinationDescription": {"FileExtension": ".parquet",
         "DataFormatConversionConfiguration": {"Enabled": true, "InputFormatConfiguration":
-            {"Deserializer": {"OpenXJsonSerDe": {"ColumnToJsonKeyMappings": {"ts": "Created"}}}}}}}]}"#;
+            {"Deserializer": {"OpenXJsonSerDe": {"ColumnToJsonKeyMappings": {"ts": "Created", "lon": "lng"},
+                "ConvertDotsInJsonKeysToUnderscores": true}}}}}}]}"#;
     let import = FirehoseImport::read(stream, Some(table)).unwrap();
     let setting = |name: &str| {
         let mut settings = import.settings.iter();
@@ -90,21 +156,22 @@ fn columns_are_those_of_the_table_in_glue() {
     };
     assert_eq!(setting("klamm.table.value.format"), "json-schema");
     let schema = setting("klamm.table.value.schema");
-    let expected = serde_json::json!({"type": "object", "x-klamm-ignore-case": true, "properties": {
+    let expected = serde_json::json!({"type": "object", "x-klamm-ignore-case": true,
+        "x-klamm-dots-as-underscores": true, "properties": {
         "id": {"type": "integer"}, "price": {"type": "number", "x-klamm-type": "decimal(10,2)"},
         "n": {"type": "integer", "x-klamm-type": "int"}, "ratio": {"type": "number"},
         "day": {"type": "string", "x-klamm-type": "date"},
         "tags": {"type": "array", "items": {"type": "string"}},
-        "at": {"type": "object", "properties": {"lat": {"type": "number"}, "lon": {"type": "number"},
+        "at": {"type": "object", "properties": {"lat": {"type": "number"}, 
+            "lng": {"type": "number", "x-klamm-column": "lon"},
             "more": {"type": "object", "additionalProperties": {"type": "integer", "x-klamm-type": "int"}}}},
-        "Created": {"type": "string", "x-klamm-type": "timestamp"}}});
+        "Created": {"type": "string", "x-klamm-type": "timestamp", "x-klamm-column": "ts"}}});
     let read: serde_json::Value = serde_json::from_str(&schema).unwrap();
     assert_eq!(read, expected);
     assert_eq!(crate::JsonSchema::check(&schema), Ok(()));
     let warnings = import.warnings.join("\n");
-    let changed = "name: n smallint (now n int), ratio float (now ratio double), \
-        ts timestamp (now created timestamp)";
-    assert!(warnings.contains(changed), "{warnings}");
+    let changed = "name: n smallint (now n int), ratio float (now ratio double)";
+    assert!(warnings.ends_with(changed), "{warnings}");
     assert_eq!(import.warnings.len(), 1, "{warnings}");
     assert!(!warnings.contains(".parquet"), "{warnings}");
     for table in [

@@ -7,6 +7,7 @@
 //! manifest/<topic id>/<partition>/head.json                           the objects of the archive
 //! manifest/<topic id>/<partition>/<base>-<end>.json                   a sealed list of older objects
 //! schemas/<topic id>/<version>.json                                   the columns of a topic's table
+//! schemas/counts/<topic id>/<partition>.json                          the numbers of rows and errors in that table
 //! lost/<key>                                                          a table's file that a recovery has moved away
 //! lost/<topic id>/<partition>/<base>-<end>-<epoch>-<plan>.json        number of files of a plan that a recovery has found incomplete
 //! deleted/<topic id>.json                                             a deleted topic whose archive is kept for a while
@@ -152,6 +153,12 @@ pub fn schema_key(topic_id: TopicId, version: u32) -> ObjectKey {
 /// The common prefix of these keys, which no other keys have.
 pub fn schemas_prefix(topic_id: TopicId) -> String {
     format!("schemas/{topic_id}/")
+}
+
+/// The key of the numbers of rows and errors that a partition has in its table. It is within a
+/// folder that the prefix of no table can have.
+pub fn counts_key(topic_id: TopicId, partition: PartitionIndex) -> ObjectKey {
+    valid(&format!("schemas/counts/{topic_id}/{}.json", partition.0))
 }
 
 /// The key of the note about a deleted topic.

@@ -16,6 +16,7 @@ use super::Opened;
 use super::completeness::Moments;
 use super::reading::FailedReads;
 use super::task_status::TaskStatus;
+use crate::table::counts::CountsCache;
 use crate::table::earlier::OwnPlan;
 
 /// See the [module](self).
@@ -35,6 +36,8 @@ pub struct LocalState {
     pub moments: Moments,
     /// Status of writing the table.
     pub table: TaskStatus,
+    /// The numbers of rows and errors in the table.
+    pub(super) counts: CountsCache,
     /// Columns for typed values, as far as this broker knows them.
     pub(super) columns: RefCell<Option<Rc<TableSchema>>>,
     /// Prefixes for rows and errors that are recorded in the archive.

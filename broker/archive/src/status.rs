@@ -84,6 +84,13 @@ fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> Value {
         })
     };
     let end = state.map_or(driver.log_start_offset(), |state| state.end());
+    let table = table::is_wanted(partition).then(|| {
+        let mut status = duty(&known.table, table::end(&driver));
+        status["counts"] = table::counts::current(partition)
+            .map(|it| it.to_json())
+            .into();
+        status
+    });
     json!({
         "topic": partition.id().topic.as_str(),
         "partition": partition.id().partition.0,
@@ -91,7 +98,7 @@ fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> Value {
         "local_start": driver.log_start_offset().get(),
         "log_end": driver.high_watermark().get(),
         "log": duty(&known.log, end),
-        "table": table::is_wanted(partition).then(|| duty(&known.table, table::end(&driver))),
+        "table": table,
         "reading": known.unreadable(driver.earliest_offset()),
     })
 }

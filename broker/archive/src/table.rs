@@ -6,6 +6,7 @@
 //! partitions of a topic share the columns for typed values ([`columns`]).
 
 mod columns;
+pub mod counts;
 pub mod cut_plans;
 mod definition;
 pub(crate) mod earlier;
@@ -28,7 +29,7 @@ use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{ExportError, ReadError};
-use klamm_table::{Audit, InvalidJsonSchema, InvalidPrefix, InvalidTableSchema};
+use klamm_table::{Audit, InvalidJsonSchema, InvalidPrefix, InvalidTableSchema, TableCounts};
 use klamm_tiering::{ObjectKey, StoreError};
 
 pub use self::definition::definition;
@@ -125,12 +126,14 @@ pub(super) fn tend_when_due(
     partition: &Rc<ArchivedPartition>,
 ) {
     let now = archiver.shard.clock.now();
-    if !is_due(partition, now) || duty(partition).is_put_off(now) {
+    let is_due = is_due(partition, now);
+    let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
+    if !(is_due || needs_counts) || duty(partition).is_put_off(now) {
         return;
     }
     if let Some(tended) = Tended::begin(partition, duty) {
         let (archiver, archive, partition) = (archiver.clone(), archive.clone(), partition.clone());
-        tasks::spawn(tend(archiver, archive, partition, tended));
+        tasks::spawn(tend(archiver, archive, partition, is_due, tended));
     }
 }
 
@@ -158,10 +161,20 @@ async fn tend(
     archiver: Rc<Archiver>,
     archive: Rc<Opened>,
     partition: Rc<ArchivedPartition>,
+    is_due: bool,
     _tended: Tended,
 ) {
     let _turn = archiver.table_turns.acquire().await;
-    let caught_up = catch_up(&archiver, &archive, &partition).await;
+    let caught_up = async {
+        if counts::needs_loading(&partition) {
+            counts::load(&archive, &partition).await?;
+        }
+        if is_due {
+            catch_up(&archiver, &archive, &partition).await?;
+        }
+        Ok::<_, TableError>(())
+    };
+    let caught_up = caught_up.await;
     duty(&partition).tried(&partition, archiver.shard.clock.now(), caught_up);
 }
 
@@ -202,6 +215,10 @@ async fn advance(
         let schema = columns::latest(archiver, archive, partition)
             .await?
             .version();
+        if !counts::has_plans(partition) {
+            let start = self::end(&partition.driver());
+            partition.local().counts.start.set(Some(start));
+        }
         return Ok(plan(archiver, partition, |epoch| TablePart {
             end,
             epoch,
@@ -211,7 +228,11 @@ async fn advance(
         .await);
     };
     match files::write(archiver, archive, partition, state, part).await? {
-        Made::Files(audit) => Ok(note_written(archiver, partition, state, part, audit).await),
+        Made::Files(name, audit, last_error) => {
+            let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
+            counts::change(archive, partition, name.base(), add).await?;
+            Ok(note_written(archiver, partition, state, part, audit).await)
+        }
         Made::LeadsNoMore => Ok(false),
         Made::NeedsColumns(schema) => Ok(plan(archiver, partition, |epoch| TablePart {
             epoch,

@@ -1,5 +1,7 @@
 //! `klamm tier`: shows how far topics are archived.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -24,7 +26,8 @@ const EXAMPLES: &str = "Examples:\n  \
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Shows how far each partition is archived and written to its table, and what delays it.
+    /// Shows how far each partition is archived and written to its table, and what delays it. Counts
+    /// the rows and errors of tables.
     Status {
         /// Show only these topics
         topics: Vec<String>,
@@ -43,6 +46,13 @@ const COLUMNS: &[Column] = &[
     ("TROUBLE", "trouble"),
 ];
 
+const TABLES: &[Column] = &[
+    ("TABLE", "topic"),
+    ("ROWS", "rows"),
+    ("ERRORS", "errors"),
+    ("LAST ERROR", "last_error"),
+];
+
 const COSTS: &[Column] = &[
     ("TOPIC", "topic"),
     ("BROKER", "broker"),
@@ -54,7 +64,7 @@ impl Tier {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let Action::Status { topics } = &self.action;
         let mut printer = Printer::new(self.admin.options.output);
-        let (mut rows, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut partitions, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
         for port in self.admin.ports() {
             let answer = match self.admin.get_from(port, "/archive") {
                 Err(error @ CliError::Unreachable { .. }) => {
@@ -72,14 +82,25 @@ impl Tier {
                 continue;
             }
             printer.title(&headline(&status))?;
-            let partitions = status["partitions"].as_array().into_iter().flatten();
-            rows.extend(partitions.map(row));
+            partitions.extend(
+                status["partitions"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .cloned(),
+            );
             let billed = status["topics"].as_array().into_iter().flatten();
             costs.extend(billed.map(|topic| cost(&status, topic)));
         }
         let total = self.admin.ports().len();
         if silent.len() < total && !printer.is_json() {
+            let rows: Vec<_> = partitions.iter().map(row).collect();
             printer.rows(COLUMNS, &rows, "no partition is archived")?;
+            let tables = tables(&partitions, silent.is_empty());
+            if !tables.is_empty() {
+                printer.title("tables, in these partitions:")?;
+                printer.rows(TABLES, &tables, "")?;
+            }
             if !costs.is_empty() {
                 printer.rows(COSTS, &costs, "")?;
             }
@@ -186,6 +207,45 @@ fn row(partition: &Value) -> Value {
     })
 }
 
+/// The rows of [`TABLES`]. `has_all` is whether all brokers have answered.
+fn tables(partitions: &[Value], has_all: bool) -> Vec<Value> {
+    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for partition in partitions.iter().filter(|it| it["table"].is_object()) {
+        let counts = (&partition["partition"], &partition["table"]["counts"]);
+        topics
+            .entry(partition["topic"].as_str())
+            .or_default()
+            .push(counts);
+    }
+    let row = |(topic, parts): (Option<&str>, Vec<(&Value, &Value)>)| {
+        let is_complete = has_all
+            && parts
+                .iter()
+                .all(|(_, counts)| counts["is_complete"] == true);
+        let sum = |field: &str| {
+            let sum: u64 = parts
+                .iter()
+                .filter_map(|(_, counts)| counts[field].as_u64())
+                .sum();
+            if is_complete {
+                sum.to_string()
+            } else {
+                format!("at least {sum}")
+            }
+        };
+        let errors = parts
+            .iter()
+            .map(|(partition, counts)| (partition, &counts["last_error"]));
+        let last = errors.max_by_key(|(_, error)| error["timestamp"].as_i64());
+        let last_error = last.and_then(|(partition, error)| {
+            let (offset, message) = (&error["offset"], error["message"].as_str()?);
+            Some(format!("partition {partition}, offset {offset}: {message}"))
+        });
+        json!({"topic": topic, "rows": sum("rows"), "errors": sum("errors"), "last_error": last_error})
+    };
+    topics.into_iter().map(row).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -210,6 +270,21 @@ mod tests {
         let partition =
             json!({"log": {"trouble": null}, "reading": {"offset": 5, "trouble": "damaged"}});
         assert_eq!(row(&partition)["trouble"], "damaged");
+    }
+
+    #[test]
+    fn counts_of_a_table_are_lower_bounds_unless_all_are_known() {
+        let of = |partition: i64| {
+            let last_error = json!({"offset": 7, "timestamp": 100 - partition, "message": "why"});
+            let counts =
+                json!({"rows": 5, "errors": 1, "is_complete": true, "last_error": last_error});
+            json!({"topic": "t", "partition": partition, "table": {"counts": counts}})
+        };
+        let expected = json!({"topic": "t", "rows": "10", "errors": "2", "last_error": "partition 0, offset 7: why"});
+        assert_eq!(tables(&[of(0), of(1)], true), [expected]);
+        assert_eq!(tables(&[of(0)], false)[0]["errors"], "at least 1");
+        let unknown = json!({"topic": "t", "partition": 1, "table": {"counts": null}});
+        assert_eq!(tables(&[of(0), unknown], true)[0]["rows"], "at least 5");
     }
 
     #[test]

@@ -272,12 +272,19 @@ export interface ArchiveTask {
   trouble: string | null;
 }
 
+export interface TableCounts {
+  rows: number;
+  errors: number;
+  is_complete: boolean;
+  last_error: { offset: number; timestamp: number; code: string; message: string } | null;
+}
+
 export interface ArchivedPartition {
   topic: string;
   partition: number;
   start: number;
   log: ArchiveTask;
-  table: ArchiveTask | null;
+  table: (ArchiveTask & { counts?: TableCounts | null }) | null;
   reading: { trouble: string } | null;
 }
 

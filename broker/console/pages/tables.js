@@ -1,9 +1,9 @@
-// How fresh the archive and the table of each topic are, and the definitions for query engines.
+// How fresh the archive and the table of each topic are, its rows and errors, and the definitions for query engines.
 
 import { html } from '../vendor/preact.js';
 import { pathOf, queryString } from '../lib/api.js';
 import { klamm } from '../lib/command.js';
-import { count, duration, size, sum } from '../lib/format.js';
+import { UNKNOWN, atLeast, count, duration, size, sum } from '../lib/format.js';
 import { useResource } from '../lib/resource.js';
 import { link } from '../lib/route.js';
 import { Checkbox, Field, useFields } from '../parts/controls.js';
@@ -16,7 +16,8 @@ import { badge, text } from '../parts/text.js';
 
 /**
  * @import { Archive, ArchiveTask, ArchivedPartition } from '../lib/types.js'
- * @typedef {{topic: string, partitions: ArchivedPartition[], tables: ArchiveTask[]}} Row
+ * @typedef {{topic: string, partitions: ArchivedPartition[], tables: ArchiveTask[], isWhole: boolean}} Row `isWhole`
+ *   is whether all brokers have answered.
  */
 
 const ENGINES = [
@@ -37,6 +38,8 @@ const COLUMNS = [
   numbers('Archived records', (row) => sum(row.partitions, ({ log, start }) => Math.max(0, log.end - start))),
   { name: 'Archive', cell: ({ partitions }) => freshness(partitions.map(({ log }) => log)) },
   { name: 'Table', cell: ({ tables }) => (tables.length ? freshness(tables) : html`<small>not enabled</small>`) },
+  counted('Rows', 'rows'),
+  counted('Errors', 'errors'),
   { name: 'Troubles', kind: 'wraps', cell: troubles },
   {
     name: 'Actions',
@@ -49,10 +52,10 @@ const COLUMNS = [
 ];
 
 export default function Tables() {
-  /** @type {import('../lib/resource.js').Resource<{brokers: Archive[]}>} */
+  /** @type {import('../lib/resource.js').Resource<{brokers: Archive[], unreachable: unknown[]}>} */
   const resource = useResource('/v1/archive');
   const brokers = resource.data?.brokers ?? [];
-  const rows = byTopic(brokers.flatMap(({ partitions }) => partitions));
+  const rows = byTopic(brokers.flatMap(({ partitions }) => partitions), !resource.data?.unreachable.length);
   const place = brokers.find(({ archive }) => archive)?.archive;
   const settings = ['remote.storage.enable=true', 'klamm.table.enable=true'];
   return html`
@@ -83,11 +86,14 @@ export default function Tables() {
 
 /**
  * @param {ArchivedPartition[]} all
+ * @param {boolean} isWhole
  * @returns {Row[]}
  */
-function byTopic(all) {
+function byTopic(all, isWhole) {
   return [...Map.groupBy(all, ({ topic }) => topic)]
-    .map(([topic, partitions]) => ({ topic, partitions, tables: partitions.flatMap(({ table }) => table ?? []) }))
+    .map(([topic, partitions]) => ({
+      topic, partitions, isWhole, tables: partitions.flatMap(({ table }) => table ?? []),
+    }))
     .sort((a, b) => (a.topic < b.topic ? -1 : 1));
 }
 
@@ -99,12 +105,46 @@ function freshness(tasks) {
   return html`${duration(waits / 1000)} behind <small>${size(backlog)}</small>`;
 }
 
+/**
+ * A column with the rows or the errors of tables.
+ * @param {string} name
+ * @param {'rows' | 'errors'} field
+ * @returns {import('../parts/table.js').Column<Row>}
+ */
+function counted(name, field) {
+  const total = (/** @type {Row} */ row) => sum(row.partitions, ({ table }) => table?.counts?.[field] ?? 0);
+  const cell = (/** @type {Row} */ row) => {
+    if (!row.tables.length) return UNKNOWN;
+    const isComplete = row.isWhole && row.partitions.every(({ table }) => table?.counts?.is_complete);
+    return atLeast(total(row), isComplete);
+  };
+  return { ...numbers(name, total), cell };
+}
+
 /** @param {Row} row */
-function troubles({ partitions }) {
-  const all = partitions.flatMap(({ log, table, reading }) => [log, table, reading])
+function troubles(row) {
+  const all = row.partitions.flatMap(({ log, table, reading }) => [log, table, reading])
     .flatMap((task) => task?.trouble ?? []);
-  if (!all.length) return html`<small>none</small>`;
-  return [...new Set(all)].slice(0, 3).map((trouble) => html`<p>${badge('trouble', 'bad')} ${text(trouble)}</p>`);
+  const shown = [...new Set(all)].slice(0, 3)
+    .map((trouble) => html`<p>${badge('trouble', 'bad')} ${text(trouble)}</p>`);
+  const error = lastError(row);
+  return error || shown.length ? [...shown, error] : html`<small>none</small>`;
+}
+
+/** @param {Row} row */
+function lastError({ topic, partitions }) {
+  const [last] = partitions
+    .flatMap(({ partition, table }) => (table?.counts?.last_error ? [{ partition, ...table.counts.last_error }] : []))
+    .sort((a, b) => b.timestamp - a.timestamp);
+  if (!last) return undefined;
+  const { partition, offset, message } = last;
+  return html`
+    <p>
+      ${badge('last error', 'bad')} ${text(message)}${' '}
+      <a href=${link(['topics', topic], { partition, from: offset, until: offset + 1 })}>
+        partition ${partition}, offset ${offset}
+      </a>
+    </p>`;
 }
 
 /** @param {{topic: string}} props */

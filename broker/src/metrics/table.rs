@@ -353,10 +353,28 @@ const BROKER: &[Metric] = &[
     })
     .labels(&["kind"])
     .says("Records written to tables (Firehose's `DeliveryToS3.Records`), or to their tables of errors."),
+    gauge("klamm_table_records", |from, to| {
+        for (topic, table) in &from.survey.archive.tables {
+            to.add(&[topic.as_str(), "row"], table.rows);
+            to.add(&[topic.as_str(), "error"], table.errors);
+        }
+    })
+    .labels(&["topic", "kind"])
+    .says("Rows and errors of each table, for the partitions led here. Add up all brokers. A new leader continues the count, and a redrive lowers the errors."),
+    gauge("klamm_table_last_error_timestamp_seconds", |from, to| {
+        for (topic, table) in &from.survey.archive.tables {
+            if let Some((time, code)) = &table.last_error {
+                to.add_real(&[topic.as_str(), code], time.millis() as f64 / 1000.0);
+            }
+        }
+    })
+    .unit(Unit::Seconds)
+    .labels(&["topic", "code"])
+    .says("When a record of a partition led here last became an error of its table, with its `error_code`."),
     counter("klamm_table_mismatches_total", |from, to| {
         to.add(&[], from.counters.table_mismatches.get());
     })
-    .says("Fields of JSON values that did not match their schema. They are null in the table, and their values are in the column `_rest`."),
+    .says("Fields that did not match their schema, and times outside the years 1 to 9999. They are null in the table; the values of JSON fields are in the column `_rest`."),
     counter("klamm_table_bytes_total", |from, to| {
         to.add(&[], from.counters.table_bytes.get());
     })

@@ -49,3 +49,17 @@ test("a table has the same DDL as from klamm table ddl", connected, async ({ pag
     await becomes(async () => (await block(page, "DDL").textContent()).trim(), printed.trim());
   }
 });
+
+test("a table shows its rows, its errors and the last one", connected, async ({ page, cluster }) => {
+  const configs = { "remote.storage.enable": true, "klamm.table.enable": true, "klamm.table.flush.ms": 1000 };
+  await cluster.create("notes", { configs });
+  await cluster.produce("notes", [{ value: "{}" }, { value: "cut short" }, { value: "{}" }]);
+  await cluster.archived("notes", ({ table }) => table?.end === 3);
+
+  await openConsole(page, cluster, "/tables");
+  const listed = () => rows(page, "Archived topics", "Topic", "Rows", "Errors");
+  await becomes(async () => (await listed()).find(([name]) => name === "notes"), ["notes", "2", "1"]);
+  await page.getByText("the value is not JSON").waitFor();
+  await page.getByRole("link", { name: "partition 0, offset 1" }).click();
+  await page.getByText("cut short").waitFor();
+});

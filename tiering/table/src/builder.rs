@@ -7,6 +7,7 @@ use klamm_schema::{RegisteredSchema, SchemaId, Value};
 
 use crate::audit::Audit;
 use crate::config::{KeyFormat, TableConfig};
+use crate::counts::LastError;
 use crate::fault::{self, Fault};
 use crate::file::TableFile;
 use crate::files::Files;
@@ -28,6 +29,7 @@ pub struct TableBuilder {
     errors: Files,
     payload: Payload,
     audit: Audit,
+    last_fault: Option<(Offset, Fault)>,
     /// All offsets below this one are counted in `audit`.
     next: Offset,
     /// The approximate memory used by records that are not encoded yet.
@@ -45,6 +47,8 @@ pub struct TableFiles {
     pub audit: Audit,
     /// Number of fields in rows whose values did not match their schema and were replaced by null.
     pub mismatches: u64,
+    /// The last record in `errors`.
+    pub last_error: Option<LastError>,
 }
 
 /// A batch has a record whose schema is not known yet. Ask the registry for it, pass the answer to
@@ -73,6 +77,7 @@ impl TableBuilder {
             errors: files(KeyFormat::Binary, errors, layout::of_errors(&plan, &config)),
             payload,
             audit: Audit::default(),
+            last_fault: None,
             next: plan.range.base(),
             held_bytes: 0,
             plan,
@@ -194,6 +199,7 @@ impl TableBuilder {
     }
 
     fn add_error(&mut self, batch: &RecordBatch, record: Record, fault: &Fault, offsets: u64) {
+        self.last_fault = Some((record.offset, fault.clone()));
         let fault = fault::values(fault, record.value.clone(), offsets);
         let row = self.row(batch, &record, fault);
         let (time, value) = (record.timestamp, record.value.as_ref());
@@ -230,6 +236,7 @@ impl TableBuilder {
             audit,
             rows,
             errors,
+            last_fault,
             ..
         } = self;
         let planned = distance(plan.range.base(), plan.range.end());
@@ -244,6 +251,7 @@ impl TableBuilder {
             errors: errors.finish(&note),
             audit,
             mismatches,
+            last_error: last_fault.map(|(offset, fault)| fault.as_last_error(offset, plan.at)),
         })
     }
 }

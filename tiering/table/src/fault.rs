@@ -3,7 +3,10 @@
 
 use bytes::Bytes;
 use klamm_model::record_batch::RecordError;
+use klamm_model::{Offset, Timestamp};
 use klamm_schema::{Column, ColumnKind, NotDecoded, Value};
+
+use crate::counts::LastError;
 
 /// The reason why a record is an error. The text appears in the column `error_message`, so changing
 /// it changes the files.
@@ -17,10 +20,33 @@ pub(crate) enum Fault {
     Value(#[from] NotDecoded),
 }
 
+/// The limit for the reason in the status, which may quote a schema.
+const MESSAGE_CHARACTERS_MAX: usize = 300;
+
 /// The error code for a whole batch.
 pub(crate) const UNREADABLE_BATCH: &str = "unreadable_batch";
 
 impl Fault {
+    /// The error as the status of a table shows it.
+    pub(crate) fn as_last_error(&self, offset: Offset, timestamp: Timestamp) -> LastError {
+        LastError {
+            offset,
+            timestamp,
+            code: self.code().to_owned(),
+            message: match self {
+                // The reason may quote the value.
+                Self::Value(NotDecoded::NotDecodable(_)) => {
+                    "the value does not match its schema".to_owned()
+                }
+                _ => self
+                    .to_string()
+                    .chars()
+                    .take(MESSAGE_CHARACTERS_MAX)
+                    .collect(),
+            },
+        }
+    }
+
     /// The text of the column `error_code`. Programs compare it, so it never changes.
     fn code(&self) -> &'static str {
         match self {

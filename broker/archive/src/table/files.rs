@@ -8,8 +8,8 @@ use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{Instant, LeaderEpoch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
-    AbortedProducer, Audit, JsonSchema, KeyFormat, PlanNote, Prefix, SchemaChanged, SchemaWanted,
-    TableBuilder, TableConfig, TableFile, TableFiles, TablePlan, ValueFormat,
+    AbortedProducer, Audit, JsonSchema, KeyFormat, LastError, PlanNote, Prefix, SchemaChanged,
+    SchemaWanted, TableBuilder, TableConfig, TableFile, TableFiles, TablePlan, ValueFormat,
 };
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
@@ -23,7 +23,7 @@ use crate::local_state::ArchivedPartition;
 /// Result of carrying out a plan.
 pub(super) enum Made {
     /// The files exist, and every offset is accounted for.
-    Files(Audit),
+    Files(ObjectName, Audit, Option<LastError>),
     /// Nothing was written: the plan's values need the columns of this version.
     NeedsColumns(u32),
     /// Some files are missing, because this replica is no longer the leader.
@@ -78,10 +78,17 @@ pub(super) async fn write(
         // know.
         Err(SchemaChanged(_)) => false,
     };
+    let last_error = built
+        .as_ref()
+        .ok()
+        .and_then(|files| files.last_error.clone());
+    // An earlier attempt may have had other errors.
+    let of_earlier =
+        |audit: Audit| Made::Files(name, audit, last_error.filter(|_| audit.errors > 0));
     if !left.iter().all(is_known)
         && let Some(audit) = earlier::settle(archive, left).await?
     {
-        return Ok(Made::Files(audit));
+        return Ok(of_earlier(audit));
     }
     let files = match built {
         Ok(files) => files,
@@ -91,14 +98,14 @@ pub(super) async fn write(
         }
     };
     places::remember(archive, partition, &topic.table).await?;
-    let made = put_all(archiver, archive, partition, epoch, &files).await;
+    let made = put_all(archiver, archive, partition, epoch, name, &files).await;
     let Err(TableError::Taken(_)) = made else {
         return made;
     };
     let left = earlier::files(archive, partition, name).await?;
     match earlier::settle(archive, left).await? {
-        Some(audit) => Ok(Made::Files(audit)),
-        None => put_all(archiver, archive, partition, epoch, &files).await,
+        Some(audit) => Ok(of_earlier(audit)),
+        None => put_all(archiver, archive, partition, epoch, name, &files).await,
     }
 }
 
@@ -111,6 +118,7 @@ async fn put_all(
     archive: &Opened,
     partition: &ArchivedPartition,
     epoch: LeaderEpoch,
+    name: ObjectName,
     files: &TableFiles,
 ) -> Result<Made, TableError> {
     // Another leader may create different files and remove these, even if this replica leads again
@@ -134,7 +142,7 @@ async fn put_all(
     let counters = archiver.shard.counters();
     counters.table_bytes.add(bytes.sum());
     counters.table_mismatches.add(files.mismatches);
-    Ok(Made::Files(files.audit))
+    Ok(Made::Files(name, files.audit, files.last_error.clone()))
 }
 
 /// The checks of new table settings.

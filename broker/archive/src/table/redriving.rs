@@ -6,13 +6,14 @@ use std::rc::Rc;
 
 use klamm_model::Offset;
 use klamm_table::{
-    NotRedriven, Redriven, SchemaChanged, TableConfig, TablePlan, hour_of, offsets_of, redrive,
+    NotRedriven, Redriven, SchemaChanged, TableConfig, TableCounts, TablePlan, hour_of, offsets_of,
+    redrive,
 };
 use klamm_tiering::{ObjectKey, ObjectName, ObjectTag};
 use serde_json::{Value, json};
 
 use super::plans::{PlanFiles, Plans, plans_of};
-use super::{FILE_BYTES_MAX, TableError, columns, config_of, files, is_wanted, places};
+use super::{FILE_BYTES_MAX, TableError, columns, config_of, counts, files, is_wanted, places};
 use crate::Archiver;
 use crate::job::{self, NotBegun};
 use crate::local_state::ArchivedPartition;
@@ -33,20 +34,26 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
     archiver.registry.forget_unknown();
     let partitions = led_partitions(&archiver, &topic).filter(|partition| is_wanted(partition));
     let partitions: Vec<_> = partitions.collect();
+    let ends: Vec<_> = partitions
+        .iter()
+        .map(|it| super::end(&it.driver()))
+        .collect();
     let mut plans = plans_of(&archive, partitions.first()).await?;
     let mut rows = Vec::new();
-    for partition in partitions {
+    for (partition, listed_end) in partitions.into_iter().zip(ends) {
         let plans = plans.remove(&partition.id().partition).unwrap_or_default();
-        rows.push(of_partition(&archiver, &archive, &partition, plans).await?);
+        rows.push(of_partition(&archiver, &archive, &partition, plans, listed_end).await?);
     }
     Ok(report_on_led(&archiver, &topic, rows))
 }
 
+/// Retries the errors of a partition whose table ended at `listed_end` when `plans` were listed.
 async fn of_partition(
     archiver: &Rc<Archiver>,
     archive: &Opened,
     partition: &Rc<ArchivedPartition>,
     plans: Plans,
+    listed_end: Offset,
 ) -> Result<Value, TableError> {
     let topic = partition.config();
     let config = config_of(&topic.table)?;
@@ -68,6 +75,10 @@ async fn of_partition(
             }
         }
     }
+    let add = |counts: &mut TableCounts| {
+        counts.add_redrive(redriven, left, end == listed_end && counts.end <= end);
+    };
+    counts::change(archive, partition, end, add).await?;
     Ok(json!({ "partition": partition.id().partition.0, "redriven": redriven, "left": left }))
 }
 

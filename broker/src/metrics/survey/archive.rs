@@ -1,10 +1,12 @@
 //! The archive's backlog for the partitions that this broker leads.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_archive::Archiver;
+use klamm_archive::{Archiver, table};
 use klamm_data_plane::partition::Partition;
+use klamm_model::{Timestamp, TopicName};
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default)]
@@ -17,6 +19,17 @@ pub(crate) struct ArchiveSurvey {
     pub(crate) table_waits_for: Duration,
     /// Partitions whose archiving currently fails.
     pub(crate) failing: u64,
+    /// The tables of the partitions that are led here.
+    pub(crate) tables: BTreeMap<TopicName, TableSurvey>,
+}
+
+/// The part of one table that is written here.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TableSurvey {
+    pub(crate) rows: u64,
+    pub(crate) errors: u64,
+    /// The time and the code of the last error.
+    pub(crate) last_error: Option<(Timestamp, String)>,
 }
 
 impl ArchiveSurvey {
@@ -34,5 +47,14 @@ impl ArchiveSurvey {
         self.waits_for = self.waits_for.max(archive.log.waits_for(now));
         self.table_waits_for = self.table_waits_for.max(archive.table.waits_for(now));
         self.failing += u64::from(archive.log.is_failing() || archive.table.is_failing());
+        if partition.config().table.is_enabled
+            && let Some(counts) = table::counts::current(&partition)
+        {
+            let table = self.tables.entry(partition.id().topic.clone()).or_default();
+            table.rows += counts.rows;
+            table.errors += counts.errors;
+            let last_error = counts.last_error.map(|error| (error.timestamp, error.code));
+            table.last_error = table.last_error.take().max(last_error);
+        }
     }
 }

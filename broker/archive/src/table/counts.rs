@@ -1,0 +1,172 @@
+//! Keeps the numbers of a partition's rows and errors in the store, so that the next leader
+//! continues them.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_model::{LeaderEpoch, Offset};
+use klamm_table::TableCounts;
+use klamm_tiering::{ObjectTag, StoreError, layout};
+
+use crate::Opened;
+use crate::local_state::ArchivedPartition;
+
+/// Limit for the size of the object.
+const BYTES_MAX: u64 = 64 << 10;
+
+/// The counts of one partition, as far as this broker knows them.
+#[derive(Debug, Default)]
+pub(crate) struct CountsCache {
+    stored: RefCell<Option<Stored>>,
+    /// Held while the counts are read or changed, which plans and redrives both do.
+    changing: tokio::sync::Mutex<()>,
+    /// The offset at which the table begins, if this broker has made its first plan.
+    pub(super) start: Cell<Option<Offset>>,
+}
+
+/// The content of the store.
+#[derive(Clone, Debug)]
+struct Stored {
+    /// The epoch in which this leader has read it.
+    epoch: LeaderEpoch,
+    /// `None` if there is no object.
+    tag: Option<ObjectTag>,
+    /// `None` if there is no object, or a damaged one.
+    counts: Option<TableCounts>,
+}
+
+/// The counts of a partition that is led here; `None` until they are read from the store.
+pub fn current(partition: &ArchivedPartition) -> Option<TableCounts> {
+    let end = super::end(&partition.driver());
+    if !has_plans(partition) {
+        return Some(TableCounts::empty(end, true));
+    }
+    let mut counts = or_empty(partition, cached(partition)?.counts, end);
+    // Earlier versions write plans without counting them.
+    counts.is_complete &= counts.end >= end;
+    Some(counts)
+}
+
+/// Whether a table has ever had a plan.
+pub(super) fn has_plans(partition: &ArchivedPartition) -> bool {
+    let state = partition.driver().archive();
+    state.is_some_and(|state| state.table_plan_number() > 0)
+}
+
+/// Whether [`load`] has to be called before the counts are known.
+pub(super) fn needs_loading(partition: &ArchivedPartition) -> bool {
+    let epoch = partition.driver().leader_epoch();
+    let stored = partition.local().counts.stored.borrow();
+    has_plans(partition) && stored.as_ref().is_none_or(|stored| stored.epoch != epoch)
+}
+
+/// Reads the counts from the store.
+pub(super) async fn load(
+    archive: &Opened,
+    partition: &ArchivedPartition,
+) -> Result<(), StoreError> {
+    let _turn = partition.local().counts.changing.lock().await;
+    read(archive, partition).await.map(drop)
+}
+
+/// Changes the counts in the store. `end` is the end of the table before the change.
+pub(super) async fn change(
+    archive: &Opened,
+    partition: &ArchivedPartition,
+    end: Offset,
+    change: impl Fn(&mut TableCounts),
+) -> Result<(), StoreError> {
+    let cache = &partition.local().counts;
+    let _turn = cache.changing.lock().await;
+    let mut stored = match cached(partition) {
+        Some(stored) => stored,
+        None => read(archive, partition).await?,
+    };
+    loop {
+        let mut counts = or_empty(partition, stored.counts.clone(), end);
+        change(&mut counts);
+        if stored.counts.as_ref() == Some(&counts) {
+            return Ok(());
+        }
+        match write(archive, partition, stored.tag.clone(), &counts).await {
+            Ok(tag) => {
+                (stored.tag, stored.counts) = (Some(tag), Some(counts));
+                cache.stored.replace(Some(stored));
+                return Ok(());
+            }
+            Err(error @ StoreError::ConditionFailed(_)) => {
+                let tag = stored.tag;
+                stored = read(archive, partition).await?;
+                // The response to the same write may have been lost.
+                if stored.counts == Some(counts) {
+                    return Ok(());
+                }
+                if stored.tag == tag || !partition.driver().is_leader() {
+                    return Err(error);
+                }
+            }
+            Err(error) => {
+                cache.stored.take();
+                return Err(error);
+            }
+        }
+    }
+}
+
+fn or_empty(
+    partition: &ArchivedPartition,
+    counts: Option<TableCounts>,
+    end: Offset,
+) -> TableCounts {
+    let is_start = end == Offset::ZERO || partition.local().counts.start.get() == Some(end);
+    counts.unwrap_or_else(|| TableCounts::empty(end, is_start))
+}
+
+fn cached(partition: &ArchivedPartition) -> Option<Stored> {
+    let stored = partition.local().counts.stored.borrow().clone();
+    stored.filter(|stored| stored.epoch == partition.driver().leader_epoch())
+}
+
+async fn read(archive: &Opened, partition: &ArchivedPartition) -> Result<Stored, StoreError> {
+    let epoch = partition.driver().leader_epoch();
+    let key = layout::counts_key(partition.topic_id(), partition.id().partition);
+    let store = archive.store.clone();
+    let found = archive.run(async move {
+        // Read the tag first: if the object changes after that, replacing it fails.
+        let tag = store.head(&key).await?.tag;
+        Ok((tag, store.get_range(&key, 0..BYTES_MAX).await?))
+    });
+    let (tag, counts) = match found.await {
+        Ok((tag, text)) => (Some(tag), TableCounts::parse(&text)),
+        Err(StoreError::NotFound(_)) => (None, None),
+        Err(error) => return Err(error),
+    };
+    let stored = Stored { epoch, tag, counts };
+    partition
+        .local()
+        .counts
+        .stored
+        .replace(Some(stored.clone()));
+    Ok(stored)
+}
+
+async fn write(
+    archive: &Opened,
+    partition: &ArchivedPartition,
+    tag: Option<ObjectTag>,
+    counts: &TableCounts,
+) -> Result<ObjectTag, StoreError> {
+    let key = layout::counts_key(partition.topic_id(), partition.id().partition);
+    let (store, text) = (
+        archive.store.clone(),
+        Bytes::from(counts.to_json().to_string()),
+    );
+    let written = archive.run(async move {
+        match tag {
+            Some(tag) => store.put_if_match(&key, &tag, text).await,
+            None => store.put_if_absent(&key, Arc::new(text)).await,
+        }
+    });
+    written.await
+}

@@ -64,9 +64,9 @@ class World:
         self._running.append(cluster)
         return cluster
 
-    def registry(self):
+    def registry(self, tls=None):
         """Starts a schema registry without schemas; its `url` is for the setting `klamm_schema_registry_url`."""
-        registry = Registry()
+        registry = Registry(tls)
         self._running.append(registry)
         return registry
 

@@ -17,5 +17,6 @@ pub mod refusal;
 pub mod sasl;
 pub mod scram;
 pub mod secret;
+pub mod stores;
 pub mod tls;
 pub mod token;

@@ -1,12 +1,16 @@
-//! The TLS side of a listener: turns its settings, keystore and truststore into a configuration for
-//! rustls.
+//! Turns TLS settings, keystores and truststores into configurations for rustls: [`ServerTls`] for a
+//! listener, [`ClientTls`] for requests to HTTP servers.
 //!
 //! Clients that work with Kafka have to work here with the certificates they have, so the rules are
 //! Java's wherever rustls is stricter without a gain in security.
 
+mod chain;
 mod clients;
+mod constraints;
+mod revocations;
 mod server_keys;
-mod v1;
+mod servers;
+mod signatures;
 
 use std::sync::Arc;
 
@@ -23,6 +27,7 @@ use rustls::{
 
 use self::clients::ClientCertificates;
 use self::server_keys::ServerKeys;
+pub use self::servers::{ClientTls, ClientTlsError};
 use crate::keystore::KeyEntry;
 
 /// What a listener needs to accept TLS connections.

@@ -56,7 +56,7 @@ fn is_issued_for(key: &CertifiedKey, name: &ServerName<'_>) -> bool {
 
 /// Does what `CertifiedKey::from_der` does, but also for X.509 v1 certificates. Many guides to Kafka
 /// create them for brokers, and clients accept them.
-fn load(entry: &KeyEntry) -> Result<Arc<CertifiedKey>, TlsError> {
+pub(super) fn load(entry: &KeyEntry) -> Result<Arc<CertifiedKey>, TlsError> {
     let alias = entry.alias.clone();
     let Ok(key) = any_supported_type(&entry.key) else {
         return Err(TlsError::UnusableKey { alias });

@@ -12,13 +12,19 @@ use crate::keystore::{Passwords, read_keys, read_revocation_lists, read_trusted}
 macro_rules! stored_key {
     ($name:literal) => {
         read_keys(
-            include_bytes!(concat!("../../testdata/stores/", $name)),
+            include_bytes!(concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/testdata/stores/",
+                $name
+            )),
             Passwords::default(),
         )
         .expect("the file contains a key")
         .remove(0)
     };
 }
+
+mod chains;
 
 fn stored_ca() -> Vec<CertificateDer<'static>> {
     let ca = include_bytes!("../../testdata/stores/ca.pem");
@@ -107,8 +113,7 @@ fn certificates_need_a_trusted_issuer_and_the_right_purpose() {
     let other_ca = ca.issue_with("ca2", |params| {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     });
-    let reason = "it is a CA's certificate: create it again with basicConstraints=CA:FALSE";
-    check(&other_ca, rejected(reason, "CN=ca2"));
+    check(&other_ca, Ok("CN=ca2".to_owned()));
     check(
         &ca.issue_with("old", expired),
         rejected("it has expired", "CN=old"),

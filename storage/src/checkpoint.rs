@@ -12,7 +12,6 @@ use std::fmt::Write as _;
 use klamm_model::{BrokerId, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use crate::log_dir::LogDirIdentity;
-use crate::properties;
 
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -92,7 +91,7 @@ pub fn encode_identity(identity: &LogDirIdentity) -> String {
 
 /// Reads `meta.properties`. The error describes what is wrong with the text.
 pub fn decode_identity(text: &str) -> Result<LogDirIdentity, String> {
-    let pairs = properties::parse(text).map_err(|error| error.to_string())?;
+    let pairs = klamm_properties::parse(text).map_err(|error| error.to_string())?;
     let get = |key: &str| {
         let mut values = pairs.iter().rev().filter(|(name, ..)| name == key);
         let value = values.next().map(|(_, value, _)| value.trim());

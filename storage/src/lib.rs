@@ -33,7 +33,6 @@ pub mod log;
 pub mod log_dir;
 mod mem_disk;
 mod producer_state;
-pub mod properties;
 mod segment;
 #[cfg(test)]
 mod testing;

@@ -14,6 +14,7 @@ use crate::workspace::{Member, members};
 /// The workspace's crates that each crate may use.
 const MAY_USE: &[(&str, &[&str])] = &[
     ("klamm-model", &[]),
+    ("klamm-properties", &[]),
     ("klamm-protocol", &["klamm-model"]),
     // Only its tests use the simulation tools, the crate itself does not (see below).
     ("klamm-replication", &["klamm-model", "klamm-simulation"]),
@@ -21,8 +22,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("klamm-coordinator", &["klamm-model"]),
     ("klamm-metadata", &["klamm-model"]),
     ("klamm-operations", &["klamm-metadata", "klamm-model"]),
-    ("klamm-identity", &["klamm-model"]),
-    ("klamm-storage", &["klamm-model"]),
+    ("klamm-identity", &["klamm-model", "klamm-properties"]),
+    ("klamm-storage", &["klamm-model", "klamm-properties"]),
     // A setting may name an object store; the rules for topic settings are metadata.
     (
         "klamm-settings",
@@ -30,7 +31,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-identity",
             "klamm-metadata",
             "klamm-model",
-            "klamm-storage",
+            "klamm-properties",
             "klamm-tiering",
         ],
     ),
@@ -106,8 +107,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-view",
         ],
     ),
-    // A normal Kafka client, independent of the broker's code.
-    ("klamm-cli", &["klamm-view"]),
+    // A normal Kafka client, independent of the broker. Both read Java's files with the same code.
+    (
+        "klamm-cli",
+        &["klamm-identity", "klamm-properties", "klamm-view"],
+    ),
     (
         "klamm-broker",
         &[
@@ -121,6 +125,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-model",
             "klamm-operations",
             "klamm-partition",
+            "klamm-properties",
             "klamm-protocol",
             "klamm-replication",
             "klamm-s3",
@@ -226,6 +231,7 @@ const HOMES: &[(&str, &[&str])] = &[
 /// Crates that perform no IO and know no clock, thread or randomness.
 const PURE: &[&str] = &[
     "klamm-model",
+    "klamm-properties",
     "klamm-protocol",
     "klamm-replication",
     "klamm-coordinator",

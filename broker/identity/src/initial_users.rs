@@ -63,7 +63,9 @@ const KEYS: &str = "a user has name, password, iterations and salt; or salt, sto
 pub fn parse(text: &str) -> Result<Vec<InitialUser>, InvalidUser> {
     let mut users = Vec::new();
     let mut known = BTreeSet::new();
-    for (index, line) in text.lines().enumerate() {
+    // As in properties files, CR alone ends a line, too.
+    let lines = text.lines().flat_map(|line| line.split('\r'));
+    for (index, line) in lines.enumerate() {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;

@@ -6,8 +6,7 @@
 //!
 //! They are the value of `listener.name.L.M.sasl.jaas.config`, or sections of a file. Java reads
 //! files with other code, but the grammar of a module is the same. Login modules are Java classes,
-//! so only Kafka's own are recognised. Those for SCRAM and OAUTHBEARER have no options that a
-//! broker needs.
+//! so only Kafka's own are recognised. Clients keep their user and password in the same form.
 //!
 //! Errors name a line and never its text, which may contain a password.
 
@@ -22,10 +21,8 @@ use crate::sasl::UnsupportedMechanism;
 use tokens::{Token, Tokens};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-const WITHOUT_USERS: [&str; 2] = [
-    "org.apache.kafka.common.security.scram.ScramLoginModule",
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
-];
+const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+const BEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const MSK_IAM: &str = "software.amazon.msk.auth.iam.IAMLoginModule";
 
@@ -63,38 +60,41 @@ pub enum JaasError {
     },
 }
 
-/// Parses the value of `sasl.jaas.config`, and returns the users for PLAIN.
-pub fn parse_setting(text: &str) -> Result<PlainUsers, JaasError> {
-    let mut tokens = Tokens::new(text);
-    let mut modules = Vec::new();
-    while !tokens.is_at_end() {
-        modules.push(parse_module(&mut tokens)?);
-    }
-    match modules.as_slice() {
-        [module] => module.plain_users(),
-        _ => Err(JaasError::ModuleCount(modules.len())),
-    }
+/// The login modules of a broker's listener.
+#[derive(Default)]
+pub struct ServerModules {
+    /// The users for PLAIN.
+    pub plain_users: PlainUsers,
+    /// The options of the module for OAUTHBEARER, such as the truststore for its identity provider.
+    pub bearer_options: BTreeMap<String, String>,
 }
 
-/// Parses a JAAS file, and returns a listener's users for PLAIN. Its section is
-/// `listener.KafkaServer`, or else `KafkaServer`; without both, the result is `None`.
-pub fn parse_file(text: &str, listener: &str) -> Result<Option<PlainUsers>, JaasError> {
+/// Parses a broker's value of `sasl.jaas.config`.
+pub fn parse_setting(text: &str) -> Result<ServerModules, JaasError> {
+    let mut modules = ServerModules::default();
+    modules.add(&Module::parse(text)?)?;
+    Ok(modules)
+}
+
+/// Parses a JAAS file, and returns a listener's modules. Its section is `listener.KafkaServer`, or
+/// else `KafkaServer`; without both, the result is `None`.
+pub fn parse_file(text: &str, listener: &str) -> Result<Option<ServerModules>, JaasError> {
     let sections = parse_sections(text)?;
     let own = format!("{}.{SERVER_SECTION}", listener.to_lowercase());
     let section = sections.get(&own).or_else(|| sections.get(SERVER_SECTION));
     let Some(section) = section else {
         return Ok(None);
     };
-    let mut users = PlainUsers::default();
+    let mut modules = ServerModules::default();
     for module in section {
         // Java replaces system properties in files, but not in settings.
         let mut options = module.options.iter();
         if let Some((name, _)) = options.find(|(_, value)| refers_to_property(value)) {
             return Err(JaasError::SystemProperty(name.clone()));
         }
-        users.add_missing(module.plain_users()?);
+        modules.add(module)?;
     }
-    Ok(Some(users))
+    Ok(Some(modules))
 }
 
 /// `name { module... };`
@@ -120,10 +120,12 @@ fn parse_sections(text: &str) -> Result<BTreeMap<String, Vec<Module>>, JaasError
     Ok(sections)
 }
 
-/// `class flag option=value...;`
-struct Module {
-    class: String,
-    options: BTreeMap<String, String>,
+/// A login module: `class flag option=value...;`
+pub struct Module {
+    /// The full name of its Java class.
+    pub class: String,
+    /// Its options, which may contain passwords.
+    pub options: BTreeMap<String, String>,
 }
 
 fn parse_module(tokens: &mut Tokens<'_>) -> Result<Module, JaasError> {
@@ -158,18 +160,38 @@ fn refers_to_property(value: &str) -> bool {
 }
 
 impl Module {
-    fn plain_users(&self) -> Result<PlainUsers, JaasError> {
-        let mut users = PlainUsers::default();
-        match self.class.as_str() {
+    /// Parses a value of `sasl.jaas.config`, with any class.
+    pub fn parse(text: &str) -> Result<Self, JaasError> {
+        let mut tokens = Tokens::new(text);
+        let mut modules = Vec::new();
+        while !tokens.is_at_end() {
+            modules.push(parse_module(&mut tokens)?);
+        }
+        match <[Self; 1]>::try_from(modules) {
+            Ok([module]) => Ok(module),
+            Err(modules) => Err(JaasError::ModuleCount(modules.len())),
+        }
+    }
+}
+
+impl ServerModules {
+    fn add(&mut self, module: &Module) -> Result<(), JaasError> {
+        match module.class.as_str() {
             PLAIN => {
-                for (name, password) in &self.options {
+                let mut users = PlainUsers::default();
+                for (name, password) in &module.options {
                     if let Some(user) = name.strip_prefix(USER_PREFIX) {
                         users.insert(user, password);
                     }
                 }
-                Ok(users)
+                self.plain_users.add_missing(users);
+                Ok(())
             }
-            class if WITHOUT_USERS.contains(&class) => Ok(users),
+            BEARER => {
+                self.bearer_options.extend(module.options.clone());
+                Ok(())
+            }
+            SCRAM => Ok(()),
             KERBEROS => Err(JaasError::UnsupportedModule {
                 class: KERBEROS,
                 mechanism: UnsupportedMechanism::Gssapi,

@@ -13,6 +13,7 @@ pub mod keystore;
 pub mod mapping;
 pub mod oauth;
 pub mod plain;
+pub mod providers;
 pub mod refusal;
 pub mod sasl;
 pub mod scram;

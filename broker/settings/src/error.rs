@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use klamm_identity::cluster::SecretError;
+use klamm_identity::providers::ProviderError;
 use klamm_metadata::ConfigError;
-use klamm_storage::properties::PropertiesError;
-
-use super::ProviderError;
+use klamm_properties::PropertiesError;
 
 /// Why the broker does not start with the given settings.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -27,15 +26,20 @@ pub enum SettingsError {
         /// The syntax error.
         error: PropertiesError,
     },
-    /// No such setting.
-    #[error("unknown setting, {} setting={key} given_in={place}", advice(*nearest))]
-    Unknown {
-        /// The name that was given.
-        key: String,
-        /// The source: the file and line, the environment variable, or the command line.
-        place: String,
-        /// The most similar setting.
-        nearest: Option<&'static str>,
+    /// There are no such settings.
+    #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
+    Unknown(Vec<UnknownSetting>),
+    /// A variable fits two names that differ only in `-` and `_`.
+    #[error(
+        "the variable may mean {} or {}, give the setting in a file given_in={variable}",
+        names[0],
+        names[1]
+    )]
+    Ambiguous {
+        /// The environment variable.
+        variable: String,
+        /// The names of two listeners or providers.
+        names: [String; 2],
     },
     /// A `KLAMM_…_FILE` variable does not provide the value of its setting.
     #[error("{reason} setting={setting} given_in={variable}")]
@@ -56,6 +60,18 @@ pub enum SettingsError {
     /// A value, or a combination of values, that cannot work.
     #[error(transparent)]
     Impossible(#[from] Impossible),
+}
+
+/// A name that is no setting.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[error("unknown setting, {} setting={key} given_in={place}", advice(*nearest))]
+pub struct UnknownSetting {
+    /// The name that was given.
+    pub key: String,
+    /// The source: the file and line, the environment variable, or the command line.
+    pub place: String,
+    /// The most similar setting.
+    pub nearest: Option<&'static str>,
 }
 
 /// Values that cannot work, alone or together.
@@ -154,6 +170,14 @@ pub enum Impossible {
         setting: String,
         /// The reason, and what to do.
         reason: String,
+    },
+    /// A security setting would be ignored, which may admit clients that it is meant to refuse.
+    #[error("the security setting would have no effect: {reason} setting={setting}")]
+    Misplaced {
+        /// The setting, with its prefix.
+        setting: String,
+        /// The reason, and what to do.
+        reason: &'static str,
     },
     /// The listener has no security protocol.
     #[error(

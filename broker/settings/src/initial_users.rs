@@ -34,6 +34,9 @@ pub enum InitialUsersError {
     /// A line is malformed.
     #[error("klamm.initial.users contains an invalid user: {0}")]
     Invalid(#[from] InvalidUser),
+    /// There is no line with a user. Nobody could log in, and filling the file later would not help.
+    #[error("klamm.initial.users contains no user: add one, or remove the setting")]
+    Empty,
 }
 
 impl InitialUsers {
@@ -48,17 +51,21 @@ impl InitialUsers {
     /// Reads the users. May wait for a disk.
     ///
     /// # Errors
-    /// The file cannot be read, or a line is malformed.
+    /// The file cannot be read, a line is malformed, or there is no user.
     pub fn read(&self) -> Result<Vec<InitialUser>, InitialUsersError> {
-        match self {
-            Self::Inline(users) => Ok(parse(users.expose())?),
+        let users = match self {
+            Self::Inline(users) => parse(users.expose())?,
             Self::File(path) => {
                 let users = read_text(path).map_err(|error| InitialUsersError::Unreadable {
                     path: path.clone(),
                     error,
                 })?;
-                Ok(parse(Secret::new(users).expose())?)
+                parse(Secret::new(users).expose())?
             }
+        };
+        match users.is_empty() {
+            true => Err(InitialUsersError::Empty),
+            false => Ok(users),
         }
     }
 }

@@ -24,27 +24,27 @@ mod listeners;
 pub mod logging;
 mod memory;
 mod page;
-mod providers;
 mod resolve;
+mod scope;
 mod security;
 mod source;
 mod table;
 mod typed;
+mod variables;
 
 #[cfg(test)]
 mod tests;
 
-pub use error::{Impossible, SettingsError};
+pub use error::{Impossible, SettingsError, UnknownSetting};
 pub use initial_users::{InitialUsers, InitialUsersError};
+pub use klamm_identity::tls::ClientTls;
 pub use page::settings_page;
-pub use providers::ProviderError;
 use resolve::checked_log_level;
 pub use security::{
-    AuthorizerConfig, IdentityProvider, KeySource, SaslConfig, SecurityConfig, TlsConfig,
-    TokenConfig, TrustSource,
+    AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,
 };
 use source::Gathered;
-pub use source::{Sources, process_environment};
+pub use source::{Sources, process_environment, read_store, read_text};
 pub use table::BROKER_SETTINGS;
 pub use typed::{
     ADMIN_LISTENER, AdminListener, ArchiveConfig, ArchivePlace, BalanceConfig, BrokerConfig,
@@ -84,7 +84,9 @@ impl BrokerConfig {
             given: Arc::new(given),
             ignored: ignored.into(),
         };
-        Ok(resolve::resolve(&settings, settings.at_start())?)
+        let config = resolve::resolve(&settings, settings.at_start())?;
+        scope::check(&config)?;
+        Ok(config)
     }
 
     /// The configuration of a broker that was given no settings.
@@ -184,6 +186,7 @@ impl BrokerConfig {
         let reason = match BROKER_SETTINGS.get(name) {
             Some(row) => match row.standing {
                 Standing::Ignored(reason) => reason,
+                _ if table::is_security(row) => scope::why_without_effect(self, name)?,
                 _ if name.starts_with("listener.name.") => self.why_not_for_listener(row, name)?,
                 Standing::Served | Standing::DefaultOnly(_) => return None,
             },
@@ -206,9 +209,6 @@ impl BrokerConfig {
         let is_known = if CONNECTION_LIMITS.contains(&row.name) {
             // HTTP ports have no limits, and neither has a login mechanism of a listener.
             listeners.any(|listener| rest_after(listener) == Some(row.name))
-        } else if table::is_security(row) {
-            let mut listeners = listeners.chain([ADMIN_LISTENER, HTTP_LISTENER]);
-            listeners.any(|listener| rest_after(listener).is_some())
         } else {
             return Some(
                 "only security settings, max.connections and max.connection.creation.rate can be set for one listener",

@@ -38,8 +38,8 @@ change at once.
 **The prefix** `listener.name.NAME.` sets a security setting, `max.connections` or
 `max.connection.creation.rate` for one listener, whose name is in lower case:
 `listener.name.external.ssl.keystore.location`. Settings for one login mechanism have its name as well:
-`listener.name.external.plain.sasl.jaas.config`. In environment variables, a `-` is `__` and a `_` is
-`___`.
+`listener.name.external.plain.sasl.jaas.config`. In environment variables, a `_` is `__` and a `-` is
+`___`. See [settings for one listener](security.md#settings-for-one-listener).
 ";
 
 const OBSOLETE: &str = "\

@@ -7,7 +7,8 @@ use klamm_identity::oauth::TokenRules;
 use klamm_identity::plain::PlainUsers;
 use klamm_identity::sasl::Mechanism;
 use klamm_identity::secret::Secret;
-use klamm_identity::tls::ClientAuth;
+use klamm_identity::stores::{KeySource, TrustSource};
+use klamm_identity::tls::{ClientAuth, ClientTls};
 use klamm_metadata::acl::AuthorizerSettings;
 use klamm_metadata::controller::TokenLifetimes;
 
@@ -43,24 +44,6 @@ pub struct TlsConfig {
     pub allows_v1_certificates: bool,
 }
 
-/// Where the broker's private key and its certificates are.
-#[derive(Clone, Debug, PartialEq)]
-pub enum KeySource {
-    /// `ssl.keystore.location`, with the password of the whole store.
-    File(PathBuf, Option<Secret>),
-    /// `ssl.keystore.key` and `ssl.keystore.certificate.chain`.
-    Inline(Secret, Secret),
-}
-
-/// Where the trusted certificates are.
-#[derive(Clone, Debug, PartialEq)]
-pub enum TrustSource {
-    /// `ssl.truststore.location`, with its password.
-    File(PathBuf, Option<Secret>),
-    /// `ssl.truststore.certificates`.
-    Inline(Secret),
-}
-
 /// The login settings of a listener.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SaslConfig {
@@ -72,6 +55,8 @@ pub struct SaslConfig {
     pub identity_provider: Option<IdentityProvider>,
     /// `connections.max.reauth.ms` of each mechanism after which clients have to log in again.
     pub reauthentication: Vec<(Mechanism, Duration)>,
+    /// `sasl.server.max.receive.size`: the size of requests before a login.
+    pub request_max_bytes: usize,
 }
 
 impl SaslConfig {
@@ -90,6 +75,12 @@ pub struct IdentityProvider {
     pub keys_url: String,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`.
     pub refresh_interval: Duration,
+    /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.ms`: the first pause after a failed fetch.
+    pub retry_pause: Duration,
+    /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms`: how long a fetch is retried.
+    pub retry_time: Duration,
+    /// The options `ssl.*` of the login module.
+    pub tls: ClientTls,
     /// The rules for tokens.
     pub rules: TokenRules,
 }

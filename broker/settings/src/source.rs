@@ -1,10 +1,7 @@
 //! Reads the settings that were given. The command line overrides the environment, which overrides
 //! the file.
 //!
-//! `KLAMM_LOG_DIRS` is `log.dirs`: each `_` stands for a `.`. Only names of listeners and SASL
-//! mechanisms contain a `-`, written as `__`, or a `_`, written as `___`, as in Confluent's images.
-//! For settings that begin with `klamm.`, the prefix alone is enough: `KLAMM_LOG_LEVEL` is
-//! `klamm.log.level`, since there is no `log.level`.
+//! `KLAMM_LOG_DIRS` is `log.dirs`: see [`variables`].
 //!
 //! For secrets, `KLAMM_SSL_KEYSTORE_PASSWORD_FILE` names a file with the value, as is usual for
 //! containers.
@@ -16,10 +13,10 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use klamm_metadata::{Configs, Setting};
-use klamm_storage::properties;
+use klamm_identity::providers;
+use klamm_metadata::Configs;
 
-use super::{BROKER_SETTINGS, SettingsError, providers};
+use super::{BROKER_SETTINGS, SettingsError, UnknownSetting, variables};
 
 /// The places where settings are given.
 #[derive(Clone, Debug, Default)]
@@ -35,14 +32,14 @@ pub struct Sources {
 /// Maximum size of a settings file. All settings together are much smaller, so a larger file must
 /// be something else.
 const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The same for keystores and revocation lists.
+const STORE_BYTES_MAX: u64 = 16 << 20;
 
 const PREFIX: &str = "KLAMM_";
 /// Ends the variable that names the file with a secret.
 const OF_FILE: &str = "_FILE";
 /// These are addresses for the client commands, not settings.
 const OF_THE_CLIENT: [&str; 3] = ["BOOTSTRAP", "ADMIN", "HTTP"];
-/// Bitnami's Kafka image puts this before the name of each setting.
-const BEFORE_SETTINGS_OF_BITNAMI: &str = "CFG_";
 /// Variables that Kafka images and their compose files set in addition to the broker's settings.
 const OF_IMAGES: [&str; 13] = [
     "CLUSTER_ID",
@@ -79,17 +76,72 @@ pub fn process_environment() -> Vec<(String, String)> {
         .collect()
 }
 
+/// The sources, merged.
+#[derive(Default)]
+struct Merged<'a> {
+    written: Configs,
+    /// The variable and the file of each setting whose value is in a file.
+    secrets: BTreeMap<String, (&'a str, &'a str)>,
+    ignored: Vec<String>,
+    unknown: Vec<UnknownSetting>,
+}
+
+impl Merged<'_> {
+    fn insert(&mut self, key: &str, value: &str, place: impl FnOnce() -> String) {
+        if BROKER_SETTINGS.get(key).is_some() {
+            self.written.insert(key.to_owned(), value.to_owned());
+            return;
+        }
+        self.unknown.push(UnknownSetting {
+            key: key.to_owned(),
+            place: place(),
+            // Some distributions put Kafka's own log there. The data must not follow it.
+            nearest: BROKER_SETTINGS.nearest(key).filter(|_| key != "logs.dir"),
+        });
+    }
+}
+
 impl Sources {
     /// Collects the given settings under their own names. Checks the names, but not the values.
     pub(super) fn gather(&self) -> Result<Gathered, SettingsError> {
-        let mut written = Configs::new();
-        let mut secrets = BTreeMap::new();
-        let mut ignored = Vec::new();
-        if let Some(path) = &self.file {
-            for (key, value, line) in read(path)? {
-                known(&key, || format!("{}:{line}", path.display()))?;
-                written.insert(key, value);
-            }
+        let file = self.file.as_deref().map_or(Ok(Vec::new()), read)?;
+        let merged = self.merge(&file, &self.names(&file)?)?;
+        if !merged.unknown.is_empty() {
+            return Err(SettingsError::Unknown(merged.unknown));
+        }
+        let mut given = self.resolve_references(&merged.written)?;
+        for (setting, (variable, file)) in merged.secrets {
+            let secret = self.secret(&setting, variable, file)?;
+            given.insert(setting, secret);
+        }
+        Ok(Gathered {
+            given,
+            written: merged.written,
+            ignored: merged.ignored,
+        })
+    }
+
+    /// The names of providers and listeners, on which the meaning of some variables depends.
+    fn names(&self, file: &[Line]) -> Result<Vec<String>, SettingsError> {
+        let mut variables = self.environment.iter();
+        if !variables.any(|(name, _)| name.starts_with(PREFIX) && name.contains("__")) {
+            return Ok(Vec::new());
+        }
+        let providers = self.merge(file, &[])?.written;
+        let mut names = variables::names_in(&providers, "config.providers");
+        // A provider may have the value of `listeners`. Its errors are reported later.
+        let written = self.merge(file, &names)?.written;
+        let given = self.resolve_references(&written).unwrap_or(written);
+        names.extend(variables::names_in(&given, "listeners"));
+        names.extend(variables::names_in(&given, "controller.listener.names"));
+        Ok(names)
+    }
+
+    fn merge(&self, file: &[Line], names: &[String]) -> Result<Merged<'_>, SettingsError> {
+        let mut merged = Merged::default();
+        let path = self.file.as_deref().unwrap_or(Path::new("")).display();
+        for (key, value, line) in file {
+            merged.insert(key, value, || format!("{path}:{line}"));
         }
         for (variable, value) in &self.environment {
             let Some(rest) = variable.strip_prefix(PREFIX) else {
@@ -99,26 +151,36 @@ impl Sources {
                 continue;
             }
             if is_of_a_service(rest, value) || is_of_an_image(rest) {
-                ignored.push(variable.clone());
-            } else if let Some(setting) = setting_in_file(rest) {
-                let secret = self.secret(&setting, variable, value)?;
-                secrets.insert(setting, secret);
-            } else {
-                written.insert(setting_of(variable, rest)?, value.clone());
+                merged.ignored.push(variable.clone());
+                continue;
+            }
+            let ambiguous = |names| SettingsError::Ambiguous {
+                variable: variable.clone(),
+                names,
+            };
+            let setting_of = |rest| variables::setting_of(rest, names).map_err(ambiguous);
+            let setting = setting_of(rest)?;
+            let in_file = rest.strip_suffix(OF_FILE).map(setting_of).transpose()?;
+            // Only secrets can be in files.
+            let is_secret =
+                |name: &String| BROKER_SETTINGS.get(name).is_some_and(|row| row.sensitive);
+            match in_file.filter(is_secret) {
+                Some(secret) if BROKER_SETTINGS.get(&setting).is_none() => {
+                    merged.secrets.insert(secret, (variable, value));
+                }
+                _ => merged.insert(&setting, value, || variable.clone()),
             }
         }
         for (key, value) in &self.set {
-            known(key, || "--set".to_owned())?;
-            secrets.remove(key);
-            written.insert(key.clone(), value.clone());
+            merged.secrets.remove(key);
+            merged.insert(key, value, || "--set".to_owned());
         }
-        let mut given = providers::resolve(&written, &self.environment)?;
-        given.extend(secrets);
-        Ok(Gathered {
-            given,
-            written,
-            ignored,
-        })
+        Ok(merged)
+    }
+
+    fn resolve_references(&self, written: &Configs) -> Result<Configs, SettingsError> {
+        let read = |path: &Path| read_bytes(path, FILE_BYTES_MAX, "settings file");
+        Ok(providers::resolve(written, &self.environment, read)?)
     }
 
     /// Reads the secret in the file that `variable` names.
@@ -139,7 +201,10 @@ impl Sources {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<(String, String, usize)>, SettingsError> {
+/// A name and its value, with the number of their line.
+type Line = (String, String, usize);
+
+fn read(path: &Path) -> Result<Vec<Line>, SettingsError> {
     let text = read_text(path).map_err(|error| {
         let path = path.to_owned();
         SettingsError::Unreadable {
@@ -147,38 +212,49 @@ fn read(path: &Path) -> Result<Vec<(String, String, usize)>, SettingsError> {
             error: error.to_string(),
         }
     })?;
-    properties::parse(&text).map_err(|error| SettingsError::Malformed {
+    klamm_properties::parse(&text).map_err(|error| SettingsError::Malformed {
         path: path.to_owned(),
         error,
     })
 }
 
-#[expect(clippy::disallowed_methods, reason = "the settings file is read here")]
-pub(super) fn read_text(path: &Path) -> std::io::Result<String> {
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path)?;
-    let read = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if read as u64 > FILE_BYTES_MAX {
-        return Err(std::io::Error::other(
-            "larger than 1 MiB, so it is not a settings file",
-        ));
-    }
-    Ok(properties::decode(&bytes))
+/// Reads a text file with settings or users, in any common encoding.
+///
+/// # Errors
+/// The system's error, or that the file is far too large.
+pub fn read_text(path: &Path) -> std::io::Result<String> {
+    let bytes = read_bytes(path, FILE_BYTES_MAX, "settings file")?;
+    Ok(klamm_properties::decode(&bytes))
 }
 
-fn known(key: &str, place: impl Fn() -> String) -> Result<&'static Setting, SettingsError> {
-    BROKER_SETTINGS
-        .get(key)
-        .ok_or_else(|| SettingsError::Unknown {
-            key: key.to_owned(),
-            place: place(),
-            nearest: BROKER_SETTINGS.nearest(key),
-        })
+/// Reads a keystore, truststore or revocation list that a setting names.
+///
+/// # Errors
+/// The system's error, or that the file is far too large.
+pub fn read_store(path: &Path) -> std::io::Result<Vec<u8>> {
+    read_bytes(path, STORE_BYTES_MAX, "keystore")
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the files of settings are read here"
+)]
+fn read_bytes(path: &Path, max: u64, kind: &str) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path)?;
+    if file.take(max + 1).read_to_end(&mut bytes)? as u64 > max {
+        let reason = format!("larger than {} MiB, so it is not a {kind}", max >> 20);
+        return Err(std::io::Error::other(reason));
+    }
+    Ok(bytes)
 }
 
 /// Kubernetes, and Docker for linked containers, announce each service in variables of these forms.
 /// The name of the service comes first: `KLAMM_ADMIN_PORT` belongs to one named `klamm-admin`.
 fn is_of_a_service(rest: &str, value: &str) -> bool {
+    if rest.contains("LISTENER_NAME_") {
+        return false;
+    }
     let words: Vec<_> = rest.split('_').collect();
     let is_host_or_port = |pair: &[&str]| matches!(pair, ["SERVICE", "HOST" | "PORT"]);
     let is_numbered_port = |triple: &[&str]| match triple {
@@ -195,34 +271,6 @@ fn is_of_a_service(rest: &str, value: &str) -> bool {
 
 fn is_of_an_image(rest: &str) -> bool {
     OF_IMAGES.contains(&rest) || rest.ends_with("_OPTS")
-}
-
-fn setting_of(variable: &str, rest: &str) -> Result<String, SettingsError> {
-    let name = name_of(rest);
-    known(&name, || variable.to_owned())?;
-    Ok(name)
-}
-
-/// The setting whose value is in the file that this variable names. Only secrets can be in files.
-fn setting_in_file(rest: &str) -> Option<String> {
-    let name = name_of(rest.strip_suffix(OF_FILE)?);
-    let is_secret = BROKER_SETTINGS.get(&name)?.sensitive;
-    (is_secret && BROKER_SETTINGS.get(&name_of(rest)).is_none()).then_some(name)
-}
-
-/// The name of the setting that a variable stands for, if there is one.
-fn name_of(rest: &str) -> String {
-    let rest = rest
-        .strip_prefix(BEFORE_SETTINGS_OF_BITNAMI)
-        .unwrap_or(rest);
-    // Names of listeners and SASL mechanisms may contain these two.
-    let key = rest.to_lowercase().replace("___", "\n").replace("__", "-");
-    let key = key.replace('_', ".").replace('\n', "_");
-    let ours = format!("klamm.{key}");
-    match BROKER_SETTINGS.get(&ours) {
-        Some(_) => ours,
-        None => key,
-    }
 }
 
 #[cfg(test)]
@@ -256,7 +304,7 @@ mod tests {
         check("KLAMM_KLAMM_LOG_LEVEL", Some("klamm.log.level"));
         check("KLAMM_CFG_LOG_DIRS", Some("log.dirs"));
         check(
-            "KLAMM_LISTENER_NAME_MY___OWN_SCRAM__SHA__512_SASL_JAAS_CONFIG",
+            "KLAMM_LISTENER_NAME_MY__OWN_SCRAM___SHA___512_SASL_JAAS_CONFIG",
             Some("listener.name.my_own.scram-sha-512.sasl.jaas.config"),
         );
         check("KLAMM_BOOTSTRAP", None);
@@ -317,6 +365,23 @@ mod tests {
             environment("KLAMM_QWERTZUIOP").map(|_| ()),
             Err("unknown setting, see docs/settings.md setting=qwertzuiop given_in=KLAMM_QWERTZUIOP".into()),
         );
+    }
+
+    #[test]
+    fn all_unknown_settings_are_named_at_once() {
+        let pair = |key: &str| (key.to_owned(), "1".to_owned());
+        let sources = Sources {
+            file: None,
+            environment: vec![pair("KLAMM_NUM_PARTITION")],
+            set: vec![pair("logs.dir"), pair("num.partitions"), pair("log.dirss")],
+        };
+        let error = sources.gather().expect_err("three are unknown").to_string();
+        let expected = [
+            "unknown setting, did you mean num.partitions? setting=num.partition given_in=KLAMM_NUM_PARTITION",
+            "unknown setting, see docs/settings.md setting=logs.dir given_in=--set",
+            "unknown setting, did you mean log.dirs? setting=log.dirss given_in=--set",
+        ];
+        assert_eq!(error.lines().collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -22,6 +22,8 @@ fn load(pairs: &[(&str, &str)]) -> Result<BrokerConfig, String> {
     BrokerConfig::load(&sources(pairs)).map_err(|error| error.to_string())
 }
 
+mod prefixes;
+mod providers;
 mod security;
 
 #[test]
@@ -335,8 +337,15 @@ fn settings_that_do_nothing_for_a_listener_cause_warnings() {
     check("listener.name.other.max.connections", absent);
     check("listener.name.admin.max.connections", absent);
     check("listener.name.plaintext.plain.max.connections", absent);
-    check("listener.name.plaintext.ssl.keystore.password", None);
-    check("listener.name.Plaintext.ssl.keystore.password", absent);
+    check(
+        "listener.name.plaintext.ssl.keystore.password",
+        Some("has no TLS"),
+    );
+    check(
+        "listener.name.plaintext.plain.sasl.jaas.config",
+        Some("has no logins"),
+    );
+    check("sasl.jaas.config", Some("needs the prefix"));
     check(
         "listener.name.plaintext.max.connections.per.ip",
         Some("only security settings"),

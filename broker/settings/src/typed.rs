@@ -384,8 +384,8 @@ pub struct NetworkConfig {
     pub receive_buffer_bytes: Option<usize>,
     /// `socket.listen.backlog.size`.
     pub listen_backlog: i32,
-    /// `sasl.server.max.receive.size`: the size of requests before a login.
-    pub login_max_bytes: usize,
+    /// `sasl.server.max.receive.size`: the size of requests before a login, for each listener.
+    pub login_max_bytes: Vec<usize>,
     /// `connection.failed.authentication.delay.ms`.
     pub failed_authentication_delay: Duration,
     /// `klamm.handshake.timeout.ms`.

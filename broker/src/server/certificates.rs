@@ -14,11 +14,10 @@ use klamm_data_plane::net::handshakes::{Identify, TlsListener};
 use klamm_identity::certificate::Certificate;
 use klamm_identity::keystore::{self, KeyEntry, KeyStoreError, Passwords};
 use klamm_identity::mapping::MappingRules;
+use klamm_identity::stores::{KeySource, TrustSource};
 use klamm_identity::tls::{ClientAuth, ServerTls, TlsError};
 use klamm_model::{Principal, Timestamp};
-use klamm_settings::{
-    ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, KeySource, Listener, TlsConfig, TrustSource,
-};
+use klamm_settings::{ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, Listener, TlsConfig};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::time_provider::DefaultTimeProvider;

@@ -269,7 +269,7 @@ fn net_shared(config: &BrokerConfig, connections_max: usize, meter: Meter) -> Ne
         in_flight_max: network.requests_in_flight_max,
         idle_max: network.connections_max_idle.unwrap_or(UNLIMITED),
         receive_max: network.request_receive_timeout.unwrap_or(UNLIMITED),
-        login_bytes_max: network.login_max_bytes,
+        login_bytes_max: network.login_max_bytes.clone(),
     };
     NetShared::new(
         connection,

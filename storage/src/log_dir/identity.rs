@@ -7,8 +7,8 @@ use klamm_model::{BrokerId, TopicId};
 
 use super::boot::BOOT_FILE;
 use super::{JOURNAL_FILE, LogDir, LogDirError, SMALL_FILE_BYTES_MAX, first_log};
+use crate::checkpoint;
 use crate::disk::{self, DirEntry, Disk, DiskError, Open};
-use crate::{checkpoint, properties};
 
 const IDENTITY_FILE: &str = "meta.properties";
 
@@ -34,7 +34,7 @@ impl LogDir {
         let Some(bytes) = disk::if_exists(read)? else {
             return Ok(None);
         };
-        match checkpoint::decode_identity(&properties::decode(&bytes)) {
+        match checkpoint::decode_identity(&klamm_properties::decode(&bytes)) {
             Ok(identity) => Ok(Some(identity)),
             Err(reason) => Err(LogDirError::Damaged { path: file, reason }),
         }

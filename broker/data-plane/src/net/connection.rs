@@ -34,7 +34,7 @@ use crate::quota::client::CachedClient;
 pub use reply_slot::ReplySlot;
 
 /// Limits of one connection.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct ConnectionConfig {
     /// Maximum size of a request in bytes (`socket.request.max.bytes`).
     pub request_bytes_max: usize,
@@ -44,8 +44,9 @@ pub struct ConnectionConfig {
     pub idle_max: Duration,
     /// How long a request may take to arrive (`klamm.request.receive.timeout.ms`).
     pub receive_max: Duration,
-    /// Maximum size of a request before the client is logged in (`sasl.server.max.receive.size`).
-    pub login_bytes_max: usize,
+    /// Maximum size of a request before the client is logged in (`sasl.server.max.receive.size`), for
+    /// each listener.
+    pub login_bytes_max: Vec<usize>,
 }
 
 /// How long a client may take to log in.
@@ -330,7 +331,7 @@ impl Connection {
         let has_to_log_in = connection.authentication.session().is_none();
         let mut task = ConnectionTask {
             decoder: FrameDecoder::new(match has_to_log_in {
-                true => connection.shared.config.login_bytes_max,
+                true => connection.shared.config.login_bytes_max[connection.listener],
                 false => connection.shared.config.request_bytes_max,
             }),
             has_to_log_in,

@@ -2,6 +2,14 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 
 use super::*;
+
+fn parse_setting(text: &str) -> Result<PlainUsers, JaasError> {
+    super::parse_setting(text).map(|modules| modules.plain_users)
+}
+
+fn parse_file(text: &str, listener: &str) -> Result<Option<PlainUsers>, JaasError> {
+    Ok(super::parse_file(text, listener)?.map(|modules| modules.plain_users))
+}
 use crate::sasl::tests::mutate;
 
 /// Writes `P` instead of the class of PLAIN's login module.
@@ -186,7 +194,7 @@ fn errors_name_the_line_or_the_alternative_but_no_password() {
 
 #[test]
 fn login_modules_of_other_mechanisms_have_no_users() {
-    for class in WITHOUT_USERS {
+    for class in [SCRAM, BEARER] {
         let found = parse_setting(&format!("{class} required user_a=x;"));
         assert_eq!(found, Ok(PlainUsers::default()));
     }

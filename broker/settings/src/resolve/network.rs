@@ -45,7 +45,16 @@ impl Resolver<'_> {
             send_buffer_bytes: buffer("socket.send.buffer.bytes"),
             receive_buffer_bytes: buffer("socket.receive.buffer.bytes"),
             listen_backlog: self.int("socket.listen.backlog.size"),
-            login_max_bytes: self.size("sasl.server.max.receive.size"),
+            login_max_bytes: listeners
+                .iter()
+                .map(|listener| {
+                    listener
+                        .security
+                        .sasl
+                        .as_ref()
+                        .map_or(0, |sasl| sasl.request_max_bytes)
+                })
+                .collect(),
             failed_authentication_delay: self.millis("connection.failed.authentication.delay.ms"),
             handshake_timeout: self.millis("klamm.handshake.timeout.ms"),
         })

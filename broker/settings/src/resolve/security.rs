@@ -1,58 +1,45 @@
 //! Resolves the security settings of listeners.
 //!
-//! Each setting is searched with the prefix of the listener first, and then without it, as in
-//! Kafka's `valuesWithPrefixOverride`. They are resolved only for listeners that need them: files
-//! written for Kafka often contain keystores that no listener uses.
+//! Each setting is searched with the prefix of listener and mechanism if it has one, then with the
+//! prefix of the listener, and then without any, as in Kafka's `valuesWithPrefixOverride` and
+//! `ConfigurationUtils`. They are resolved only for listeners that need them: files written for Kafka
+//! often contain keystores that no listener uses. [`crate::scope`] refuses names that are never searched.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use klamm_identity::jaas;
+use klamm_identity::jaas::{self, ServerModules};
 use klamm_identity::mapping::MappingRules;
 use klamm_identity::oauth::{Expected, TokenRules};
-use klamm_identity::plain::PlainUsers;
 use klamm_identity::sasl::Mechanism;
 use klamm_identity::secret::Secret;
-use klamm_identity::tls::ClientAuth;
+use klamm_identity::stores::{Contradiction, KEYSTORE, KeySource, TrustSource};
+use klamm_identity::tls::{ClientAuth, ClientTls};
 use klamm_metadata::acl::AuthorizerSettings;
 use klamm_metadata::controller::TokenLifetimes;
 use klamm_metadata::setting::Value;
 
-use super::Resolver;
+use super::{Resolver, clamp, name_of_listener};
 use crate::Impossible;
 use crate::listeners::Protocol;
 use crate::security::{
-    AuthorizerConfig, IdentityProvider, KeySource, SaslConfig, SecurityConfig, TlsConfig,
-    TokenConfig, TrustSource,
+    AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,
 };
 use crate::source::read_text;
 use crate::typed::Listener;
 
-/// Kafka's own classes, which do what Klamm does.
-const OWN_CLASSES: [(&str, &[&str]); 4] = [
-    (
-        "principal.builder.class",
-        &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"],
-    ),
-    (
-        "ssl.engine.factory.class",
-        &["org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"],
-    ),
-    ("sasl.server.callback.handler.class", &[]),
-    (
-        "oauthbearer.sasl.server.callback.handler.class",
-        &[
-            "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
-            "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
-        ],
-    ),
-];
+/// The package of Kafka's own classes, which do what Klamm does.
+const OWN_PACKAGE: &str = "org.apache.kafka.common.security.";
+const HANDLER: &str = "sasl.server.callback.handler.class";
+/// Java's names for the usual verification of certificates.
+const TRUST_ALGORITHMS: [&str; 5] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509"];
 
-/// Finds the settings of one listener.
+/// Finds the settings of one listener, or of one of its mechanisms.
+#[derive(Clone, Copy)]
 struct OfListener<'a> {
     resolver: &'a Resolver<'a>,
-    /// In lower case.
-    listener: String,
+    listener: &'a str,
+    mechanism: Option<Mechanism>,
 }
 
 /// Kafka's authorizers, which all decide in the same way.
@@ -103,9 +90,10 @@ impl Resolver<'_> {
     ) -> Result<Option<TlsConfig>, Impossible> {
         let settings = OfListener {
             resolver: self,
-            listener: name.to_lowercase(),
+            listener: name,
+            mechanism: None,
         };
-        let prefix = format!("listener.name.{}.ssl.", settings.listener);
+        let prefix = name_of_listener(name, "ssl.");
         let is_given = self
             .layers
             .fixed
@@ -116,7 +104,7 @@ impl Resolver<'_> {
         if !is_given || is_taken {
             return Ok(None);
         }
-        settings.check_classes()?;
+        settings.check_classes(Protocol::Ssl)?;
         // As on a SASL_SSL listener, clients without a certificate can log in.
         settings.tls(Protocol::SaslSsl).map(Some)
     }
@@ -129,12 +117,10 @@ impl Resolver<'_> {
     ) -> Result<SecurityConfig, Impossible> {
         let settings = OfListener {
             resolver: self,
-            listener: listener.to_lowercase(),
+            listener,
+            mechanism: None,
         };
-        if protocol == Protocol::Plaintext {
-            return Ok(SecurityConfig::default());
-        }
-        settings.check_classes()?;
+        settings.check_classes(protocol)?;
         Ok(SecurityConfig {
             tls: protocol
                 .has_tls()
@@ -154,23 +140,52 @@ impl OfListener<'_> {
         }
     }
 
+    fn contradiction(&self, error: Contradiction) -> Impossible {
+        self.invalid(error.setting, error.reason)
+    }
+
+    fn with(self, mechanism: Mechanism) -> Self {
+        Self {
+            mechanism: Some(mechanism),
+            ..self
+        }
+    }
+
     /// The value with the listener's prefix.
     fn own(&self, name: &str) -> Option<String> {
-        let mut texts = self.resolver.texts_of_listener(&self.listener, name);
+        let mut texts = self.resolver.texts_of_listener(self.listener, name);
         texts.next().cloned()
     }
 
-    /// The value without a prefix. Settings of a mechanism have none.
-    fn common(&self, name: &str) -> Option<String> {
-        let row = self.resolver.layers.table.get(name)?;
-        let value = self.resolver.layers.broker_value(row)?;
-        (row.name == name).then(|| value.to_string())
+    /// The value with the prefix of listener and mechanism.
+    fn of_mechanism(&self, name: &str) -> Option<String> {
+        self.own(&format!("{}.{name}", self.mechanism?.name().to_lowercase()))
     }
 
-    /// The value for this listener, or the common one; `None` if it is not set or empty.
+    /// The value with the longest prefix; `None` if it is not set or empty.
     fn text(&self, name: &str) -> Option<String> {
-        let text = self.own(name).or_else(|| self.common(name))?;
+        let common = || self.resolver.optional(name).map(|value| value.to_string());
+        let text = self
+            .of_mechanism(name)
+            .or_else(|| self.own(name))
+            .or_else(common)?;
         Some(text.trim().to_owned()).filter(|text| !text.is_empty())
+    }
+
+    /// The value of a setting that has a number as its default.
+    fn size(&self, name: &str) -> Result<usize, Impossible> {
+        match self
+            .resolver
+            .row(name)
+            .parse(&self.text(name).unwrap_or_default())
+        {
+            Ok(Value::Number(number)) => Ok(clamp(number)),
+            _ => Err(self.invalid(name, "the value must be a number")),
+        }
+    }
+
+    fn millis(&self, name: &str) -> Result<Duration, Impossible> {
+        Ok(Duration::from_millis(self.size(name)? as u64))
     }
 
     fn list(&self, name: &str) -> Vec<String> {
@@ -183,18 +198,58 @@ impl OfListener<'_> {
         self.text(name).map(Secret::new)
     }
 
-    /// Refuses Java classes: starting without them could let in clients that they would refuse.
-    fn check_classes(&self) -> Result<(), Impossible> {
-        for (setting, own) in OWN_CLASSES {
-            let class = self.own(setting).or_else(|| self.common(setting));
-            if let Some(class) = class.filter(|class| !own.contains(&class.as_str())) {
-                let reason = format!(
-                    "Klamm cannot load Java classes, remove the setting if you do not need it class={class}"
-                );
-                return Err(self.invalid(setting, reason));
-            }
+    /// Refuses Java classes: starting without them could let in clients that they would refuse. `own`
+    /// are those of Kafka, without its package.
+    fn check_class(&self, setting: &str, own: &[&str]) -> Result<(), Impossible> {
+        let is_own = |class: &str| {
+            class
+                .strip_prefix(OWN_PACKAGE)
+                .is_some_and(|name| own.contains(&name))
+        };
+        match self.text(setting).filter(|class| !is_own(class)) {
+            None => Ok(()),
+            Some(class) => Err(self.invalid(
+                setting,
+                format!("Klamm cannot load Java classes, remove the setting if you do not need it class={class}"),
+            )),
+        }
+    }
+
+    /// Checks the classes that are not for one mechanism.
+    fn check_classes(&self, protocol: Protocol) -> Result<(), Impossible> {
+        // Kafka asks this class even for the clients of a PLAINTEXT listener.
+        self.check_class(
+            "principal.builder.class",
+            &["authenticator.DefaultKafkaPrincipalBuilder"],
+        )?;
+        if protocol.has_tls() {
+            self.check_class("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory"])?;
+        }
+        if protocol != Protocol::Plaintext {
+            self.check_class("security.providers", &[])?;
         }
         Ok(())
+    }
+
+    /// Checks the classes of one mechanism.
+    fn check_login_classes(self, mechanism: Mechanism) -> Result<(), Impossible> {
+        let settings = self.with(mechanism);
+        let handlers: &[&str] = match mechanism {
+            Mechanism::Plain => &["plain.internals.PlainServerCallbackHandler"],
+            Mechanism::OAuthBearer => {
+                let validators = [
+                    "oauthbearer.DefaultJwtValidator",
+                    "oauthbearer.BrokerJwtValidator",
+                ];
+                settings.check_class("sasl.oauthbearer.jwt.validator.class", &validators)?;
+                &[
+                    "oauthbearer.OAuthBearerValidatorCallbackHandler",
+                    "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+                ]
+            }
+            _ => &["scram.internals.ScramServerCallbackHandler"],
+        };
+        settings.check_class(HANDLER, handlers)
     }
 
     fn tls(&self, protocol: Protocol) -> Result<TlsConfig, Impossible> {
@@ -207,15 +262,24 @@ impl OfListener<'_> {
             false => self.text("ssl.client.auth"),
         };
         let client_auth = client_auth.unwrap_or_default();
+        let client_auth = match client_auth.trim().to_lowercase().as_str() {
+            "required" => ClientAuth::Required,
+            "requested" => ClientAuth::Requested,
+            _ => ClientAuth::None,
+        };
+        if client_auth != ClientAuth::None {
+            self.check_trust_algorithm()?;
+        }
+        let get = |name: &str| self.text(name);
+        let keystore = KeySource::from_settings(&get).map_err(|error| self.contradiction(error))?;
+        let no_key =
+            "the listener needs a private key and a certificate: name a PKCS#12, JKS or PEM file";
         Ok(TlsConfig {
-            keystore: self.keystore()?,
+            keystore: keystore.ok_or_else(|| self.invalid(KEYSTORE, no_key))?,
             key_password: self.secret("ssl.key.password"),
-            truststore: self.truststore()?,
-            client_auth: match client_auth.trim().to_lowercase().as_str() {
-                "required" => ClientAuth::Required,
-                "requested" => ClientAuth::Requested,
-                _ => ClientAuth::None,
-            },
+            truststore: TrustSource::from_settings(&get)
+                .map_err(|error| self.contradiction(error))?,
+            client_auth,
             mapping_rules,
             protocols: self.list("ssl.enabled.protocols"),
             cipher_suites: self.list("ssl.cipher.suites"),
@@ -226,41 +290,19 @@ impl OfListener<'_> {
         })
     }
 
-    fn keystore(&self) -> Result<KeySource, Impossible> {
-        const FILE: &str = "ssl.keystore.location";
-        const KEY: &str = "ssl.keystore.key";
-        const CHAIN: &str = "ssl.keystore.certificate.chain";
-        let (file, key, chain) = (self.text(FILE), self.text(KEY), self.text(CHAIN));
-        match (file, key, chain) {
-            (Some(path), None, None) => {
-                let password = self.secret("ssl.keystore.password");
-                Ok(KeySource::File(path.into(), password))
-            }
-            (None, Some(key), Some(chain)) => {
-                Ok(KeySource::Inline(Secret::new(key), Secret::new(chain)))
-            }
-            (None, None, None) => Err(self.invalid(
-                FILE,
-                "the listener needs a private key and a certificate: name a PKCS#12, JKS or PEM file",
-            )),
-            (None, Some(_), None) => Err(self.invalid(CHAIN, "the key needs its certificate, set both")),
-            (None, None, Some(_)) => Err(self.invalid(KEY, "the certificate needs its key, set both")),
-            (Some(_), ..) => Err(self.invalid(FILE, "there is a key in the settings, too: keep one of both")),
-        }
-    }
-
-    fn truststore(&self) -> Result<Option<TrustSource>, Impossible> {
-        const FILE: &str = "ssl.truststore.location";
-        match (self.text(FILE), self.text("ssl.truststore.certificates")) {
-            (None, None) => Ok(None),
-            (Some(path), None) => {
-                let password = self.secret("ssl.truststore.password");
-                Ok(Some(TrustSource::File(path.into(), password)))
-            }
-            (None, Some(text)) => Ok(Some(TrustSource::Inline(Secret::new(text)))),
-            (Some(_), Some(_)) => Err(self.invalid(
-                FILE,
-                "there are trusted certificates in the settings, too: keep one of both",
+    /// Another algorithm comes from a plug-in, such as that for SPIFFE, and may refuse more clients.
+    fn check_trust_algorithm(&self) -> Result<(), Impossible> {
+        const SETTING: &str = "ssl.trustmanager.algorithm";
+        let is_usual = |name: &String| {
+            TRUST_ALGORITHMS
+                .iter()
+                .any(|usual| usual.eq_ignore_ascii_case(name))
+        };
+        match self.text(SETTING).filter(|name| !is_usual(name)) {
+            None => Ok(()),
+            Some(name) => Err(self.invalid(
+                SETTING,
+                format!("Klamm verifies certificates only by PKIX, remove the setting if that is enough algorithm={name}"),
             )),
         }
     }
@@ -276,60 +318,65 @@ impl OfListener<'_> {
         if mechanisms.is_empty() {
             return Err(self.invalid(MECHANISMS, "name at least one, such as SCRAM-SHA-512"));
         }
-        let reauthentication = self.reauthentication(&mechanisms)?;
-        let has_tokens = mechanisms.contains(&Mechanism::OAuthBearer);
-        Ok(SaslConfig {
-            identity_provider: has_tokens.then(|| self.identity_provider()).transpose()?,
-            plain_users: self.plain_users()?,
-            mechanisms,
-            reauthentication,
-        })
-    }
-
-    /// How long logins last, for the mechanisms with a limit. A mechanism can have one of its own.
-    fn reauthentication(
-        &self,
-        mechanisms: &[Mechanism],
-    ) -> Result<Vec<(Mechanism, Duration)>, Impossible> {
-        const SETTING: &str = "connections.max.reauth.ms";
-        let mut limits = Vec::new();
-        for &mechanism in mechanisms {
-            let own = format!("{}.{SETTING}", mechanism.name().to_lowercase());
-            let text = self.own(&own).or_else(|| self.text(SETTING));
-            let parsed = text.map(|text| self.resolver.row(SETTING).parse(&text));
-            match parsed.transpose() {
-                Ok(Some(Value::Number(millis))) if millis > 0 => {
-                    limits.push((mechanism, Duration::from_millis(millis.unsigned_abs())));
+        let mut sasl = SaslConfig {
+            mechanisms: mechanisms.clone(),
+            plain_users: Default::default(),
+            identity_provider: None,
+            reauthentication: Vec::new(),
+            request_max_bytes: self.size("sasl.server.max.receive.size")?,
+        };
+        for mechanism in mechanisms {
+            self.check_login_classes(mechanism)?;
+            let settings = self.with(mechanism);
+            let modules = settings.login_modules()?;
+            match mechanism {
+                Mechanism::Plain => sasl.plain_users = modules.plain_users,
+                Mechanism::OAuthBearer => {
+                    sasl.identity_provider = Some(settings.identity_provider(&modules)?)
                 }
-                Ok(_) => {}
-                Err(error) => return Err(self.invalid(SETTING, error)),
+                _ => {}
             }
+            let lasts = settings.millis("connections.max.reauth.ms")?;
+            sasl.reauthentication
+                .extend((!lasts.is_zero()).then_some((mechanism, lasts)));
         }
-        Ok(limits)
+        Ok(sasl)
     }
 
-    fn identity_provider(&self) -> Result<IdentityProvider, Impossible> {
+    fn identity_provider(&self, modules: &ServerModules) -> Result<IdentityProvider, Impossible> {
         const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
         let url = self.text(URL).unwrap_or_default();
-        if !["https://", "file:"]
+        if !["https://", "http://", "file:"]
             .iter()
             .any(|scheme| url.starts_with(scheme))
         {
-            let reason =
-                "OAUTHBEARER needs the keys of the identity provider: an https: or file: URL";
+            let reason = "OAUTHBEARER needs the keys of the identity provider: an https:, http: or file: URL";
             return Err(self.invalid(URL, reason));
         }
+        let options = &modules.bearer_options;
+        // Without a handler, Kafka checks tokens by these options, such as a required scope.
+        let unsecured = options
+            .keys()
+            .find(|name| name.starts_with("unsecuredValidator"));
+        if let Some(option) = unsecured.filter(|_| self.text(HANDLER).is_none()) {
+            let reason = format!(
+                "unsigned tokens and their rules are not supported, remove the option option={option}"
+            );
+            return Err(self.invalid("oauthbearer.sasl.jaas.config", reason));
+        }
+        let tls = ClientTls::from_settings(&|name| options.get(name).cloned());
         let name = |setting| self.text(setting).unwrap_or_default();
         Ok(IdentityProvider {
             keys_url: url,
-            refresh_interval: self
-                .resolver
-                .millis("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
+            refresh_interval: self.millis("sasl.oauthbearer.jwks.endpoint.refresh.ms")?,
+            retry_pause: self.millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")?,
+            retry_time: self.millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")?,
+            tls: tls.map_err(|error| self.contradiction(error))?,
             rules: TokenRules {
                 issuer: self.expected("issuer")?,
                 audience: self.expected("audience")?,
                 clock_skew: Duration::from_secs(
-                    self.resolver.size("sasl.oauthbearer.clock.skew.seconds") as u64,
+                    self.size("sasl.oauthbearer.clock.skew.seconds")? as u64
                 ),
                 subject_claim: name("sasl.oauthbearer.sub.claim.name"),
                 scope_claim: name("sasl.oauthbearer.scope.claim.name"),
@@ -355,26 +402,36 @@ impl OfListener<'_> {
         Err(self.invalid(&setting, reason))
     }
 
-    /// The users in the JAAS configuration for PLAIN.
-    fn plain_users(&self) -> Result<PlainUsers, Impossible> {
-        let setting = "plain.sasl.jaas.config";
-        match self.own(setting) {
-            Some(text) => jaas::parse_setting(&text).map_err(|error| self.invalid(setting, error)),
-            None => self.plain_users_of_file(),
+    /// The JAAS configuration of the mechanism.
+    fn login_modules(&self) -> Result<ServerModules, Impossible> {
+        const SETTING: &str = "sasl.jaas.config";
+        match self
+            .of_mechanism(SETTING)
+            .filter(|text| !text.trim().is_empty())
+        {
+            Some(text) => jaas::parse_setting(&text).map_err(|error| {
+                let mechanism = self.mechanism.map(|one| one.name().to_lowercase());
+                self.invalid(
+                    &format!("{}.{SETTING}", mechanism.unwrap_or_default()),
+                    error,
+                )
+            }),
+            None => self.login_modules_of_file(),
         }
     }
 
-    /// The users in the JAAS file. Kafka has no setting for it, but a flag of its Java process.
-    fn plain_users_of_file(&self) -> Result<PlainUsers, Impossible> {
+    /// The modules in the JAAS file. Kafka has no setting for it, but a flag of its Java process.
+    fn login_modules_of_file(&self) -> Result<ServerModules, Impossible> {
         const FILE: &str = "klamm.jaas.path";
         let Some(path) = self.text(FILE) else {
-            return Ok(PlainUsers::default());
+            return Ok(ServerModules::default());
         };
         let text = read_text(Path::new(&path));
         let text = text.map_err(|error| self.invalid(FILE, format!("{error} file={path}")))?;
-        let users = jaas::parse_file(&text, &self.listener);
-        let users = users.map_err(|error| self.invalid(FILE, format!("{error} file={path}")))?;
-        users.ok_or_else(|| {
+        let modules = jaas::parse_file(&text, self.listener);
+        let modules =
+            modules.map_err(|error| self.invalid(FILE, format!("{error} file={path}")))?;
+        modules.ok_or_else(|| {
             let reason = format!("the file has no section KafkaServer file={path}");
             self.invalid(FILE, reason)
         })

@@ -1,4 +1,4 @@
-//! Settings for TLS, logins and permissions. Each can be given for one listener:
+//! Settings for TLS, logins and permissions. [`crate::scope`] says which can be given for one listener:
 //! `listener.name.<listener>.ssl.keystore.location`.
 
 use klamm_metadata::setting::{Kind, Setting, Unit, Valid, setting};
@@ -75,11 +75,20 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.jaas.path", "")
         .says("File with JAAS sections (`KafkaServer { … };`), which Kafka reads from `java.security.auth.login.config`."),
     string("sasl.oauthbearer.jwks.endpoint.url", "")
-        .says("Where the public keys of the identity provider are, for OAUTHBEARER: an `https:` or `file:` URL."),
+        .says("Where the public keys of the identity provider are, for OAUTHBEARER: an `https:`, `http:` or `file:` URL. The options `ssl.truststore.*` and `ssl.keystore.*` of the login module apply to it."),
     long("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000")
         .unit(Unit::Millis)
         .valid(Valid::AtLeast(1))
         .says("How often the keys are fetched. An unknown key is fetched at once, but at most every 10 s."),
+    long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "100")
+        .unit(Unit::Millis)
+        .says("The pause after a failed fetch of the keys. It doubles with each attempt."),
+    long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "10000")
+        .unit(Unit::Millis)
+        .says("How long a failed fetch of the keys is retried."),
+    unset("sasl.oauthbearer.jwt.validator.class", Kind::Class)
+        .internal()
+        .says("Class that checks tokens. Only with Kafka's own (`DefaultJwtValidator`, `BrokerJwtValidator`) does a listener with OAUTHBEARER start."),
     string("sasl.oauthbearer.expected.issuer", "")
         .says("The issuer (`iss`) that a token must have."),
     setting("sasl.oauthbearer.expected.audience", Kind::List, Some(""))
@@ -137,18 +146,22 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.audit.log", "")
         .says("File for the audit log: refused operations and logins, and changes of settings, users and ACLs, as one JSON object per line. Empty means the normal log, with the logger `klamm_audit`."),
     unset("sasl.server.callback.handler.class", Kind::Class)
-        .says("Class that checks logins. Only with Kafka's own for OAUTHBEARER does a listener start."),
+        .says("Class that checks logins. Only with Kafka's own for the mechanism does a listener start."),
     unset("principal.builder.class", Kind::Class)
         .at_once()
-        .says("Class that names users. Only with Kafka's own (`DefaultKafkaPrincipalBuilder`) do secured listeners start."),
+        .says("Class that names users. Only with Kafka's own (`DefaultKafkaPrincipalBuilder`) does a listener start."),
     unset("ssl.engine.factory.class", Kind::Class)
         .says("Class that creates TLS connections. Only with Kafka's own (`DefaultSslEngineFactory`) do listeners with TLS start."),
     string("ssl.protocol", "TLSv1.3").ignored(JAVA_TLS).says("Protocol of Java's `SSLContext`."),
     ignored("ssl.provider", JAVA_TLS),
     ignored("ssl.keymanager.algorithm", JAVA_TLS),
-    ignored("ssl.trustmanager.algorithm", JAVA_TLS),
+    unset("ssl.trustmanager.algorithm", Kind::String)
+        .internal()
+        .says("How Java verifies certificates. Only with `PKIX` or `SunX509` does a listener start that asks for them."),
     ignored("ssl.secure.random.implementation", JAVA_TLS),
-    ignored("security.providers", JAVA_TLS),
+    unset("security.providers", Kind::String)
+        .internal()
+        .says("Classes that replace parts of TLS or SASL. Secured listeners do not start with them."),
     ignored("ssl.endpoint.identification.algorithm", OF_CLIENTS),
     ignored("ssl.allow.dn.changes", "a new certificate may have any name"),
     ignored("ssl.allow.san.changes", "a new certificate may have any name"),

@@ -1,10 +1,11 @@
 //! Tests of the security settings of listeners.
 
 use klamm_identity::sasl::Mechanism;
+use klamm_identity::stores::{KeySource, TrustSource};
 use klamm_identity::tls::ClientAuth;
 
 use super::load;
-use crate::{KeySource, SecurityConfig, TrustSource};
+use crate::SecurityConfig;
 
 fn security(listener: &str, pairs: &[(&str, &str)]) -> Result<SecurityConfig, String> {
     let listeners = [("listeners", listener)];
@@ -38,7 +39,6 @@ fn a_setting_with_the_prefix_of_a_listener_overrides_the_common_one() {
         KEYSTORE,
         ("ssl.keystore.password", "common"),
         ("listener.name.ssl.ssl.keystore.location", "/own.p12"),
-        ("listener.name.other.ssl.keystore.location", "/other.p12"),
     ];
     assert_eq!(
         keystore(&own),
@@ -170,6 +170,12 @@ fn the_first_users_are_in_a_file_or_in_the_setting_itself() {
     assert!(!format!("{inline:?}").contains("planted"));
     let inline = inline.read().expect("valid");
     assert_eq!(inline[0].name, "alice");
+    let lines = users("# first\ralice=SCRAM-SHA-512=[password=a]\r").read();
+    assert_eq!(lines.expect("valid")[0].name, "alice");
+    for empty in ["/dev/null", "# alice=SCRAM-SHA-512=[password=a]"] {
+        let error = users(empty).read().expect_err(empty).to_string();
+        assert!(error.contains("contains no user"), "{error}");
+    }
     let missing = users("/none/users").read().expect_err("there is no file");
     let missing = missing.to_string();
     assert!(

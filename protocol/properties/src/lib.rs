@@ -8,6 +8,7 @@
 //!
 //! Java reads every file as Latin-1. This parser also accepts UTF-8, and UTF-16 with a byte-order
 //! mark: see [`decode`].
+#![forbid(unsafe_code)]
 
 use std::iter::Peekable;
 use std::str::Chars;

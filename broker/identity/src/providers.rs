@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use klamm_identity::mapping::matches_whole;
-use klamm_metadata::Configs;
-use klamm_storage::properties;
+use crate::mapping::matches_whole;
+use crate::stores::ReadFile;
 
-use crate::source::read_text;
+/// Names and values of settings.
+type Configs = BTreeMap<String, String>;
 
 /// Why a reference, or a provider, cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,9 +57,10 @@ enum Provider {
 }
 
 /// Returns the settings with the values of all references.
-pub(super) fn resolve(
+pub fn resolve(
     written: &Configs,
     environment: &[(String, String)],
+    read: ReadFile,
 ) -> Result<Configs, ProviderError> {
     let names = written.get(PROVIDERS).map_or("", String::as_str);
     let names = names.split(',').map(str::trim);
@@ -73,7 +74,7 @@ pub(super) fn resolve(
     for (setting, value) in written {
         let value = match setting.strip_prefix(PROVIDERS) {
             None if providers.is_empty() => value.clone(),
-            None => resolve_value(setting, value, &providers)?,
+            None => resolve_value(setting, value, &providers, read)?,
             Some(of_provider) => {
                 let name = of_provider.split('.').nth(1);
                 if name.is_some_and(|name| !names.contains(&name)) {
@@ -95,6 +96,7 @@ fn resolve_value(
     setting: &str,
     value: &str,
     providers: &BTreeMap<&str, Provider>,
+    read: ReadFile,
 ) -> Result<String, ProviderError> {
     let mut resolved = String::new();
     let mut rest = value;
@@ -110,7 +112,7 @@ fn resolve_value(
         let provider = providers.get(name);
         let provider = provider.ok_or_else(|| ProviderError::UnknownName(setting.to_owned()))?;
         let (path, key) = place.split_once(':').unwrap_or(("", place));
-        let found = provider.get(path, key);
+        let found = provider.get(path, key, read);
         resolved.push_str(&found.map_err(|reason| ProviderError::NoValue {
             setting: setting.to_owned(),
             place: match path {
@@ -126,14 +128,15 @@ fn resolve_value(
 
 impl Provider {
     /// Returns a value, or the reason why there is none.
-    fn get(&self, path: &str, key: &str) -> Result<String, String> {
+    fn get(&self, path: &str, key: &str, read: ReadFile) -> Result<String, String> {
         const NO_PATH: &str = "the reference needs a path, write it as ${provider:path:key}";
+        let read_text = |path: &Path| read(path).map(|bytes| klamm_properties::decode(&bytes));
         match self {
             Self::File(_) | Self::Directory(_) if path.is_empty() => Err(NO_PATH.to_owned()),
             Self::File(allowed) => {
                 let text = read_text(&allowed.check(path)?);
                 let text = text.map_err(|error| format!("cannot read the file: {error}"))?;
-                let pairs = properties::parse(&text).map_err(|error| error.to_string())?;
+                let pairs = klamm_properties::parse(&text).map_err(|error| error.to_string())?;
                 let mut pairs = pairs.into_iter().rev();
                 let found = pairs.find(|(name, ..)| name == key);
                 let found = found.map(|(_, value, _)| value);
@@ -286,4 +289,22 @@ fn normalized(path: &str) -> PathBuf {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    #[test]
+    fn allowed_paths_include_everything_below_them() {
+        let check = |allowed: &str, path: &str, expected: bool| {
+            let paths = AllowedPaths::parse(Some(allowed)).expect("valid");
+            assert_eq!(paths.check(path).is_ok(), expected, "{allowed} {path}");
+        };
+        check("/a/b", "/a/b", true);
+        check("/a/b/", "/a/./b/c/d", true);
+        check("/x,/a/b", "/a/c/../b/c", true);
+        check("/a/b", "/a/bc", false);
+        check("/a/b", "/a/b/../c", false);
+        check("/a", "/../../a/b", true);
+        check("/a", "a", false);
+        check("", "anything", true);
+    }
+}

@@ -1,7 +1,8 @@
 //! Tests with Kafka's classes under other names, as Strimzi and Confluent use them.
 
-use super::*;
-use crate::{BrokerConfig, Sources};
+use klamm_identity::providers::resolve;
+
+use crate::{BrokerConfig, Sources, read_store};
 
 const FILE: (&str, &str) = (
     "config.providers.secrets.class",
@@ -41,7 +42,7 @@ fn resolve_one(settings: &[(&str, &str)], value: &str) -> Result<String, String>
     let pairs = pairs.map(|(key, value)| (key.to_owned(), value.replace("DIR", &path)));
     let environment = [("RACK", "planted-4"), ("OTHER", "planted-5")];
     let environment = environment.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let resolved = resolve(&pairs.collect(), &environment);
+    let resolved = resolve(&pairs.collect(), &environment, read_store);
     let resolved = resolved.map_err(|error| error.to_string().replace(&path, "DIR"));
     Ok(resolved?["broker.rack"].clone())
 }
@@ -142,22 +143,6 @@ fn other_classes_are_refused() {
         let expected = format!("class={class} setting=config.providers.v.class");
         assert!(error.contains(&expected), "{error}");
     }
-}
-
-#[test]
-fn allowed_paths_include_everything_below_them() {
-    let check = |allowed: &str, path: &str, expected: bool| {
-        let paths = AllowedPaths::parse(Some(allowed)).expect("valid");
-        assert_eq!(paths.check(path).is_ok(), expected, "{allowed} {path}");
-    };
-    check("/a/b", "/a/b", true);
-    check("/a/b/", "/a/./b/c/d", true);
-    check("/x,/a/b", "/a/c/../b/c", true);
-    check("/a/b", "/a/bc", false);
-    check("/a/b", "/a/b/../c", false);
-    check("/a", "/../../a/b", true);
-    check("/a", "a", false);
-    check("", "anything", true);
 }
 
 #[test]

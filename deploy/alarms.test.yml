@@ -439,3 +439,22 @@ tests:
       - eval_time: 3m
         expr: *firing
         exp_samples: []
+
+  - name: a certificate is renewed late
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="a", instance="b1"}'
+        values: 1x20
+      - series: 'klamm_certificates_to_renew{job="klamm", cluster="a", instance="b1"}'
+        values: 1x11 0x8
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammCertificateNeedsRenewal", cluster="a"}', value: 1}
+      - eval_time: 13m
+        expr: *firing
+        exp_samples: []

@@ -136,3 +136,11 @@ groups:
         annotations:
           summary: All brokers were upgraded more than 14 days ago, and the new version's features are still off
           action: Run `klamm cluster version --finalize`, or downgrade.
+
+      - alert: KlammCertificateNeedsRenewal
+        expr: klamm_certificates_to_renew > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: A certificate of {{ $labels.instance }} expires soon, has expired, or could not be replaced
+          action: Renew the certificate that `klamm cluster status` names.

@@ -92,6 +92,7 @@ Resources:
                 regex: "\
                   klamm_acknowledged_losses_total|\
                   klamm_appended_bytes_total|\
+                  klamm_certificates_to_renew|\
                   klamm_controller|\
                   klamm_fetched_bytes_total|\
                   klamm_group_lag_records|\
@@ -566,6 +567,25 @@ Resources:
       ComparisonOperator: GreaterThanThreshold
       Threshold: 1209600
       EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  CertificateNeedsRenewal:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-CertificateNeedsRenewal
+      AlarmDescription: >-
+        ticket: A certificate expires soon, has expired, or could not be replaced. Renew the one that `klamm cluster
+        status` names.
+      Namespace: Klamm
+      MetricName: klamm_certificates_to_renew
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 10
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]

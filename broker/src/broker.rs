@@ -22,7 +22,6 @@ use klamm_data_plane::quota::{QuotaManager, Window};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::telemetry::Subscriptions;
 use klamm_metadata::{ResourceKind, Subscription};
-use klamm_model::Timestamp;
 use klamm_protocol::fetch_session::FetchSessions;
 use klamm_settings::logging::LogControl;
 
@@ -56,8 +55,6 @@ pub(crate) struct Broker {
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
     /// The metrics that clients are asked to send.
     pub(crate) subscriptions: RefCell<Subscriptions>,
-    /// The certificates of TLS listeners.
-    pub(crate) certificates: RefCell<Vec<CertificateState>>,
     /// The log levels of this process.
     pub(crate) log: LogControl,
     /// The latencies of the last hour.
@@ -66,16 +63,6 @@ pub(crate) struct Broker {
     pub(crate) admin: OnceCell<Relay>,
     /// Limits the log lines about failed logins on HTTP ports.
     refused_logins: LogLimit,
-}
-
-/// The certificate of a TLS listener, for metrics.
-#[derive(Clone, Debug)]
-pub(crate) struct CertificateState {
-    pub(crate) listener: String,
-    /// When the first of its certificates expires.
-    pub(crate) expires_at: Timestamp,
-    /// Whether the files have changed and cannot be used.
-    pub(crate) is_outdated: bool,
 }
 
 impl Broker {
@@ -111,7 +98,6 @@ impl Broker {
             quotas: QuotaManager::new(window, shard.image().client_quotas()),
             fetch_sessions: RefCell::new(fetch_sessions),
             subscriptions: RefCell::default(),
-            certificates: RefCell::default(),
             latencies: RefCell::default(),
             admin: OnceCell::new(),
             refused_logins: LogLimit::default(),

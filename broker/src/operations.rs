@@ -6,6 +6,7 @@
 //! where they arrive, so they need no controller.
 
 mod alarms;
+mod certificates;
 pub(crate) mod commands;
 pub(crate) mod forcing;
 pub(crate) mod lag;
@@ -26,6 +27,7 @@ use klamm_model::Instant;
 use klamm_operations::{MoveCounts, Query, Response, Round, Snapshot, Supervisor, removed_broker};
 use tokio::sync::{Mutex, Notify};
 
+pub(crate) use self::certificates::CertificateState;
 use self::lag::GroupLags;
 use crate::controller::Controller;
 use crate::copies::Copies;
@@ -46,6 +48,8 @@ pub(crate) struct Operations {
     moves: Cell<MoveCounts>,
     /// When this broker first saw that all brokers support a higher level than the cluster's.
     upgraded_at: Cell<Option<Instant>>,
+    /// The certificates of TLS listeners.
+    pub(crate) certificates: RefCell<Vec<CertificateState>>,
     lags: RefCell<Option<(Instant, GroupLags)>>,
     /// Set only by simulations, which check the planner's decisions.
     round_watcher: OnceCell<RoundWatcher>,
@@ -70,6 +74,7 @@ impl Operations {
             round_wanted: Notify::new(),
             moves: Cell::default(),
             upgraded_at: Cell::default(),
+            certificates: RefCell::default(),
             lags: RefCell::default(),
             round_watcher: OnceCell::new(),
         }

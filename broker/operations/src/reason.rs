@@ -83,6 +83,8 @@ codes! {
     Recovery = "recovery",
     /// A broker's clock differs from the others.
     Clock = "clock",
+    /// The certificate of a listener has expired, expires soon, or could not be replaced.
+    Certificate = "certificate",
 }
 
 /// One problem, with what to do about it.

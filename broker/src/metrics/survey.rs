@@ -19,7 +19,8 @@ use klamm_storage::Space;
 use self::archive::ArchiveSurvey;
 use self::cluster::ClusterSurvey;
 use self::transactions::TransactionSurvey;
-use crate::broker::{Broker, CertificateState};
+use crate::broker::Broker;
+use crate::operations::CertificateState;
 use crate::operations::lag::{self, GroupLags};
 
 /// See the [module](self).
@@ -45,6 +46,7 @@ pub(crate) struct Survey {
     pub(crate) muted_connections: u64,
     pub(crate) quota_sensors: u64,
     pub(crate) certificates: Vec<CertificateState>,
+    pub(crate) certificates_to_renew: u64,
     pub(crate) cluster: ClusterSurvey,
     pub(crate) archive: ArchiveSurvey,
     /// Number of groups in each state, in the order of [`GROUP_STATES`].
@@ -85,7 +87,10 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     let shard = &broker.shard;
     let now = shard.clock.now();
     let net = &shard.net;
-    let certificates = broker.certificates.borrow().clone();
+    let certificates = broker.operations.certificates.borrow().clone();
+    let alarms = certificates
+        .iter()
+        .filter_map(|one| one.alarm(shard.clock.wall()));
     let mut survey = Survey {
         connections: net.quota.total() as u64,
         connections_max: net.quota.total_max() as u64,
@@ -96,6 +101,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
         delayed_requests: shard.purgatory.waiting() as u64,
         muted_connections: net.muted() as u64,
         quota_sensors: broker.quotas.sensor_count() as u64,
+        certificates_to_renew: alarms.count() as u64,
         certificates,
         cluster: ClusterSurvey::take(broker).await,
         ..Survey::default()

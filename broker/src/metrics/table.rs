@@ -277,6 +277,10 @@ const BROKER: &[Metric] = &[
     })
     .labels(&["listener"])
     .says("Whether the keystore or truststore of a TLS listener has changed and cannot be used, so that the old one stays in use (1) or not (0)."),
+    gauge("klamm_certificates_to_renew", |from, to| {
+        to.add(&[], from.survey.certificates_to_renew);
+    })
+    .says("TLS listeners whose certificate is not valid, could not be replaced, or expires within 14 days and a sixth of its lifetime. `klamm cluster status` names them."),
     gauge("klamm_muted_connections", |from, to| {
         to.add(&[], from.survey.muted_connections);
     })

@@ -12,7 +12,9 @@ use super::Operations;
 pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
     let shard = &operations.shard;
     let alarms = [recovery(shard), archive(operations), clock(shard)];
-    alarms.into_iter().flatten().collect()
+    let certificates = operations.certificates.borrow();
+    let certificates = certificates.iter().map(|one| one.alarm(shard.clock.wall()));
+    alarms.into_iter().chain(certificates).flatten().collect()
 }
 
 fn problem(code: Code, text: String) -> Alarm {

@@ -1,73 +1,51 @@
 //! The keys and certificates of TLS listeners: loaded at start, and again when a file changes.
 //!
-//! A new file takes effect for new connections, and only if everything in it is valid. Otherwise the
-//! listener keeps the old certificate, and a metric tells.
+//! A new file takes effect for new connections, and only if everything in it is valid, including the
+//! dates of new certificates. Otherwise the listener keeps the old certificate, and the status tells.
 
-use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::net::handshakes::{Identify, TlsListener};
-use klamm_identity::certificate::Certificate;
-use klamm_identity::keystore::{self, KeyEntry, KeyStoreError, Passwords};
+use klamm_identity::certificate::{self, Certificate};
+use klamm_identity::keystore;
 use klamm_identity::mapping::MappingRules;
-use klamm_identity::stores::{KeySource, TrustSource};
-use klamm_identity::tls::{ClientAuth, ServerTls, TlsError};
+use klamm_identity::stores::{self, KeySource, StoreError, TrustSource};
+use klamm_identity::tls::{ClientAuth, ClientTlsError, ServerTls, TlsError};
 use klamm_model::{Principal, Timestamp};
-use klamm_settings::{ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, Listener, TlsConfig};
+use klamm_settings::{
+    ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, Listener, TlsConfig, read_store,
+};
 use rustls::ServerConfig;
-use rustls::pki_types::CertificateDer;
 use rustls::time_provider::DefaultTimeProvider;
 
 use super::ServeError;
-use crate::broker::{Broker, CertificateState};
+use crate::broker::Broker;
+use crate::operations::CertificateState;
 
 /// How often to check whether a file has changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Larger files are no keystores.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Why a listener has no certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    /// A file cannot be read.
-    #[error("cannot read the file: {error} {setting}={}", path.display())]
-    Unreadable {
-        /// The setting that names it.
-        setting: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        error: io::Error,
-    },
-    /// The content of a file cannot be used.
-    #[error("{error} {setting}={}", path.display())]
-    Invalid {
-        /// The setting that names it.
-        setting: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        error: KeyStoreError,
-    },
-    /// Keys or certificates in the settings themselves cannot be used.
-    #[error("{error} setting={setting}")]
-    Inline {
-        /// The setting.
-        setting: &'static str,
-        /// What is wrong.
-        error: KeyStoreError,
-    },
+    /// A keystore, truststore or revocation list cannot be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
     /// Key, certificates and settings do not work together.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// A new certificate has expired, or is not valid yet.
+    #[error(transparent)]
+    Dates(#[from] certificate::CertificateError),
+    /// The stores for the identity provider cannot be used.
+    #[error("{0} in=oauthbearer.sasl.jaas.config")]
+    OfProvider(#[from] ClientTlsError),
 }
 
-const KEYSTORE: &str = "ssl.keystore.location";
-const TRUSTSTORE: &str = "ssl.truststore.location";
 const REVOCATIONS: &str = "klamm.ssl.crl.location";
 
 /// A TLS listener whose files are watched.
@@ -76,6 +54,10 @@ struct Watched {
     config: TlsConfig,
     listener: Arc<TlsListener>,
     stamps: Vec<Stamp>,
+    /// The certificates in use.
+    own: Vec<Certificate>,
+    /// When to read the files again, because their certificate is not valid yet.
+    retry_at: Option<Timestamp>,
 }
 
 /// The TLS configurations of the listeners that have one.
@@ -92,6 +74,12 @@ pub(super) struct Certificates(Vec<Watched>);
 impl Certificates {
     /// Loads the certificates of all listeners that have TLS.
     pub(super) fn load(config: &BrokerConfig) -> Result<(Self, TlsListeners), ServeError> {
+        for listener in &config.listeners {
+            check_provider(listener).map_err(|error| ServeError::Certificate {
+                listener: listener.name.clone(),
+                error,
+            })?;
+        }
         let mut watched = Vec::new();
         let mut open = |name: &str, tls: Option<&TlsConfig>, has_logins| {
             let opened = tls.map(|tls| Watched::open(name, tls.clone(), has_logins));
@@ -126,13 +114,20 @@ impl Certificates {
 
     /// Checks the files again and again.
     pub(super) async fn watch(mut self, broker: Rc<Broker>) {
+        for watched in &self.0 {
+            let now = broker.shard.clock.wall();
+            if let Err(error) = watched.own.iter().try_for_each(|own| own.check_dates(now)) {
+                tracing::error!(listener = watched.state.listener, %error, "clients will refuse the certificate");
+            }
+        }
         while !self.0.is_empty() {
             let states = self.0.iter().map(|watched| watched.state.clone());
-            broker.certificates.replace(states.collect());
+            broker.operations.certificates.replace(states.collect());
             tokio::time::sleep(CHECK_INTERVAL).await;
             self.follow(&broker.shard.config());
+            let now = broker.shard.clock.wall();
             let check = move || {
-                self.0.iter_mut().for_each(Watched::refresh);
+                self.0.iter_mut().for_each(|watched| watched.refresh(now));
                 self
             };
             self = broker.shard.background.run(check).await;
@@ -163,7 +158,7 @@ impl Watched {
     /// `has_logins` says that clients get their name when they log in, and not from a certificate.
     fn open(listener: &str, config: TlsConfig, has_logins: bool) -> Result<Self, CertificateError> {
         let stamps = stamps(&config);
-        let (tls, expires_at) = build(listener, &config)?;
+        let (tls, own) = build(listener, &config)?;
         let identify: Identify = match has_logins {
             true => Box::new(|_| Ok(Principal::anonymous())),
             false => {
@@ -173,56 +168,83 @@ impl Watched {
             }
         };
         Ok(Self {
-            state: CertificateState {
-                listener: listener.to_owned(),
-                expires_at,
-                is_outdated: false,
-            },
+            state: state_of(listener, &own),
             config,
             listener: Arc::new(TlsListener::new(tls, identify)),
             stamps,
+            own,
+            retry_at: None,
         })
     }
 
     /// Loads the files again if one of them has changed.
-    fn refresh(&mut self) {
+    fn refresh(&mut self, now: Timestamp) {
         let stamps = stamps(&self.config);
-        if stamps == self.stamps {
+        if stamps == self.stamps && self.retry_at.is_none_or(|at| now < at) {
             return;
         }
         // Not tried again before the next change, which also limits the log.
         self.stamps = stamps;
+        self.retry_at = None;
+        let result = self.replace(now);
+        self.state.is_outdated = result.is_err();
         let listener = &self.state.listener;
-        match build(listener, &self.config) {
-            Ok((tls, expires_at)) => {
-                self.listener.replace(tls);
-                self.state.expires_at = expires_at;
-                self.state.is_outdated = false;
-                let listener = &self.state.listener;
-                tracing::info!(listener, "new connections use the changed certificates");
-            }
+        match result {
+            Ok(()) => tracing::info!(listener, "new connections use the changed certificates"),
             Err(error) => {
                 tracing::error!(listener, %error, "the changed certificates cannot be used; the listener keeps the old ones");
-                self.state.is_outdated = true;
             }
         }
     }
+
+    fn replace(&mut self, now: Timestamp) -> Result<(), CertificateError> {
+        let (tls, own) = build(&self.state.listener, &self.config)?;
+        // A certificate that has expired while in use must not keep out a new truststore.
+        for new in own.iter().filter(|one| !self.own.contains(one)) {
+            self.retry_at = Some(new.not_before).filter(|at| now < *at);
+            new.check_dates(now)?;
+        }
+        self.listener.replace(tls);
+        self.state = state_of(&self.state.listener, &own);
+        self.own = own;
+        Ok(())
+    }
 }
 
-/// Reads all files and builds the TLS configuration. Also returns when the first certificate expires.
+/// The state of a listener, by the first of its certificates that expires.
+fn state_of(listener: &str, own: &[Certificate]) -> CertificateState {
+    let first = own.iter().min_by_key(|one| one.not_after);
+    let first = first.expect("a listener has a certificate, which was parsed before");
+    CertificateState::new(listener, first)
+}
+
+/// Reads all files and builds the TLS configuration. Also returns the certificates of the keys and of
+/// their issuers. Those further up do not count: chains often end with an old one for old clients.
 fn build(
     listener: &str,
     config: &TlsConfig,
-) -> Result<(Arc<ServerConfig>, Timestamp), CertificateError> {
+) -> Result<(Arc<ServerConfig>, Vec<Certificate>), CertificateError> {
     let server = ServerTls {
-        keys: read_keys(config)?,
-        trusted: read_trusted(config)?,
+        keys: config
+            .keystore
+            .read(config.key_password.as_ref(), read_store)?,
+        trusted: match &config.truststore {
+            // Files written for Kafka often name a truststore that nothing needs.
+            Some(truststore) if config.client_auth != ClientAuth::None => {
+                truststore.read(read_store)?
+            }
+            _ => Vec::new(),
+        },
         client_auth: config.client_auth,
         protocols: config.protocols.clone(),
         cipher_suites: config.cipher_suites.clone(),
         revocation_lists: match &config.revocations {
-            Some(path) => keystore::read_revocation_lists(&read(REVOCATIONS, path)?)
-                .map_err(|error| invalid(REVOCATIONS, path, error))?,
+            Some(path) => stores::read_file(
+                REVOCATIONS,
+                path,
+                read_store,
+                keystore::read_revocation_lists,
+            )?,
             None => Vec::new(),
         },
         allow_v1_certificates: config.allows_v1_certificates,
@@ -231,79 +253,34 @@ fn build(
     for warning in warnings {
         tracing::warn!(listener, "{warning}");
     }
-    let own = server.keys.iter().filter_map(|entry| entry.chain.first());
-    let ends = own.filter_map(|own| Some(Certificate::parse(own).ok()?.not_after));
+    let own = server
+        .keys
+        .iter()
+        .flat_map(|entry| entry.chain.iter().take(2));
     Ok((
         tls,
-        ends.min()
-            .expect("a listener has a certificate, which was parsed before"),
+        own.filter_map(|one| Certificate::parse(one).ok()).collect(),
     ))
 }
 
-fn read_keys(config: &TlsConfig) -> Result<Vec<KeyEntry>, CertificateError> {
-    let key_password = config.key_password.as_ref();
-    match &config.keystore {
-        KeySource::File(path, password) => {
-            let passwords = Passwords {
-                store: password.as_ref(),
-                key: key_password,
-            };
-            keystore::read_keys(&read(KEYSTORE, path)?, passwords)
-                .map_err(|error| invalid(KEYSTORE, path, error))
-        }
-        KeySource::Inline(key, chain) => keystore::read_inline_key(key, chain, key_password)
-            .map(|entry| vec![entry])
-            .map_err(|error| CertificateError::Inline {
-                setting: "ssl.keystore.key",
-                error,
-            }),
-    }
-}
-
-fn read_trusted(config: &TlsConfig) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-    match &config.truststore {
-        // Files written for Kafka often name a truststore that nothing needs.
-        _ if config.client_auth == ClientAuth::None => Ok(Vec::new()),
-        None => Ok(Vec::new()),
-        Some(TrustSource::File(path, password)) => {
-            keystore::read_trusted(&read(TRUSTSTORE, path)?, password.as_ref())
-                .map_err(|error| invalid(TRUSTSTORE, path, error))
-        }
-        Some(TrustSource::Inline(text)) => keystore::read_trusted(text.expose().as_bytes(), None)
-            .map_err(|error| CertificateError::Inline {
-                setting: "ssl.truststore.certificates",
-                error,
-            }),
-    }
-}
-
-fn invalid(setting: &'static str, path: &Path, error: KeyStoreError) -> CertificateError {
-    CertificateError::Invalid {
-        setting,
-        path: path.to_owned(),
-        error,
-    }
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "keys and certificates are read here; they are not data"
-)]
-fn read(setting: &'static str, path: &Path) -> Result<Vec<u8>, CertificateError> {
-    let read = || {
-        let mut content = Vec::new();
-        let file = std::fs::File::open(path)?;
-        file.take(FILE_BYTES_MAX + 1).read_to_end(&mut content)?;
-        if content.len() as u64 > FILE_BYTES_MAX {
-            return Err(io::Error::other("larger than 16 MiB, so it is no keystore"));
-        }
-        Ok(content)
+/// Checks how the keys of a listener's identity provider are fetched.
+fn check_provider(listener: &Listener) -> Result<(), CertificateError> {
+    let sasl = listener.security.sasl.as_ref();
+    let Some(provider) = sasl.and_then(|sasl| sasl.identity_provider.as_ref()) else {
+        return Ok(());
     };
-    read().map_err(|error| CertificateError::Unreadable {
-        setting,
-        path: path.to_owned(),
-        error,
-    })
+    if provider.keys_url.starts_with("http:") {
+        tracing::warn!(
+            listener = listener.name,
+            "whoever can change the traffic to the identity provider can forge tokens: use an https: URL"
+        );
+    }
+    if provider.keys_url.starts_with("https:") {
+        provider
+            .tls
+            .build(read_store, Vec::new, Arc::new(DefaultTimeProvider))?;
+    }
+    Ok(())
 }
 
 /// Identifies the state of a file. Kubernetes replaces a file by changing a link to its directory, so

@@ -11,6 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::binary::admin_port::{SOMEWHERE, port_of, scrape};
+use crate::binary::commands::{did, limited};
 use crate::broker::{Broker, refusal, serve};
 use crate::client::{Client, Stream, socket_to};
 use crate::support::{LIMIT, TempDir, eventually};
@@ -40,10 +41,15 @@ impl Authority {
     }
 
     pub(crate) fn sign(&self, name: &str) -> Identity {
+        self.sign_with(name, |_| {})
+    }
+
+    fn sign_with(&self, name: &str, change: impl FnOnce(&mut CertificateParams)) -> Identity {
         let key = KeyPair::generate().expect("keys can be generated");
         let mut params = CertificateParams::new([name.to_owned()]).expect("the name is valid");
         // OpenSSL takes a certificate with the name of its authority for the authority's own.
         params.distinguished_name.push(DnType::CommonName, name);
+        change(&mut params);
         let certificate = params.signed_by(&key, &self.issuer);
         Identity {
             key,
@@ -70,30 +76,38 @@ impl Authority {
         port: u16,
         client: Option<&Identity>,
     ) -> io::Result<StreamOwned<ClientConnection, TcpStream>> {
-        let mut roots = RootCertStore::empty();
-        let authority = self.certificate.der().clone();
-        roots.add(authority).expect("it is a certificate");
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .expect("the provider supports them")
-            .with_root_certificates(roots);
-        let config = match client {
-            None => config.with_no_client_auth(),
-            Some(Identity { key, certificate }) => config
-                .with_client_auth_cert(
-                    vec![certificate.der().clone()],
-                    PrivateKeyDer::Pkcs8(key.serialize_der().into()),
-                )
-                .expect("the key belongs to the certificate"),
-        };
-        let name = ServerName::try_from("localhost").expect("it is a name");
-        let session = ClientConnection::new(Arc::new(config), name).expect("it is valid");
-        let socket = socket_to((Ipv4Addr::LOCALHOST, port).into(), LIMIT)?;
-        let mut stream = StreamOwned::new(session, socket);
-        stream.conn.complete_io(&mut stream.sock)?;
-        Ok(stream)
+        open(self.certificate.der().clone(), port, client)
     }
+}
+
+/// See [`Authority::open`].
+pub(super) fn open(
+    authority: CertificateDer<'static>,
+    port: u16,
+    client: Option<&Identity>,
+) -> io::Result<StreamOwned<ClientConnection, TcpStream>> {
+    let mut roots = RootCertStore::empty();
+    roots.add(authority).expect("it is a certificate");
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports them")
+        .with_root_certificates(roots);
+    let config = match client {
+        None => config.with_no_client_auth(),
+        Some(Identity { key, certificate }) => config
+            .with_client_auth_cert(
+                vec![certificate.der().clone()],
+                PrivateKeyDer::Pkcs8(key.serialize_der().into()),
+            )
+            .expect("the key belongs to the certificate"),
+    };
+    let name = ServerName::try_from("localhost").expect("it is a name");
+    let session = ClientConnection::new(Arc::new(config), name).expect("it is valid");
+    let socket = socket_to((Ipv4Addr::LOCALHOST, port).into(), LIMIT)?;
+    let mut stream = StreamOwned::new(session, socket);
+    stream.conn.complete_io(&mut stream.sock)?;
+    Ok(stream)
 }
 
 impl Stream for StreamOwned<ClientConnection, TcpStream> {
@@ -173,6 +187,53 @@ fn a_changed_certificate_is_used_for_new_connections_and_closes_no_open_one() {
     awaits_failure(0.0);
     assert!(open.iter_mut().all(|(client, _)| answers(client)));
     broker.stop();
+}
+
+#[test]
+fn an_expired_certificate_replaces_no_valid_one_and_makes_the_cluster_unhealthy() {
+    let (dir, authority) = (TempDir::new(), Authority::new());
+    let broker = start(&dir, &authority, &[SOMEWHERE]);
+    let check = |broker: &Broker, count: f64, code: i32, expected: &str| {
+        let admin = port_of(&broker.process);
+        eventually("the metric", || {
+            (scrape(admin)["klamm_certificates_to_renew"] == count).then_some(())
+        });
+        let run = |command| {
+            did(limited().args(["cluster", command, "--admin", &format!("127.0.0.1:{admin}")]))
+        };
+        let status = run("status");
+        assert!(
+            status.out.contains(expected),
+            "{}{}",
+            status.out,
+            status.err
+        );
+        assert_eq!(run("health").code, code);
+    };
+    check(&broker, 0.0, 0, "");
+    let expired = authority.sign_with("localhost", |params| {
+        params.not_after = rcgen::date_time_ymd(2020, 1, 2)
+    });
+    expired.save(&dir.join("broker.pem"));
+    broker.says("the certificate has expired");
+    assert!(authority.connect(broker.port(), None).is_ok());
+    check(&broker, 1.0, 0, "its changed files cannot be used");
+    broker.kill();
+
+    let keystore = [
+        ("listeners", "SSL://127.0.0.1:0"),
+        ("ssl.keystore.location", "broker.pem"),
+        SOMEWHERE,
+    ];
+    let broker = Broker::start(&dir, &keystore);
+    broker.says("clients will refuse the certificate");
+    check(
+        &broker,
+        1.0,
+        1,
+        "listener SSL expired at 2020-01-02T00:00:00Z",
+    );
+    broker.kill();
 }
 
 #[test]

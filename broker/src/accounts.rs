@@ -11,8 +11,9 @@ use klamm_data_plane::entropy;
 use klamm_data_plane::shard::Shard;
 use klamm_gateway::Login;
 use klamm_identity::http::HttpLogin;
-use klamm_identity::oauth::{Jwks, TokenRules};
+use klamm_identity::oauth::{InvalidToken, Jwks, TokenRules};
 use klamm_identity::plain::{CheckedPasswords, PlainUsers};
+use klamm_identity::refusal::Refusal;
 use klamm_identity::sasl::{self, Exchange, Mechanism, Step};
 use klamm_identity::scram::decoy::Decoys;
 use klamm_identity::token::{DelegationToken, TokenKey};
@@ -63,7 +64,10 @@ impl Accounts {
                 .identity_provider
                 .as_ref()?;
             let provider = Provider::new(provider, shard.clock, http_client, runtime.clone());
-            Some(Rc::new(provider))
+            let provider = Rc::new(provider);
+            // The first clients need not wait, and a wrong URL is in the log before they come.
+            provider.keys();
+            Some(provider)
         });
         Self {
             decoys: decoys(&config),
@@ -164,6 +168,18 @@ impl Accounts {
                 answer => return answer,
             };
         }
+    }
+
+    /// Whether a token was refused only because its key cannot be fetched now. It may be valid.
+    pub(crate) fn lacks_key(&self, exchange: &Exchange, listener: Option<usize>) -> bool {
+        let is_unknown = matches!(
+            exchange.pending_refusal(),
+            Some(Refusal::InvalidToken(InvalidToken::UnknownKey(_)))
+        );
+        is_unknown
+            && self
+                .provider(listener)
+                .is_some_and(|provider| provider.is_unreachable())
     }
 
     fn provider(&self, listener: Option<usize>) -> Option<&Rc<Provider>> {

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use klamm_archive::http_client::{Asked, WebAnswer, WebClient};
+pub use klamm_archive::http_client::{Asked, WebAnswer, WebClient, WebRequest};
 pub use klamm_archive::{BucketOpener, OpeningBucket};
 use klamm_data_plane::background::{self, Background};
 use klamm_data_plane::clock::Clock;
@@ -184,7 +184,7 @@ impl ServeError {
 pub struct Outside {
     /// Opens an archive that is in a bucket.
     pub open_bucket: BucketOpener,
-    /// Sends HTTP requests to a schema registry.
+    /// Sends HTTP requests to schema registries and identity providers.
     pub get: WebClient,
     /// Returns the command that runs a replay.
     pub replay: ReplayProgram,

@@ -3,6 +3,19 @@
 
 use std::pin::Pin;
 
+use klamm_settings::ClientTls;
+
+/// A `GET` request.
+#[derive(Clone, Default)]
+pub struct WebRequest {
+    /// An `http:` or `https:` URL.
+    pub url: String,
+    /// `user:password`, which is sent only to the server in the URL.
+    pub user_info: Option<String>,
+    /// The certificates to trust, and the client's own.
+    pub tls: ClientTls,
+}
+
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebAnswer {
@@ -15,6 +28,5 @@ pub struct WebAnswer {
 /// A pending response, or an error message.
 pub type Asked = Pin<Box<dyn Future<Output = Result<WebAnswer, String>> + Send>>;
 
-/// Sends a `GET` request for a URL, optionally with `user:password`. Always completes, because
-/// there is a timeout.
-pub type WebClient = fn(String, Option<String>) -> Asked;
+/// Sends a request, and follows redirects. Always completes, because there is a timeout.
+pub type WebClient = fn(WebRequest) -> Asked;

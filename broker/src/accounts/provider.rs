@@ -2,12 +2,13 @@
 //!
 //! Old keys stay in use while the provider cannot be reached.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io::Read;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use klamm_archive::http_client::WebClient;
+use klamm_archive::http_client::{WebClient, WebRequest};
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::tasks::{self, Running};
 use klamm_identity::oauth::{Jwks, JwksRefresh, UnknownKeyFetch};
@@ -17,11 +18,13 @@ use tokio::sync::Notify;
 
 /// See the [module](self).
 pub(super) struct Provider {
-    url: String,
+    config: IdentityProvider,
     clock: Clock,
     refresh: RefCell<JwksRefresh>,
     /// Notified when a fetch has ended.
     fetched: Notify,
+    /// Whether the last fetch has failed.
+    is_unreachable: Cell<bool>,
     http_client: WebClient,
     runtime: Handle,
 }
@@ -37,7 +40,8 @@ impl Provider {
         runtime: Handle,
     ) -> Self {
         Self {
-            url: config.keys_url.clone(),
+            config: config.clone(),
+            is_unreachable: Cell::new(false),
             clock,
             refresh: RefCell::new(JwksRefresh::new(config.refresh_interval)),
             fetched: Notify::new(),
@@ -73,11 +77,25 @@ impl Provider {
         }
     }
 
+    /// Whether the provider may have keys that are not known here.
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.is_unreachable.get()
+    }
+
     async fn fetch(&self) {
-        let keys = self.download().await;
+        let end = self.clock.now() + self.config.retry_time;
+        let mut pause = self.config.retry_pause.max(Duration::from_millis(1));
+        let keys = loop {
+            match self.download().await {
+                Err(_) if self.clock.now() + pause < end => tokio::time::sleep(pause).await,
+                result => break result,
+            }
+            pause *= 2;
+        };
         if let Err(error) = &keys {
-            tracing::warn!(%error, url = self.url, "cannot fetch the keys of the identity provider");
+            tracing::warn!(%error, url = self.config.keys_url, "cannot fetch the keys of the identity provider");
         }
+        self.is_unreachable.set(keys.is_err());
         self.refresh
             .borrow_mut()
             .finish(keys.ok(), self.clock.now());
@@ -85,7 +103,7 @@ impl Provider {
     }
 
     async fn download(&self) -> Result<Jwks, String> {
-        let document = match self.url.strip_prefix("file:") {
+        let document = match self.config.keys_url.strip_prefix("file:") {
             Some(path) => {
                 // `file:/path`, or `file:///path` with an empty host.
                 let path = path.strip_prefix("//").unwrap_or(path).to_owned();
@@ -96,9 +114,11 @@ impl Provider {
                     .map_err(|error| error.to_string())?
             }
             None => {
-                let asking = self
-                    .runtime
-                    .spawn((self.http_client)(self.url.clone(), None));
+                let asking = self.runtime.spawn((self.http_client)(WebRequest {
+                    url: self.config.keys_url.clone(),
+                    user_info: None,
+                    tls: self.config.tls.clone(),
+                }));
                 let answer = Running(asking).ended().await?;
                 if answer.status != 200 {
                     return Err(format!("the answer has status {}", answer.status));

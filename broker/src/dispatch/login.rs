@@ -191,6 +191,11 @@ impl Logins {
             let accounts = &logins.broker.accounts;
             let completing = accounts.complete(&mut login.exchange, step, listener);
             let step = completing.await;
+            if accounts.lacks_key(&login.exchange, listener) {
+                // Clients give up after a refusal, but retry after a closed connection.
+                logins.report(&slot, "the keys of the identity provider cannot be fetched");
+                return slot.close();
+            }
             logins.finish(login, step, envelope, slot);
         });
     }

@@ -117,7 +117,7 @@ impl SimulatedBroker {
 fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
     let outside = Outside {
         open_bucket,
-        get: |_, _| Box::pin(std::future::pending()),
+        get: |_| Box::pin(std::future::pending()),
         replay: |_, _| Err("a simulation starts no processes".to_owned()),
     };
     let runtime = Handle::current();

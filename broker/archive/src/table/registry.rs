@@ -19,7 +19,7 @@ use klamm_table::{Reference, RegisteredSchema, SchemaId};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
-use crate::http_client::{WebAnswer, WebClient};
+use crate::http_client::{WebAnswer, WebClient, WebRequest};
 
 /// How long a schema is cached.
 const KEPT_FOR: Duration = Duration::from_secs(60 * 60);
@@ -222,7 +222,11 @@ impl Registry {
     fn ask(&self, path: &str) -> Result<Option<Value>, RegistryError> {
         let config = self.config.as_ref().ok_or(RegistryError::None)?;
         let url = format!("{}/{path}", config.url.trim_end_matches('/'));
-        let asked = (self.client)(url, config.user_info.clone());
+        let asked = (self.client)(WebRequest {
+            url,
+            user_info: config.user_info.clone(),
+            ..WebRequest::default()
+        });
         let answer = self.runtime.block_on(asked);
         let WebAnswer { status, body } = answer.map_err(RegistryError::Unavailable)?;
         let value: Option<Value> = serde_json::from_slice(&body).ok();
@@ -282,7 +286,7 @@ mod tests {
     const ID: &str = "message Id { optional int32 value = 1; }";
 
     /// Simulates a registry that has files as text only, and fails when asked for descriptors.
-    fn answer(url: String, _: Option<String>) -> Asked {
+    fn answer(WebRequest { url, .. }: WebRequest) -> Asked {
         let path = url.strip_prefix("http://registry/").expect("its URL");
         let (status, body) = match path {
             "schemas/ids/1?subject=t-value" => {

@@ -1,7 +1,8 @@
-//! Logins with tokens of an identity provider, whose keys the broker fetches over HTTPS.
+//! Logins with tokens of an identity provider, whose keys the broker fetches over HTTP.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::logins::{begin, is_served};
 use super::tls::Authority;
-use crate::broker::{Broker, serve};
+use crate::broker::{Broker, refuses, serve};
 use crate::client::Client;
 use crate::support::{TempDir, eventually};
 
@@ -27,6 +28,8 @@ struct Provider {
     port: u16,
     keys: Arc<Mutex<Value>>,
     requests: Arc<AtomicUsize>,
+    /// How many of the next requests get the status 503.
+    failures: Arc<AtomicUsize>,
 }
 
 /// A key of the provider, with its id.
@@ -79,19 +82,24 @@ impl Provider {
         let port = listener.local_addr().expect("it is bound").port();
         let keys = Arc::new(Mutex::new(key.public()));
         let requests = Arc::new(AtomicUsize::new(0));
-        let (served, counted) = (keys.clone(), requests.clone());
+        let failures = Arc::new(AtomicUsize::new(0));
+        let (served, counted, failing) = (keys.clone(), requests.clone(), failures.clone());
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 counted.fetch_add(1, Ordering::Relaxed);
                 let keys = served.lock().unwrap_or_else(PoisonError::into_inner);
                 // A broker that stops closes the connection, which matters to nobody.
-                let _ = answer(client, &config, &keys.to_string());
+                let failed = failing.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+                    left.checked_sub(1)
+                });
+                let _ = serve_keys(client, &config, failed.is_err().then(|| keys.to_string()));
             }
         });
         Self {
             port,
             keys,
             requests,
+            failures,
         }
     }
 
@@ -100,37 +108,61 @@ impl Provider {
     }
 }
 
-fn answer(client: TcpStream, config: &Arc<ServerConfig>, body: &str) -> std::io::Result<()> {
+/// Answers one request, with or without TLS.
+fn serve_keys(
+    mut client: TcpStream,
+    config: &Arc<ServerConfig>,
+    keys: Option<String>,
+) -> std::io::Result<()> {
+    let mut first = [0];
+    client.peek(&mut first)?;
+    if first == *b"G" {
+        return answer(&mut client, keys);
+    }
     let session = ServerConnection::new(config.clone()).map_err(std::io::Error::other)?;
     let mut stream = StreamOwned::new(session, client);
+    answer(&mut stream, keys)?;
+    stream.conn.send_close_notify();
+    stream.flush()
+}
+
+fn answer(stream: &mut (impl Read + Write), keys: Option<String>) -> std::io::Result<()> {
     let mut request = Vec::new();
     while !request.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
         stream.read_exact(&mut byte)?;
         request.push(byte[0]);
     }
+    let (status, body) = match keys {
+        None => ("503 Service Unavailable", String::new()),
+        Some(keys) if request.starts_with(b"GET /keys ") => ("200 OK", keys),
+        Some(_) => ("302 Found\r\nLocation: /keys", String::new()),
+    };
     let length = body.len();
     write!(
         stream,
-        "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-    )?;
-    stream.conn.send_close_notify();
-    stream.flush()
+        "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+    )
 }
 
-fn start(dir: &TempDir, authority: &Authority, provider: &Provider) -> Broker {
+/// Prepares a broker that fetches keys from this URL. The authority's certificate is in `authority.pem`.
+fn prepare(dir: &TempDir, authority: &Authority, url: &str, more: &[(&str, &str)]) -> Command {
     let trusted = dir.join("authority.pem");
     std::fs::write(&trusted, authority.certificate.pem()).expect("the directory is writable");
-    let url = format!("https://localhost:{}/keys", provider.port);
     let settings = [
         ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
         ("sasl.enabled.mechanisms", "OAUTHBEARER"),
-        ("sasl.oauthbearer.jwks.endpoint.url", &url),
+        ("sasl.oauthbearer.jwks.endpoint.url", url),
         ("sasl.oauthbearer.expected.issuer", "https://idp"),
         ("sasl.oauthbearer.expected.audience", "kafka"),
     ];
-    let mut command = serve(dir, &settings);
-    command.env("SSL_CERT_FILE", trusted);
+    serve(dir, &[&settings[..], more].concat())
+}
+
+fn start(dir: &TempDir, authority: &Authority, provider: &Provider) -> Broker {
+    let url = format!("https://localhost:{}/keys", provider.port);
+    let mut command = prepare(dir, authority, &url, &[]);
+    command.env("SSL_CERT_FILE", dir.join("authority.pem"));
     Broker::run(command)
 }
 
@@ -189,5 +221,53 @@ fn keys_are_fetched_for_new_tokens_and_not_for_each_forged_one() {
     provider.change(&new);
     eventually("the new key", || (log_in(&new) == 0).then_some(()));
     assert_eq!(log_in(&old), REFUSED, "its key was withdrawn");
+    broker.stop();
+}
+
+#[test]
+fn keys_are_fetched_as_in_kafka() {
+    let (authority, key) = (Authority::new(), Key::new("one"));
+    let provider = Provider::start(&authority, &key);
+    let with = |dir: &TempDir, scheme: &str, truststore: &str| {
+        let module = format!(
+            "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+             ssl.truststore.type=PEM ssl.truststore.location=\"{truststore}\";"
+        );
+        let jaas = (
+            "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config",
+            module.as_str(),
+        );
+        let url = format!("{scheme}://localhost:{}/moved", provider.port);
+        prepare(dir, &authority, &url, &[jaas])
+    };
+    for scheme in ["http", "https"] {
+        let dir = TempDir::new();
+        provider.failures.store(2, Ordering::Relaxed);
+        let broker = Broker::run(with(&dir, scheme, "authority.pem"));
+        assert_eq!(
+            log_in(&mut broker.client(), &key.token(600)).0,
+            0,
+            "{scheme}"
+        );
+        broker.stop();
+    }
+    refuses(with(&TempDir::new(), "https", "lost.pem"), &["lost.pem"]);
+}
+
+#[test]
+fn without_keys_a_client_is_disconnected_instead_of_refused() {
+    let (dir, authority, key) = (TempDir::new(), Authority::new(), Key::new("one"));
+    let provider = Provider::start(&authority, &key);
+    provider.failures.store(usize::MAX, Ordering::Relaxed);
+    let url = format!("http://localhost:{}/keys", provider.port);
+    let brief = ("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "0");
+    let broker = Broker::run(prepare(&dir, &authority, &url, &[brief]));
+    broker.says("cannot fetch the keys");
+    let mut client = broker.client();
+    assert_eq!(begin(&mut client, 1, "OAUTHBEARER"), 0);
+    let message = format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", key.token(600)).into_bytes();
+    let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+    assert!(client.try_call(2, &request).is_err());
+    broker.says("the keys of the identity provider cannot be fetched");
     broker.stop();
 }

@@ -4,6 +4,7 @@
 pub(crate) mod binding;
 mod check;
 mod copy;
+mod mistakes;
 mod report;
 mod terms;
 
@@ -21,7 +22,7 @@ use crate::config::{self, Resource};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::native::{acls, users};
-use crate::output::{Column, Printer};
+use crate::output::{Column, Printer, note};
 use crate::topic::verdict;
 
 /// `klamm acl`.
@@ -102,6 +103,9 @@ impl Acl {
             }
             Action::Add(terms) => {
                 let acls = terms.acls()?;
+                mistakes::check(&acls)?
+                    .iter()
+                    .for_each(|warning| note(warning));
                 add(&Cluster::connect(connection)?, &acls, &mut printer)
             }
             Action::Remove { terms, .. } if terms.are_empty() => Err(CliError::Usage(

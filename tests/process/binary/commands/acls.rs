@@ -144,7 +144,12 @@ fn names_may_contain_anything() {
     let user = "CN=Ann \"A\" <b>é🔑</b>,OU=*\n\u{1b}[31m";
     let group = " my, group*";
     let words = ["--user", user, "--group", group, "--allow", "read"];
-    world.out(&[&["acl", "add"], words.as_slice()].concat());
+    let added = world.run(&[&["acl", "add"], words.as_slice()].concat());
+    assert!(
+        added.code == 0 && added.err.contains("is taken literally"),
+        "{}",
+        added.err
+    );
     let listed = world.json(&["acl", "list", "--group", group]);
     assert_eq!(listed[0]["principal"], format!("User:{user}"));
     assert_eq!(listed[0]["name"], group);
@@ -188,6 +193,12 @@ fn incomplete_and_impossible_acls_are_refused() {
         "add --user a --topic t --allow read --host 10.0.0.0/99",
         1,
         "10.0.0.0/99",
+    );
+    check("add --user a --topic secret* --deny all", 2, "use --prefix");
+    check(
+        "add --user a --topic t --deny all --host localhost",
+        2,
+        "matches no client",
     );
     check("remove", 2, "--user");
     check("remove --prefix", 2, "--user");

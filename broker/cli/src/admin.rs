@@ -4,6 +4,7 @@
 mod client;
 mod login;
 mod operations;
+mod tls;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;

@@ -1,19 +1,20 @@
 //! Options for connecting to a cluster, common to all client commands.
 
-mod jaas;
+mod file;
 mod java;
 mod stores;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 
+pub(crate) use self::file::ClientFile;
+pub(crate) use self::stores::read_store;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::{files, properties};
 
 /// The default address of a broker.
 const BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -56,15 +57,16 @@ impl Connection {
     /// `--bootstrap`, `-X`.
     ///
     /// # Errors
-    /// The file cannot be read, has a line that is not `key=value`, or a property of Java clients that
-    /// has no equivalent.
+    /// The file cannot be read, has a line that is not `key=value`, or has a login or a store that
+    /// the connection needs and that cannot be used.
     pub(crate) fn properties(&self) -> Result<ClientConfig, CliError> {
         let mut config = ClientConfig::new();
         config.set("client.id", "klamm");
         config.set("bootstrap.servers", BOOTSTRAP);
         // These errors are not printed, but included in the message if the cluster does not answer.
         config.set_log_level(RDKafkaLogLevel::Error);
-        for (key, value) in self.file()? {
+        let file = ClientFile::read(self.client_config.as_deref())?;
+        for (key, value) in &file.properties {
             config.set(key, value);
         }
         if let Some(bootstrap) = &self.bootstrap {
@@ -73,6 +75,15 @@ impl Connection {
         for (key, value) in &self.property {
             config.set(key, value);
         }
+        let protocol = config
+            .get("security.protocol")
+            .unwrap_or_default()
+            .to_lowercase();
+        let has_own_login = self.property.iter().any(|(key, _)| key == "sasl.password");
+        file.require(
+            protocol.starts_with("sasl") && !has_own_login,
+            protocol.ends_with("ssl"),
+        )?;
         look_for_certificates(&mut config);
         Ok(config)
     }
@@ -120,23 +131,6 @@ impl Connection {
             timeout: self.timeout,
             output: self.output,
         }
-    }
-
-    fn file(&self) -> Result<Vec<(String, String)>, CliError> {
-        match &self.client_config {
-            Some(path) => parse(&files::read_text(path)?, path),
-            None => Ok(Vec::new()),
-        }
-    }
-}
-
-/// Parses a file for librdkafka, or for Java, whose properties are converted.
-pub(crate) fn parse(text: &str, path: &Path) -> Result<Vec<(String, String)>, CliError> {
-    let pairs = properties::parse_java(text);
-    match java::is_java(&pairs) {
-        true => java::convert(pairs)
-            .map_err(|why| CliError::Usage(format!("{}: {why}", path.display()))),
-        false => properties::parse(text, path),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads properties files: `key=value`, `key: value` or `key value` on each line.
 //!
 //! They are parsed as in Java, except that a backslash is an ordinary character: librdkafka's files
-//! and JSON values contain them. [`parse_java`] is for files in which it is not.
+//! and JSON values contain them.
 
 use std::path::Path;
 
@@ -53,55 +53,6 @@ fn parse_lines(text: &str) -> Result<Vec<(String, String)>, (usize, &'static str
         .collect()
 }
 
-/// The pairs of a file for Java, where a backslash escapes the next character, or continues the line.
-pub(crate) fn parse_java(text: &str) -> Vec<(String, String)> {
-    let mut pairs = Vec::new();
-    let mut lines = text.lines().map(str::trim_start);
-    while let Some(line) = lines.next() {
-        if line.is_empty() || line.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut line = line.to_owned();
-        while line.chars().rev().take_while(|one| *one == '\\').count() % 2 == 1 {
-            line.pop();
-            line.push_str(lines.next().unwrap_or_default());
-        }
-        let mut is_escaped = false;
-        let end = line.find(|one| {
-            let ends = !is_escaped && is_separator(one);
-            is_escaped = !is_escaped && one == '\\';
-            ends
-        });
-        let (key, rest) = line.split_at(end.unwrap_or(line.len()));
-        pairs.push((unescape(key), unescape(value(rest))));
-    }
-    pairs
-}
-
-fn unescape(text: &str) -> String {
-    let mut units = Vec::new();
-    let mut chars = text.chars();
-    while let Some(mut next) = chars.next() {
-        if next == '\\' {
-            next = match chars.next() {
-                Some('u') => {
-                    // Emoji are two of these.
-                    let digits: String = chars.by_ref().take(4).collect();
-                    units.extend(u16::from_str_radix(&digits, 16));
-                    continue;
-                }
-                Some('n') => '\n',
-                Some('r') => '\r',
-                Some('t') => '\t',
-                Some(other) => other,
-                None => break,
-            };
-        }
-        units.extend_from_slice(next.encode_utf16(&mut [0; 2]));
-    }
-    String::from_utf16_lossy(&units)
-}
-
 fn is_separator(one: char) -> bool {
     one.is_whitespace() || matches!(one, '=' | ':')
 }
@@ -136,19 +87,6 @@ mod tests {
         assert_eq!(parsed, expected);
         assert_eq!(parse_lines("a=b\nc"), Err((2, "expected KEY=VALUE")));
         assert_eq!(parse_lines("=b"), Err((1, "expected KEY=VALUE")));
-    }
-
-    #[test]
-    fn javas_escapes_and_continued_lines_are_read() {
-        let text =
-            "# a \\\n a\\:b : C\\:\\\\x \nlogin=one \\\n   two\\\n\\u00fc\\ud83d\\udd11\nalone\n";
-        let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let expected = [
-            pair("a:b", "C:\\x "),
-            pair("login", "one twoü🔑"),
-            pair("alone", ""),
-        ];
-        assert_eq!(parse_java(text), expected);
     }
 
     #[test]

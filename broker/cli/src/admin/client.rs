@@ -1,17 +1,20 @@
 //! The HTTP client for the admin port and the HTTP API, with its options. Both take the same logins.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use ureq::http::header::AUTHORIZATION;
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 
 use super::login::Properties;
-use crate::connection::{self, duration, pair};
+use super::tls::Encryption;
+use crate::connection::{ClientFile, duration, pair};
 use crate::error::CliError;
 use crate::output::{Output, note};
-use crate::{files, properties};
 
 /// The size of a connection's buffers, and so the limit for a line of the header.
 const BUFFER_BYTES: usize = 16 << 10;
@@ -20,8 +23,8 @@ const BUFFER_BYTES: usize = 16 << 10;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "The brokers")]
 pub(crate) struct HttpOptions {
-    /// A file of client properties with user, password and certificates (sasl.username, sasl.password,
-    /// ssl.ca.location), as for Kafka's protocol
+    /// A file of client properties with user, password and certificates, with the names of librdkafka or
+    /// of Kafka's Java tools
     #[arg(
         long,
         visible_alias = "command-config",
@@ -47,19 +50,6 @@ pub(crate) struct Client {
     pub(super) properties: Properties,
 }
 
-/// Reads a file of client properties. A Java property without an equivalent is only a warning, because
-/// an admin port may need neither a login nor certificates.
-fn read(path: &Path) -> Result<Vec<(String, String)>, CliError> {
-    let text = files::read_text(path)?;
-    connection::parse(&text, path).or_else(|error| match properties::parse(&text, path) {
-        Ok(pairs) => {
-            note(&error.to_string());
-            Ok(pairs)
-        }
-        Err(_) => Err(error),
-    })
-}
-
 /// The response to a request, or why there is none.
 pub(crate) type Answer = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
 
@@ -70,21 +60,31 @@ impl Client {
         ports: &[String],
         timeout: Option<Duration>,
     ) -> Result<Self, CliError> {
-        let file = options.client_config.as_deref();
-        let mut pairs = file.map_or(Ok(Vec::new()), read)?;
-        pairs.extend_from_slice(&options.property);
-        let properties = Properties(pairs);
-        let mut config = ureq::Agent::config_builder()
+        let file = ClientFile::read(options.client_config.as_deref())?;
+        let has_tls = ports.iter().any(|port| port.starts_with("https://"));
+        // A port may need no login.
+        file.require(false, has_tls)?;
+        file.errors().for_each(|error| note(error));
+        let pairs = file.properties.into_iter().chain(options.property.clone());
+        let properties = Properties(pairs.collect());
+        let config = ureq::Agent::config_builder()
             .http_status_as_error(false)
             // Each request fills new buffers with zeros. With the default of 128 KiB, a command
             // that waits takes a processor from the broker for 3 ms, five times a second.
             .input_buffer_size(BUFFER_BYTES)
             .output_buffer_size(BUFFER_BYTES)
-            .timeout_global(timeout);
-        if ports.iter().any(|port| port.starts_with("https://")) {
-            config = config.tls_config(properties.tls()?);
-        }
-        let agent = config.build().into();
+            .timeout_global(timeout)
+            .build();
+        let agent = match has_tls {
+            false => config.into(),
+            true => {
+                let connector =
+                    ().chain(ConnectProxyConnector::default())
+                        .chain(TcpConnector::default());
+                let connector = connector.chain(Encryption(Arc::new(properties.tls()?)));
+                ureq::Agent::with_parts(config, connector, DefaultResolver::default())
+            }
+        };
         Ok(Self { agent, properties })
     }
 

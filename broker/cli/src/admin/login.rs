@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
+use klamm_identity::secret::Secret;
+use klamm_identity::stores::{KeySource, StoreError, TrustSource};
+use klamm_identity::tls::{ClientTls, ClientTlsError};
+use rustls::ClientConfig;
+use rustls::time_provider::DefaultTimeProvider;
 use ureq::http::Uri;
-use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
+use crate::connection::read_store;
 use crate::error::CliError;
 use crate::files;
 
@@ -38,55 +39,45 @@ impl Properties {
     }
 
     /// The certificates to trust, and the client's own.
-    pub(super) fn tls(&self) -> Result<TlsConfig, CliError> {
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let config = TlsConfig::builder()
-            .root_certs(self.trusted()?)
-            .client_cert(self.own_certificate(&provider)?)
-            .unversioned_rustls_crypto_provider(provider);
-        Ok(config.build())
+    pub(super) fn tls(&self) -> Result<ClientConfig, CliError> {
+        let own = self.pem("ssl.key")?.zip(self.pem("ssl.certificate")?);
+        // librdkafka ignores the password of a key that has none.
+        let is_encrypted = own
+            .as_ref()
+            .is_some_and(|(key, _)| key.expose().contains("ENCRYPTED"));
+        let key_password = self.get("ssl.key.password").filter(|_| is_encrypted);
+        let host_check = self.get("ssl.endpoint.identification.algorithm");
+        let tls = ClientTls {
+            truststore: self.pem("ssl.ca")?.map(TrustSource::Inline),
+            keystore: own.map(|(key, chain)| KeySource::Inline(key, chain)),
+            key_password: key_password.map(|password| Secret::new(password.to_owned())),
+            accepts_any_host: host_check.is_some_and(|check| check.eq_ignore_ascii_case("none")),
+        };
+        let system = || rustls_native_certs::load_native_certs().certs;
+        tls.build(read_store, system, Arc::new(DefaultTimeProvider))
+            .map_err(|error| {
+                CliError::Usage(match error {
+                    ClientTlsError::Store(StoreError::Inline { setting, error }) => {
+                        match setting.contains("trust") {
+                            true => format!("ssl.ca.location: {error}"),
+                            false => format!("ssl.key.location: {error}"),
+                        }
+                    }
+                    error => format!("ssl.key.location: {error}"),
+                })
+            })
     }
 
     /// PEM text in the property `name.pem`, or in the file that `name.location` names.
-    fn pem(&self, name: &str) -> Result<Option<String>, CliError> {
+    fn pem(&self, name: &str) -> Result<Option<Secret>, CliError> {
         if let Some(text) = self.get(&format!("{name}.pem")) {
-            return Ok(Some(text.to_owned()));
+            return Ok(Some(Secret::new(text.to_owned())));
         }
         let file = self.get(&format!("{name}.location"));
         // librdkafka's word for the system's certificates.
         let file = file.filter(|file| *file != "probe");
-        file.map(|file| files::read_text(Path::new(file)))
+        file.map(|file| files::read_text(Path::new(file)).map(Secret::new))
             .transpose()
-    }
-
-    fn trusted(&self) -> Result<RootCerts, CliError> {
-        let certificates = match self.pem("ssl.ca")? {
-            Some(text) => certificates("ssl.ca.location", &text)?,
-            None => rustls_native_certs::load_native_certs().certs,
-        };
-        Ok(certificates.iter().map(owned).into())
-    }
-
-    fn own_certificate(&self, provider: &CryptoProvider) -> Result<Option<ClientCert>, CliError> {
-        const KEY: &str = "ssl.key.location";
-        let (Some(chain), Some(key)) = (self.pem("ssl.certificate")?, self.pem("ssl.key")?) else {
-            return Ok(None);
-        };
-        let chain = certificates("ssl.certificate.location", &chain)?;
-        let none = |_| {
-            invalid(
-                KEY,
-                "there is no private key in PEM format without a password",
-            )
-        };
-        let parsed = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(none)?;
-        // The HTTP client panics if key and certificate do not fit.
-        CertifiedKey::from_der(chain.clone(), parsed, provider)
-            .map_err(|error| invalid(KEY, &error.to_string()))?;
-        let key = PrivateKey::from_pem(key.as_bytes());
-        let key = key.map_err(|error| invalid(KEY, &error.to_string()))?;
-        let chain: Vec<_> = chain.iter().map(owned).collect();
-        Ok(Some(ClientCert::new_with_certs(&chain, key)))
     }
 }
 
@@ -100,23 +91,6 @@ fn is_private(url: &str) -> bool {
     url.scheme_str() == Some("https")
         || host.eq_ignore_ascii_case("localhost")
         || address.is_ok_and(|address| address.is_loopback())
-}
-
-fn certificates(setting: &str, text: &str) -> Result<Vec<CertificateDer<'static>>, CliError> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    let certificates = certificates.map_err(|error| invalid(setting, &error.to_string()))?;
-    match certificates.is_empty() {
-        true => Err(invalid(setting, "there is no certificate in PEM format")),
-        false => Ok(certificates),
-    }
-}
-
-fn owned(certificate: &CertificateDer<'_>) -> Certificate<'static> {
-    Certificate::from_der(certificate).to_owned()
-}
-
-fn invalid(setting: &str, reason: &str) -> CliError {
-    CliError::Usage(format!("{setting}: {reason}"))
 }
 
 #[cfg(test)]
@@ -165,7 +139,10 @@ mod tests {
                 .to_string();
             assert!(error.contains(expected), "{error}");
         };
-        check(&[("ssl.ca.pem", "none")], "ssl.ca.location: there is no");
+        check(
+            &[("ssl.ca.pem", "none")],
+            "ssl.ca.location: the format is unknown",
+        );
         check(&[("ssl.ca.location", "/no/such/file")], "/no/such/file");
     }
 }

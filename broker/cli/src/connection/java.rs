@@ -1,9 +1,11 @@
-//! Converts the properties of Kafka's Java clients and tools into librdkafka's.
+//! The properties of Kafka's Java clients and tools that librdkafka lacks.
 
-use std::collections::BTreeMap;
+use klamm_identity::jaas::Module;
 
-use super::jaas;
-use super::stores::{self, Store};
+use super::file::Properties;
+use super::stores;
+
+const JAAS: &str = "sasl.jaas.config";
 
 /// Names that only Java clients have, and that make no difference to this one.
 const IGNORED: &str = "
@@ -26,143 +28,61 @@ const IGNORED: &str = "
     transaction.two.phase.commit.enable value.deserializer value.serializer
 ";
 
-type Pairs = Vec<(String, String)>;
-
-/// Whether the properties are those of a Java client: one of them has no meaning for librdkafka.
-pub(super) fn is_java(pairs: &Pairs) -> bool {
-    pairs.iter().any(|(key, value)| match key.as_str() {
-        "sasl.jaas.config" => true,
-        "ssl.endpoint.identification.algorithm" => value.is_empty(),
-        "ssl.keystore.type" | "ssl.keystore.key" | "ssl.keystore.certificate.chain" => true,
-        key => key.starts_with("ssl.truststore.") || is_ignored(key),
-    })
+/// Whether the file is for a Java client: something in it has no meaning for librdkafka.
+pub(super) fn is_java(text: &str, properties: &Properties) -> bool {
+    let is_java = |(key, value): (&String, &String)| match key.as_str() {
+        "ssl.endpoint.identification.algorithm" => value.trim().is_empty(),
+        "ssl.keystore.location" | "ssl.keystore.password" => false,
+        key => is_converted(key) || IGNORED.split_whitespace().any(|ignored| ignored == key),
+    };
+    // `Properties.store` escapes the colon before a port.
+    let is_stored = |line: &str| line.starts_with("bootstrap.servers") && line.contains("\\:");
+    properties.iter().any(is_java) || text.lines().any(is_stored)
 }
 
-fn is_ignored(key: &str) -> bool {
-    IGNORED.split_whitespace().any(|ignored| ignored == key)
+/// Whether the property is replaced by others.
+pub(super) fn is_converted(key: &str) -> bool {
+    key == JAAS || key.starts_with("config.providers") || stores::is_of_store(key)
 }
 
-/// # Errors
-/// A property has no equivalent. The text names it, and never contains its value.
-pub(super) fn convert(pairs: Pairs) -> Result<Pairs, String> {
-    let mut pairs: BTreeMap<_, _> = pairs.into_iter().collect();
-    pairs.retain(|key, value| !is_ignored(key) && !is_only_for_java(key, value));
-    if let Some(config) = pairs.remove("sasl.jaas.config") {
-        let login = jaas::parse(&config).map_err(|why| format!("sasl.jaas.config: {why}"))?;
-        pairs.insert("sasl.username".to_owned(), login.username);
-        pairs.insert("sasl.password".to_owned(), login.password);
-    }
-    let algorithm = pairs.get_mut("ssl.endpoint.identification.algorithm");
-    if let Some(algorithm) = algorithm.filter(|algorithm| algorithm.is_empty()) {
-        "none".clone_into(algorithm);
-    }
-    convert_truststore(&mut pairs)?;
-    convert_keystore(&mut pairs)?;
-    Ok(pairs.into_iter().collect())
-}
-
-/// Java's names of ciphers and classes, in properties that librdkafka has, too. Its defaults serve as
-/// well.
-fn is_only_for_java(key: &str, value: &str) -> bool {
+/// Whether a Java client's property makes no difference to this client.
+pub(super) fn is_ignored(key: &str, value: &str) -> bool {
     match key {
+        // librdkafka has these, too, but not Java's names of ciphers and classes. Its defaults serve as well.
         "ssl.cipher.suites" => value.starts_with("TLS_"),
         "partition.assignment.strategy" => value.contains("org.apache.kafka."),
-        _ => false,
+        // These mechanisms are refused together with their login modules.
+        _ if key.starts_with("sasl.kerberos.") || key.starts_with("sasl.oauthbearer.") => true,
+        _ => IGNORED.split_whitespace().any(|ignored| ignored == key),
     }
 }
 
-fn convert_truststore(pairs: &mut BTreeMap<String, String>) -> Result<(), String> {
-    let password = pairs.remove("ssl.truststore.password");
-    pairs.remove("ssl.truststore.type");
-    if let Some(text) = pairs.remove("ssl.truststore.certificates") {
-        pairs.insert("ssl.ca.pem".to_owned(), stores::with_line_breaks(&text));
-    }
-    let Some(path) = pairs.remove("ssl.truststore.location") else {
+/// Replaces `sasl.jaas.config` by user and password. Errors never contain its text.
+pub(super) fn convert_login(properties: &mut Properties) -> Result<(), String> {
+    let Some(config) = properties.remove(JAAS).filter(|config| !config.is_empty()) else {
         return Ok(());
     };
-    let store = stores::open(&path, password.as_deref());
-    let named = |why| format!("ssl.truststore.location: {why}");
-    match store.map_err(named)? {
-        Store::Pem => pairs.insert("ssl.ca.location".to_owned(), path),
-        Store::Pkcs12(store) => {
-            let certificates = stores::trusted(&store).map_err(named)?;
-            pairs.insert("ssl.ca.pem".to_owned(), certificates)
-        }
-    };
-    Ok(())
-}
-
-fn convert_keystore(pairs: &mut BTreeMap<String, String>) -> Result<(), String> {
-    pairs.remove("ssl.keystore.type");
-    for (java, name) in [
-        ("ssl.keystore.key", "ssl.key.pem"),
-        ("ssl.keystore.certificate.chain", "ssl.certificate.pem"),
-    ] {
-        if let Some(text) = pairs.remove(java) {
-            pairs.insert(name.to_owned(), stores::with_line_breaks(&text));
-        }
+    let Module { class, mut options } =
+        Module::parse(&config).map_err(|error| format!("{JAAS}: {error}"))?;
+    let class = class.rsplit('.').next().unwrap_or_default();
+    if !["PlainLoginModule", "ScramLoginModule"].contains(&class) {
+        return Err(format!(
+            "{JAAS}: {class} is not supported; use PLAIN or SCRAM"
+        ));
     }
-    let password = pairs.remove("ssl.keystore.password");
-    let Some(path) = pairs.remove("ssl.keystore.location") else {
-        return Ok(());
-    };
-    let store = stores::open(&path, password.as_deref());
-    let named = |why| format!("ssl.keystore.location: {why}");
-    match store.map_err(named)? {
-        Store::Pem => {
-            pairs.insert("ssl.key.location".to_owned(), path.clone());
-            pairs.insert("ssl.certificate.location".to_owned(), path);
-        }
-        Store::Pkcs12(store) => {
-            let (key, chain) = stores::identity(&store).map_err(named)?;
-            pairs.insert("ssl.key.pem".to_owned(), key);
-            pairs.insert("ssl.certificate.pem".to_owned(), chain);
-        }
+    if options
+        .get("tokenauth")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    {
+        return Err(format!(
+            "{JAAS}: librdkafka cannot log in with delegation tokens"
+        ));
+    }
+    for name in ["username", "password"] {
+        let value = options
+            .remove(name)
+            .ok_or_else(|| format!("{JAAS}: username and password are needed"))?;
+        properties.insert(format!("sasl.{name}"), value);
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn pairs(pairs: &[(&str, &str)]) -> Pairs {
-        let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-        pairs.iter().map(owned).collect()
-    }
-
-    #[test]
-    fn a_java_clients_login_becomes_user_and_password() {
-        let config = "org.apache.kafka.common.security.scram.ScramLoginModule required \
-                      username=\"alice\" password=\"secret\";";
-        let java = pairs(&[
-            ("sasl.jaas.config", config),
-            ("sasl.mechanism", "SCRAM-SHA-512"),
-            ("default.api.timeout.ms", "1000"),
-            ("ssl.cipher.suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"),
-            ("ssl.endpoint.identification.algorithm", ""),
-        ]);
-        assert!(is_java(&java));
-        let expected = pairs(&[
-            ("sasl.mechanism", "SCRAM-SHA-512"),
-            ("sasl.password", "secret"),
-            ("sasl.username", "alice"),
-            ("ssl.endpoint.identification.algorithm", "none"),
-        ]);
-        assert_eq!(convert(java), Ok(expected));
-    }
-
-    #[test]
-    fn librdkafkas_own_properties_are_not_javas() {
-        let own = pairs(&[("sasl.password", "a\\b"), ("ssl.ca.location", "ca.pem")]);
-        assert!(!is_java(&own));
-    }
-
-    #[test]
-    fn certificates_in_properties_get_their_line_breaks_back() {
-        let text = "-----BEGIN CERTIFICATE----- AAAA BBBB -----END CERTIFICATE-----";
-        let converted = convert(pairs(&[("ssl.truststore.certificates", text)]));
-        let expected = "-----BEGIN CERTIFICATE-----\nAAAABBBB\n-----END CERTIFICATE-----\n";
-        assert_eq!(converted, Ok(pairs(&[("ssl.ca.pem", expected)])));
-    }
 }

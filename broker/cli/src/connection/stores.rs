@@ -1,95 +1,121 @@
-//! Keystores and truststores of Java clients. librdkafka reads PEM, so others are converted.
-//!
-//! The content decides on the format, since `keytool` writes PKCS#12 into files with the ending
-//! `.jks`, and Java accepts either type for both formats.
+//! Keystores and truststores of Java clients. librdkafka reads PEM, so they are converted.
 
+use std::io;
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
+use klamm_identity::keystore::KeyStoreError;
+use klamm_identity::stores::{KEYSTORE, KeySource, StoreError, TrustSource};
+use klamm_identity::tls::ClientTls;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use super::file::Properties;
+use crate::error::CliError;
 use crate::files;
 
 /// Far more than any store needs.
 const STORE_BYTES_MAX: u64 = 64 << 20;
-/// The first bytes of JKS and of its variant JCEKS.
-const JAVAS_OWN: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce, 0xce, 0xce, 0xce]];
 /// Characters in a line of PEM.
 const LINE_LENGTH: usize = 64;
+const HOST_CHECK: &str = "ssl.endpoint.identification.algorithm";
 
-pub(super) enum Store {
-    /// librdkafka reads the file itself.
-    Pem,
-    Pkcs12(KeyStore),
+pub(super) fn is_of_store(key: &str) -> bool {
+    key.starts_with("ssl.truststore.") || key.starts_with("ssl.keystore.")
 }
 
-pub(super) fn open(path: &str, password: Option<&str>) -> Result<Store, String> {
-    let bytes = files::read_bytes(Path::new(path), STORE_BYTES_MAX);
-    let bytes = bytes.map_err(|error| error.to_string())?;
-    if JAVAS_OWN.iter().any(|first| bytes.starts_with(first)) {
-        return Err(format!(
-            "{path} has Java's own format. Convert it: keytool -importkeystore -srckeystore {path} \
-             -destkeystore {path}.p12 -deststoretype PKCS12"
-        ));
+/// Reads a file that a property names.
+pub(crate) fn read_store(path: &Path) -> io::Result<Vec<u8>> {
+    files::read_bytes(path, STORE_BYTES_MAX).map_err(|error| match error {
+        CliError::File { error, .. } => error,
+        other => io::Error::other(other.to_string()),
+    })
+}
+
+/// Replaces the properties of stores by their keys and certificates.
+pub(super) fn convert(properties: &mut Properties) -> Result<(), String> {
+    let tls = ClientTls::from_settings(&|name| properties.get(name).cloned());
+    properties.retain(|key, value| !is_of_store(key) && (key != HOST_CHECK || !value.is_empty()));
+    let tls = tls.map_err(|error| error.to_string())?;
+    let mut set = |key: &str, value: String| drop(properties.insert(key.to_owned(), value));
+    if tls.accepts_any_host {
+        set(HOST_CHECK, "none".to_owned());
     }
-    // The first byte of every PKCS#12 file.
-    if bytes.first() != Some(&0x30) {
-        return Ok(Store::Pem);
-    }
-    let store = KeyStore::from_pkcs12(&bytes, password.unwrap_or(""), Pkcs12ImportPolicy::Strict);
-    let store = store.map_err(|error| match error {
-        p12_keystore::error::Error::MacError(_) => format!("{path}: the password is wrong"),
-        error => format!("{path}: {error}"),
-    })?;
-    Ok(Store::Pkcs12(store))
-}
-
-/// The certificates of a truststore, as PEM.
-pub(super) fn trusted(store: &KeyStore) -> Result<String, String> {
-    let certificates = store.entries().filter_map(|(_, entry)| match entry {
-        KeyStoreEntry::Certificate(one) => Some(pem("CERTIFICATE", &STANDARD.encode(one.as_der()))),
-        _ => None,
-    });
-    let certificates: String = certificates.collect();
-    match certificates.is_empty() {
-        true => Err(
-            "there is no trusted certificate; Java trusts only those added with `keytool -importcert`"
-                .to_owned(),
-        ),
-        false => Ok(certificates),
-    }
-}
-
-/// The key of a keystore, and its certificates, as PEM.
-pub(super) fn identity(store: &KeyStore) -> Result<(String, String), String> {
-    let (_, chain) = store
-        .private_key_chain()
-        .ok_or("there is no private key with a certificate")?;
-    let certificates = chain.certs().iter();
-    let certificates = certificates.map(|one| pem("CERTIFICATE", &STANDARD.encode(one.as_der())));
-    let key = pem("PRIVATE KEY", &STANDARD.encode(chain.key().as_der()));
-    Ok((key, certificates.collect()))
-}
-
-/// PEM as OpenSSL needs it, from a property, where spaces may replace the line breaks.
-pub(super) fn with_line_breaks(text: &str) -> String {
-    // The text alternates between labels and what is between them.
-    let parts: Vec<_> = text.split("-----").map(str::trim).collect();
-    let blocks = parts.windows(3).filter_map(|parts| match parts {
-        [begin, base64, end] if end.starts_with("END ") => {
-            let label = begin.strip_prefix("BEGIN ")?;
-            let base64: String = base64.split_whitespace().collect();
-            Some(pem(label, &base64))
+    // OpenSSL reads some files that neither Java nor the broker does; it gets these as they are.
+    let text = |path: &Path| path.display().to_string();
+    if let Some(truststore) = &tls.truststore {
+        match (truststore.read(read_store), truststore) {
+            (Ok(trusted), _) => set("ssl.ca.pem", certificates(&trusted)),
+            (Err(error), TrustSource::File(path, _)) if is_unusual_pem(&error) => {
+                set("ssl.ca.location", text(path))
+            }
+            (Err(error), _) => return Err(error.to_string()),
         }
-        _ => None,
-    });
-    blocks.collect()
+    }
+    let Some(keystore) = &tls.keystore else {
+        return Ok(());
+    };
+    match (
+        keystore.read(tls.key_password.as_ref(), read_store),
+        keystore,
+    ) {
+        (Ok(keys), _) => {
+            set("ssl.key.pem", key(&keys[0].key));
+            set("ssl.certificate.pem", certificates(&keys[0].chain));
+            properties.remove("ssl.key.password");
+        }
+        (Err(error), KeySource::File(path, _)) if is_unusual_pem(&error) => {
+            set("ssl.key.location", text(path));
+            set("ssl.certificate.location", text(path));
+        }
+        (
+            Err(StoreError::Invalid {
+                error: KeyStoreError::UnsupportedPkcs12,
+                ..
+            }),
+            KeySource::File(path, password),
+        ) => {
+            set(KEYSTORE, text(path));
+            set(
+                "ssl.keystore.password",
+                password.as_ref().map_or("", |one| one.expose()).to_owned(),
+            );
+        }
+        (Err(error), _) => return Err(error.to_string()),
+    }
+    Ok(())
 }
 
-fn pem(label: &str, base64: &str) -> String {
+fn is_unusual_pem(error: &StoreError) -> bool {
+    use KeyStoreError::{NeedlessKeyPassword, StorePasswordForPem, UnsupportedKeyEncryption};
+    matches!(
+        error,
+        StoreError::Invalid {
+            error: StorePasswordForPem | NeedlessKeyPassword | UnsupportedKeyEncryption,
+            ..
+        }
+    )
+}
+
+fn certificates(certificates: &[CertificateDer<'_>]) -> String {
+    certificates
+        .iter()
+        .map(|one| pem("CERTIFICATE", one))
+        .collect()
+}
+
+fn key(key: &PrivateKeyDer<'_>) -> String {
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    pem(label, key.secret_der())
+}
+
+fn pem(label: &str, der: &[u8]) -> String {
     let mut text = format!("-----BEGIN {label}-----\n");
-    for line in base64.as_bytes().chunks(LINE_LENGTH) {
+    for line in STANDARD.encode(der).as_bytes().chunks(LINE_LENGTH) {
         text.push_str(&String::from_utf8_lossy(line));
         text.push('\n');
     }

@@ -1,4 +1,4 @@
-//! Files of client properties that were made for Kafka's Java tools: keystores and truststores.
+//! Files of client properties that were made for Kafka's Java tools.
 
 use p12_keystore::{
     Certificate, EncryptionAlgorithm, KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain,
@@ -6,7 +6,7 @@ use p12_keystore::{
 
 use super::{Did, World};
 use crate::binary::security::tls::{Authority, Identity};
-use crate::support::TempDir;
+use crate::support::{TempDir, root};
 
 /// Runs a command with properties in addition to those that all clients of [`start`] need.
 fn run(world: &World, properties: &str) -> Did {
@@ -74,10 +74,66 @@ fn javas_stores_are_used() {
     refused.refused(2, &["ssl.truststore.location", "trusted.jks", "password"]);
     let without_key = run(&world, &[truststore, password].concat());
     without_key.refused(3, &["certificate"]);
+}
 
-    std::fs::write(world.dir.join("old.jks"), b"\xfe\xed\xfe\xed\0\0\0\x02").expect("written");
-    let old = run(&world, "ssl.truststore.location=old.jks");
-    old.refused(2, &["keytool -importkeystore -srckeystore old.jks"]);
+/// The broker's certificate is an X.509 v1 certificate for no host, as in many guides to Kafka.
+#[test]
+fn one_file_works_on_all_ports() {
+    let stores = root().join("broker/identity/testdata/stores");
+    let path = |name: &str| stores.join(name).display().to_string();
+    let (keystore, jks) = (path("v1.pem"), path("java.jks"));
+    let world = World::with(&[
+        ("listeners", "SASL_SSL://127.0.0.1:0"),
+        ("sasl.enabled.mechanisms", "PLAIN"),
+        (
+            "klamm.initial.users",
+            "alice=SCRAM-SHA-256=[password=secret]",
+        ),
+        (
+            "authorizer.class.name",
+            "kafka.security.authorizer.AclAuthorizer",
+        ),
+        ("super.users", "User:alice"),
+        ("klamm.http.listeners", "127.0.0.1:0"),
+        ("ssl.keystore.location", &keystore),
+        ("ssl.truststore.location", &jks),
+        ("ssl.truststore.password", "changeit"),
+        ("listener.name.sasl_ssl.ssl.client.auth", "required"),
+        ("listener.name.admin.ssl.client.auth", "required"),
+        ("listener.name.http.ssl.client.auth", "required"),
+    ]);
+    std::fs::write(world.dir.join("secrets"), "password=secret").expect("written");
+    let file = format!(
+        "security.protocol=SASL_SSL \nsasl.mechanism=PLAIN\nssl.endpoint.identification.algorithm=\n\
+         sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+           username='alice' password='${{file:secrets:password}}';\n\
+         config.providers=file\n\
+         config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider\n\
+         ssl.truststore.location={jks}\nssl.truststore.password=changeit\n\
+         ssl.keystore.location={jks}\nssl.keystore.password=changeit\n\
+         client.dns.lookup=use_all_dns_ips\nschema.registry.url=https://registry.invalid\n\
+         basic.auth.credentials.source=USER_INFO\nzookeeper.connect=localhost:2181\n"
+    );
+    std::fs::write(world.dir.join("java.properties"), file).expect("written");
+    let url = |port: &str| {
+        let line = world.broker.says(&format!("{port}: https://"));
+        line[line.find("https://").expect("it is there")..]
+            .trim()
+            .to_owned()
+    };
+    let (admin, http) = (url("admin port"), url("console"));
+    for words in [
+        &["topic", "create", "t"][..],
+        &["cluster", "status", "--admin", &admin],
+        &["search", "t", "--http", &http],
+    ] {
+        let did = world.run(&[words, &["--command-config", "java.properties"]].concat());
+        assert!(
+            did.code == 0 && !did.err.contains("ignored"),
+            "{words:?}: {}",
+            did.err
+        );
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! Handlers ask for each resource that a request names, through [`Rights`]. Without an authorizer,
 //! everything is allowed.
 
+pub(crate) mod administrators;
 mod audit;
 mod rules;
 

@@ -9,6 +9,7 @@ mod limits;
 mod listeners;
 mod lost_metadata;
 mod open_files;
+mod reset_users;
 mod seeking;
 mod simulated;
 mod start;
@@ -453,6 +454,7 @@ async fn serve(
 
     let handshakes = Rc::new(Handshakes::new(handshake_thread, &shard.config().network));
     tasks::spawn(certificates.watch(broker.clone()));
+    tasks::spawn(reset_users::watch(broker.clone()));
     let tls = tls_listeners.of_clients.into_iter();
     let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
     tasks::spawn(questions::answer(broker.clone(), asked));

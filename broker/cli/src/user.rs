@@ -41,6 +41,9 @@ enum Action {
     /// Creates a user, or changes the password.
     Set(Set),
     /// Deletes users. Their ACLs stay.
+    ///
+    /// Klamm also ends their sessions and removes their delegation tokens. It refuses to delete the last
+    /// administrator.
     Delete {
         /// The users to delete
         #[arg(required = true)]

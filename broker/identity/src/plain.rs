@@ -23,6 +23,11 @@ pub struct PlainUsers {
 type PasswordDigest = [u8; SHA256_OUTPUT_LEN];
 
 impl PlainUsers {
+    /// The names of the users.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.digests.keys().map(AsRef::as_ref)
+    }
+
     /// Adds a user, or replaces its password.
     pub(crate) fn insert(&mut self, name: &str, password: &str) {
         self.digests

@@ -9,7 +9,7 @@ use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::hosting::{self, RemovedLogs};
 use klamm_metadata::image::ConfigResource;
 use klamm_metadata::{MetadataImage, MetadataRecord, ResourceKind};
-use klamm_model::{BrokerId, TopicId};
+use klamm_model::{BrokerId, Principal, ScramMechanism, TopicId};
 
 use super::Broker;
 use crate::controller::LoadError;
@@ -106,6 +106,11 @@ fn notify_features(
                 hosting::update_replica(shard, *topic, *index, &mut removed);
             }
             MetadataRecord::Config { resource, .. } => reconfigure(broker, resource),
+            MetadataRecord::ScramCredential {
+                user,
+                credential: None,
+                ..
+            } => revoke(shard, before, user),
             MetadataRecord::ClientQuota { .. } => quotas_changed = true,
             MetadataRecord::RegisterBroker { id, .. } => connect_to(shard, *id),
             MetadataRecord::UnregisterBroker { id } => {
@@ -132,6 +137,12 @@ fn notify_features(
             | MetadataRecord::ProducerIds { .. } => {}
         }
     }
+    // A snapshot has no records for the users that were deleted before it.
+    if changes.replaces_image() {
+        for (user, _) in before.users().describe([]) {
+            revoke(shard, before, user);
+        }
+    }
     if quotas_changed {
         broker.resolve_quotas();
     }
@@ -139,6 +150,18 @@ fn notify_features(
     // partitions.
     broker.handle_events(&mut Vec::new());
     removed
+}
+
+/// Ends the sessions of a user whose last password is deleted. One that was set since does not save them.
+fn revoke(shard: &Shard, before: &MetadataImage, user: &str) {
+    let after = shard.image();
+    let is_kept = |mechanism: &ScramMechanism| {
+        let credential = before.users().credential(user, *mechanism);
+        credential.is_some() && credential == after.users().credential(user, *mechanism)
+    };
+    if !ScramMechanism::ALL.iter().any(is_kept) {
+        shard.net.end_sessions(&Principal::user(user));
+    }
 }
 
 /// Connects to a broker at the address in the metadata.

@@ -9,7 +9,7 @@ use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::lost_cluster;
 use klamm_data_plane::tasks;
-use klamm_metadata::controller::NewTopic;
+use klamm_metadata::controller::{NewTopic, ScramUpsertion};
 use klamm_metadata::{Decision, MetadataRecord, Refusal, Registration};
 use klamm_model::{BrokerId, Offset, ProducerId, TopicId, TopicName};
 use klamm_protocol::ErrorCode;
@@ -114,6 +114,14 @@ impl Refused {
 pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Answer {
     let answered = match request {
         Request::Admit { node_id } => admit(controller, node_id).await,
+        Request::Register(MetadataRecord::ScramCredential {
+            user,
+            mechanism,
+            credential: Some(credential),
+        }) => {
+            let credential = Ok((mechanism, credential));
+            reset_password(controller, ScramUpsertion { user, credential }).await
+        }
         Request::Register(record) => register(controller, record).await,
         Request::ProducerIds => allocate_producer_ids(controller).await,
         Request::CreateOnFirstUse(names) => create_on_first_use(controller, &names).await,
@@ -227,6 +235,21 @@ async fn register(
     };
     decide(controller, |decider| {
         let Decision { records, .. } = decider.register_broker(registration)?;
+        Ok(Decision {
+            records,
+            reply: Answer::Done,
+        })
+    })
+    .await
+}
+
+async fn reset_password(
+    controller: &Rc<Controller>,
+    upsertion: ScramUpsertion,
+) -> Result<Answer, ErrorCode> {
+    decide(controller, |decider| {
+        let Decision { records, reply } = decider.alter_user_scram_credentials(&[], &[upsertion]);
+        reply.into_iter().try_for_each(|(_, outcome)| outcome)?;
         Ok(Decision {
             records,
             reply: Answer::Done,

@@ -1,12 +1,13 @@
 //! AlterUserScramCredentials (KIP-554): sets and removes the passwords of users. Clients send them
 //! salted; only the keys that follow from them are stored.
+//!
+//! Unlike in Kafka, the last administrator cannot be deleted, and a deleted user keeps no delegation token.
 
 use klamm_identity::scram::credential::{UnacceptableCredential, from_salted_password};
-use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{ScramDeletion, ScramUpsertion};
-use klamm_model::{ScramCredential, ScramMechanism};
-use klamm_protocol::Refusable;
+use klamm_metadata::{Decision, MetadataImage, MetadataRecord, Refusal};
+use klamm_model::{Principal, ScramCredential, ScramMechanism};
 use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
 };
@@ -14,8 +15,10 @@ use klamm_protocol::messages::alter_user_scram_credentials_response::{
     AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
 use klamm_protocol::messages::text_of;
+use klamm_protocol::{ErrorCode, Refusable};
 
 use super::refusal;
+use crate::access::administrators;
 use crate::controller::change;
 use crate::handler::call::Call;
 
@@ -26,22 +29,35 @@ pub(crate) fn handle(call: Call, request: AlterUserScramCredentialsRequest) {
             user: deletion.name.to_string(),
             mechanism: deletion.mechanism,
         });
-        let deletions: Vec<_> = deletions.collect();
+        let mut deletions: Vec<_> = deletions.collect();
         let upsertions = request.upsertions.iter().map(|upsertion| ScramUpsertion {
             user: upsertion.name.to_string(),
             credential: credential(upsertion),
         });
-        let upsertions: Vec<_> = upsertions.collect();
+        let mut upsertions: Vec<_> = upsertions.collect();
+        let (config, address) = (controller.shard.config(), rights.client.address.ip());
         let decided = change(&controller, |decider| {
-            decider.alter_user_scram_credentials(&deletions, &upsertions)
+            let kept = administrators::last_among(&deletions, &config, decider.image, address);
+            deletions.retain(|deletion| !kept.contains(&deletion.user));
+            upsertions.retain(|upsertion| !kept.contains(&upsertion.user));
+            let Decision { mut records, reply } =
+                decider.alter_user_scram_credentials(&deletions, &upsertions);
+            records.extend(tokens_of_deleted_users(decider.image, &records));
+            Decision {
+                records,
+                reply: (reply, kept),
+            }
         });
         match decided.await {
-            Ok(outcomes) => {
+            Ok((outcomes, kept)) => {
                 for (user, _) in outcomes.iter().filter(|(_, outcome)| outcome.is_ok()) {
                     let change = format!("password of User:{user}");
                     rights.report_change(Operation::Alter, Resource::CLUSTER, change);
                 }
-                let results = outcomes.iter().map(result);
+                let results = outcomes
+                    .iter()
+                    .map(result)
+                    .chain(kept.iter().map(|user| last_administrator(user)));
                 AlterUserScramCredentialsResponse::default()
                     .with_results(results.collect())
                     .into()
@@ -52,6 +68,45 @@ pub(crate) fn handle(call: Call, request: AlterUserScramCredentialsRequest) {
             }
         }
     });
+}
+
+/// Removes the delegation tokens of users who lose their last password by these records.
+fn tokens_of_deleted_users(
+    image: &MetadataImage,
+    records: &[MetadataRecord],
+) -> Vec<MetadataRecord> {
+    let deleted = records.iter().filter_map(|record| match record {
+        MetadataRecord::ScramCredential {
+            user,
+            mechanism,
+            credential: None,
+        } => {
+            let mut others = ScramMechanism::ALL
+                .into_iter()
+                .filter(|other| other != mechanism);
+            let is_last = others.all(|other| image.users().credential(user, other).is_none());
+            is_last.then(|| Principal::user(user))
+        }
+        _ => None,
+    });
+    let deleted: Vec<_> = deleted.collect();
+    let tokens = image
+        .delegation_tokens()
+        .filter(|(_, token)| deleted.contains(&token.owner));
+    tokens
+        .map(|(id, _)| MetadataRecord::DelegationToken {
+            id: id.to_owned(),
+            token: None,
+        })
+        .collect()
+}
+
+fn last_administrator(user: &str) -> AlterUserScramCredentialsResult {
+    let text = "no other administrator could log in: first create a user who may alter the cluster";
+    AlterUserScramCredentialsResult::default()
+        .with_user(text_of(user))
+        .with_error_code(ErrorCode::PolicyViolation.code())
+        .with_error_message(Some(text_of(text)))
 }
 
 fn credential(

@@ -3,6 +3,7 @@
 mod admin;
 mod console;
 mod delegation;
+mod lockout;
 mod logins;
 mod replays;
 mod scram;

@@ -10,7 +10,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_model::Instant;
+use klamm_model::{Instant, Principal};
 use klamm_protocol::frame::{FrameDecoder, FrameError};
 use tokio::io::AsyncReadExt;
 use tokio::sync::Notify;
@@ -160,6 +160,14 @@ impl NetShared {
         };
         // A connection that was just accepted may be missed.
         tokio::time::timeout(CLOSING_TIME, closed).await.ok();
+    }
+
+    /// Ends the sessions of all clients that have logged in as a user. Their next requests are refused.
+    pub fn end_sessions(&self, user: &Principal) {
+        let now = self.meter.clock().now();
+        for connection in self.open.borrow().iter().filter_map(Weak::upgrade) {
+            connection.authentication.end_login_of(user, now);
+        }
     }
 
     fn opened(&self, connection: &Rc<Connection>) {

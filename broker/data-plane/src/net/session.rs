@@ -91,6 +91,17 @@ impl Authentication {
         self.since.get()
     }
 
+    /// Lets the session expire if the client has logged in as this user.
+    pub(crate) fn end_login_of(&self, user: &Principal, now: Instant) {
+        let session = self.session().filter(|session| session.principal == *user);
+        if let Some(session) = session.filter(|_| self.since().is_some()) {
+            self.session.replace(Some(Rc::new(Session {
+                expires_at: Some(now),
+                ..Session::clone(&session)
+            })));
+        }
+    }
+
     /// Completes a login.
     pub fn complete(&self, session: Session, now: Instant) {
         self.session.replace(Some(Rc::new(session)));

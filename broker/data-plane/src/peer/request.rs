@@ -30,7 +30,7 @@ pub enum Request {
         /// The ID from its settings; `None` lets the controller choose one.
         node_id: Option<BrokerId>,
     },
-    /// A broker has started. The record is its registration.
+    /// The registration of a broker that has started, or of a password that an operator has reset there.
     Register(MetadataRecord),
     /// Allocates a block of producer IDs.
     ProducerIds,

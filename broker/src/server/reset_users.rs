@@ -1,0 +1,98 @@
+//! The way out of a lockout: the file `reset-users` in a log directory sets passwords, and is then deleted.
+//!
+//! Whoever can write there can change all data anyway. A setting would need a restart, and would set the
+//! passwords again at each start.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_data_plane::entropy;
+use klamm_data_plane::peer::Request;
+use klamm_identity::initial_users;
+use klamm_identity::scram::credential;
+use klamm_identity::secret::Secret;
+use klamm_metadata::MetadataRecord;
+
+use crate::broker::Broker;
+use crate::controller::requests;
+
+const FILE: &str = "reset-users";
+/// How often to look for the file.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Looks for the file again and again, if clients log in.
+pub(super) async fn watch(broker: Rc<Broker>) {
+    let config = broker.shard.config();
+    if config
+        .listeners
+        .iter()
+        .all(|listener| listener.security.sasl.is_none())
+    {
+        return;
+    }
+    let files: Vec<_> = config
+        .identity
+        .log_dirs
+        .iter()
+        .map(|dir| dir.join(FILE))
+        .collect();
+    let mut reported = None;
+    loop {
+        let files = files.clone();
+        let found = broker
+            .shard
+            .background
+            .run(move || files.into_iter().find(|file| file.exists()));
+        let error = match found.await {
+            Some(file) => apply(&broker, &file).await.err().map(|error| (file, error)),
+            None => None,
+        };
+        if let Some((file, error)) = error.as_ref().filter(|_| error != reported) {
+            tracing::error!(file = %file.display(), error, "cannot reset the users in the file");
+        }
+        reported = error;
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn apply(broker: &Broker, file: &Path) -> Result<(), String> {
+    let (background, path) = (&broker.shard.background, file.to_owned());
+    for (user, record) in background.run(move || read(&path)).await? {
+        let asked = requests::ask(&broker.controller, Request::Register(record)).await;
+        asked.map_err(|refused| refused.reason)?;
+        tracing::warn!(user, file = %file.display(), "a password was reset");
+    }
+    let path = file.to_owned();
+    let removed = background.run(move || remove(path)).await;
+    removed
+        .map_err(|error| format!("the passwords are set, but the file cannot be deleted: {error}"))
+}
+
+/// Returns the records for the lines of the file, each with its user.
+fn read(file: &Path) -> Result<Vec<(String, MetadataRecord)>, String> {
+    let text = klamm_settings::read_text(file).map_err(|error| error.to_string())?;
+    let users =
+        initial_users::parse(Secret::new(text).expose()).map_err(|error| error.to_string())?;
+    if users.is_empty() {
+        return Err("it contains no user".to_owned());
+    }
+    let records = users.into_iter().map(|user| {
+        let record = MetadataRecord::ScramCredential {
+            credential: Some(user.credential(credential::salt(entropy::random_bytes()))),
+            user: user.name.clone(),
+            mechanism: user.mechanism,
+        };
+        (user.name, record)
+    });
+    Ok(records.collect())
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the file is an operator's, not data"
+)]
+fn remove(file: PathBuf) -> io::Result<()> {
+    std::fs::remove_file(file)
+}

@@ -1,9 +1,10 @@
 //! `klamm secure`: creates the files of a new, secured cluster: certificates, settings of the
-//! brokers, and an administrator.
+//! brokers, and an administrator. Later, it adds brokers and renews certificates.
 //!
 //! All paths in the files are relative to their directory, so that it can be moved and copied.
 //! Everything runs in it. This module belongs to the binary, not to the library.
 
+mod changes;
 mod compose;
 mod kafka_users;
 mod members;
@@ -19,8 +20,9 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use clap::{Args, Subcommand};
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::entropy;
-use klamm_identity::authority::{Authority, InvalidName};
+use klamm_identity::authority::{Authority, InvalidName, IssuedKey};
 
+use changes::{Add, Renew};
 use kafka_users::{KafkaUsers, KafkaUsersError};
 use members::{InvalidMembers, Member, Members};
 use texts::Secrets;
@@ -31,6 +33,12 @@ pub(crate) enum Secure {
     /// Creates certificates, settings and an administrator for a new cluster
     #[command(after_help = EXAMPLES)]
     Init(Init),
+    /// Creates certificate and settings for another broker of a cluster from `klamm secure init`
+    #[command(after_help = changes::ADD_EXAMPLES)]
+    Add(Add),
+    /// Gives the brokers of a cluster from `klamm secure init` new keys and certificates
+    #[command(after_help = changes::RENEW_EXAMPLES)]
+    Renew(Renew),
     /// Prints the users of a Kafka cluster with the keys of their passwords
     #[command(after_help = kafka_users::EXAMPLES)]
     Users(KafkaUsers),
@@ -76,6 +84,14 @@ pub(crate) enum SecureError {
     /// The directory contains files, perhaps the only copies of keys.
     #[error("the directory is not empty, name another one with --dir dir={}", .0.display())]
     NotEmpty(PathBuf),
+    /// A file of `klamm secure init` is missing, or does not allow the change.
+    #[error("{reason} file={}", path.display())]
+    Unusable {
+        /// The file or directory.
+        path: PathBuf,
+        /// The reason, and what to do.
+        reason: String,
+    },
     /// A file cannot be written.
     #[error("cannot create the file: {error} file={}", path.display())]
     Write {
@@ -85,6 +101,10 @@ pub(crate) enum SecureError {
         error: io::Error,
     },
 }
+
+/// The files in the directory of a broker.
+const SETTINGS: &str = "server.properties";
+const KEYSTORE: &str = "keystore.pem";
 
 /// A file to create. Its path is relative to the directory.
 struct NewFile {
@@ -98,6 +118,8 @@ impl Secure {
     pub(crate) fn run(self) -> Result<String, SecureError> {
         match self {
             Self::Init(init) => init.run(),
+            Self::Add(add) => add.run(),
+            Self::Renew(renew) => renew.run(),
             Self::Users(users) => Ok(users.lines()?),
         }
     }
@@ -142,9 +164,10 @@ fn files(members: &Members) -> Result<Vec<NewFile>, SecureError> {
     ];
     for member in members.iter() {
         let key = authority.issue(&member.names(), now)?;
-        let path = format!("{}/server.properties", members.name(member));
-        let settings = texts::broker(members, member, &secrets, &key);
-        files.push(NewFile::secret(path, settings));
+        let name = members.name(member);
+        let settings = texts::broker(members, member, &secrets);
+        files.push(NewFile::secret(format!("{name}/{SETTINGS}"), settings));
+        files.push(NewFile::keystore(&name, &key));
     }
     Ok(files)
 }
@@ -156,6 +179,12 @@ impl NewFile {
             content: content.into(),
             is_secret: true,
         }
+    }
+
+    /// Key and certificate are in one file, so that they are replaced together.
+    fn keystore(broker: &str, key: &IssuedKey) -> Self {
+        let content = format!("{}{}", key.key.expose(), key.certificate);
+        Self::secret(format!("{broker}/{KEYSTORE}"), content)
     }
 
     fn public(path: impl Into<PathBuf>, content: impl Into<Vec<u8>>) -> Self {
@@ -173,6 +202,11 @@ fn create(dir: &Path, files: &[NewFile]) -> Result<(), SecureError> {
     if found.next().is_some() {
         return Err(SecureError::NotEmpty(dir.to_owned()));
     }
+    add(dir, files)
+}
+
+/// Creates files that do not exist yet.
+fn add(dir: &Path, files: &[NewFile]) -> Result<(), SecureError> {
     for file in files {
         let path = dir.join(&file.path);
         if let Some(parent) = path.parent() {

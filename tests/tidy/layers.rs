@@ -331,11 +331,12 @@ fn pure_crates_link_nothing_that_performs_io() {
 #[test]
 fn the_broker_library_does_not_use_the_command_line() {
     // `Cargo.toml` cannot restrict a dependency to the binary.
-    const BINARY: [&str; 5] = [
+    const BINARY: [&str; 6] = [
         "broker/src/main.rs",
         "broker/src/cli.rs",
         "broker/src/dump.rs",
         "broker/src/secure.rs",
+        "broker/src/secure/changes.rs",
         "broker/src/secure/kafka_users.rs",
     ];
     let findings: Vec<_> = files(&[".rs"])

@@ -11,10 +11,12 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, Error,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
+use rustls::pki_types::CertificateDer;
 
+use crate::certificate;
 use crate::secret::Secret;
 
-/// How long all certificates are valid. Nothing renews them, so they should outlive the cluster.
+/// How long all certificates are valid. Nothing renews them automatically.
 const VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// How far other clocks may be behind.
 const BACKDATED: Duration = Duration::from_secs(24 * 3600);
@@ -39,7 +41,26 @@ pub struct InvalidName(String);
 impl Authority {
     /// Creates a CA.
     pub fn new(now: Timestamp) -> Self {
-        let key = new_key();
+        Self::with_key(new_key(), now)
+    }
+
+    /// Continues a CA with a new certificate. It has the same name and key, so clients that have either
+    /// certificate trust all that is issued under both. `None` if the key is not that of the old
+    /// certificate, or if that was not created here.
+    pub fn renewed(key: &Secret, old: &CertificateDer<'_>, now: Timestamp) -> Option<Self> {
+        let authority = Self::with_key(KeyPair::from_pem(key.expose()).ok()?, now);
+        let identity = |der| {
+            let parsed = certificate::parse(der).ok()?;
+            Some((
+                parsed.subject().as_raw().to_vec(),
+                parsed.public_key().raw.to_vec(),
+            ))
+        };
+        let is_same = identity(old)? == identity(authority.0.der())?;
+        is_same.then_some(authority)
+    }
+
+    fn with_key(key: KeyPair, now: Timestamp) -> Self {
         let mut params = params("Klamm CA", now, VALIDITY);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -122,7 +143,7 @@ mod tests {
     use rustls::client::danger::ServerCertVerifier;
     use rustls::crypto::aws_lc_rs::default_provider;
     use rustls::pki_types::pem::PemObject;
-    use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+    use rustls::pki_types::{ServerName, UnixTime};
 
     use super::*;
     use crate::keystore::read_trusted;

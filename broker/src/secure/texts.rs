@@ -3,8 +3,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use klamm_identity::authority::IssuedKey;
-
+use super::KEYSTORE;
 use super::members::{Member, Members};
 
 /// The password of `ca.p12`, which Java demands. The store contains nothing secret.
@@ -19,19 +18,10 @@ pub(super) struct Secrets {
 }
 
 /// The settings of a broker.
-pub(super) fn broker(
-    members: &Members,
-    member: &Member,
-    secrets: &Secrets,
-    key: &IssuedKey,
-) -> String {
+pub(super) fn broker(members: &Members, member: &Member, secrets: &Secrets) -> String {
     let mut text = format!(
         "\
 # A broker of a secured cluster. Start it in the directory above: the paths are relative.
-listeners=SASL_SSL://{listener}
-advertised.listeners=SASL_SSL://{address}
-log.dirs={name}/data
-klamm.admin.listener=127.0.0.1:{admin_port}
 
 # Users log in with a password, and need permissions for everything. `admin` has all.
 sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,PLAIN
@@ -42,35 +32,40 @@ klamm.initial.users=initial-users
 # The same on all brokers. Whoever knows it can act as a broker.
 klamm.cluster.secret={secret}
 ",
-        listener = member.client_listener(),
-        address = member.for_clients(),
-        name = members.name(member),
-        admin_port = member.admin_port(),
         secret = secrets.cluster,
     );
     if members.len() > 1 {
-        let _ = write!(
+        let _ = writeln!(
             text,
-            "\
-klamm.seed.brokers={seeds}
-klamm.peer.listener={listener}
-klamm.peer.advertised={address}
-",
-            seeds = members.list(Member::for_peers),
-            listener = member.peer_listener(),
-            address = member.for_peers(),
+            "klamm.seed.brokers={}",
+            members.list(Member::for_peers)
         );
     }
     // Two replicas would be worse than one: both are needed for every record.
     if members.len() > 2 {
         text.push_str("default.replication.factor=3\n");
     }
-    let _ = write!(
-        text,
-        "\nssl.keystore.key={}\nssl.keystore.certificate.chain={}\n",
-        property(key.key.expose()),
-        property(&key.certificate)
+    text + "\n" + &own_settings(&members.name(member), member, members.len() > 1)
+}
+
+/// The settings in which brokers differ. `name` is that of the broker's directory.
+pub(super) fn own_settings(name: &str, member: &Member, has_peers: bool) -> String {
+    let mut text = format!(
+        "\
+listeners=SASL_SSL://{listener}
+advertised.listeners=SASL_SSL://{address}
+log.dirs={name}/data
+ssl.keystore.location={name}/{KEYSTORE}
+klamm.admin.listener=127.0.0.1:{admin_port}
+",
+        listener = member.client_listener(),
+        address = member.for_clients(),
+        admin_port = member.admin_port(),
     );
+    if has_peers {
+        let _ = writeln!(text, "klamm.peer.listener={}", member.peer_listener());
+        let _ = writeln!(text, "klamm.peer.advertised={}", member.for_peers());
+    }
     text
 }
 
@@ -125,7 +120,7 @@ ssl.ca.location=ca.pem
 }
 
 /// A text with several lines as the value of a property.
-fn property(text: &str) -> String {
+pub(super) fn property(text: &str) -> String {
     let lines: Vec<_> = text.lines().collect();
     lines.join("\\n\\\n  ")
 }

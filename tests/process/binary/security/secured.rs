@@ -7,8 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 use klamm_settings::{BrokerConfig, Sources};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 
-use super::logins;
+use super::{logins, tls};
 use crate::binary::commands::{Did, did, limited};
 use crate::broker::Broker;
 use crate::ports::Ports;
@@ -137,6 +139,97 @@ fn a_cluster_gets_its_first_users_even_if_its_founder_ends_before() {
     assert_eq!(listed.code, 0, "{}", listed.err);
 }
 
+/// The certificate that a broker shows to clients that trust `ca.pem`.
+fn certificate(dir: &TempDir, port: u16) -> Vec<u8> {
+    let ca = CertificateDer::from_pem_file(dir.join("ca.pem")).expect("it is a certificate");
+    let stream = tls::open(ca, port, None).expect("the broker is trusted");
+    stream
+        .conn
+        .peer_certificates()
+        .expect("brokers have certificates")[0]
+        .to_vec()
+}
+
+fn stored(dir: &TempDir, broker: &str) -> Vec<u8> {
+    let stored = CertificateDer::from_pem_file(dir.join(broker).join("keystore.pem"));
+    stored.expect("it contains a certificate").to_vec()
+}
+
+#[test]
+fn a_running_cluster_gets_another_broker_new_certificates_and_a_lost_password() {
+    let dir = TempDir::new();
+    let mut ports = Ports::default();
+    let [first, second, added] = [(); 3].map(|()| ports.add_with(&DISTANCES));
+    let created = init(&dir, &format!("localhost:{first},localhost:{second}"), &[]);
+    let _founders = start(&dir, &created.out);
+    fs::remove_file(dir.join("initial-users")).expect("it exists");
+
+    let add = ["secure", "add", &format!("localhost:{added}"), "--dir", "."];
+    let printed = run(&dir, &add);
+    assert_eq!(printed.code, 0, "{}", printed.err);
+    run(&dir, &add).refused(1, &["would use the same port"]);
+    let _added = start(&dir, &printed.out);
+    let name = format!("localhost-{added}");
+    let before = certificate(&dir, added);
+    assert_eq!(before, stored(&dir, &name));
+
+    // This broker is not the controller.
+    let reset = dir.join(&name).join("data/reset-users");
+    fs::write(&reset, "admin=SCRAM-SHA-512=[password=new]").expect("the directory is writable");
+    let old_ca = fs::read(dir.join("ca.pem")).expect("it exists");
+    let renewed = run(&dir, &["secure", "renew", "--ca", "--dir", "."]);
+    assert_eq!(renewed.code, 0, "{}", renewed.err);
+    assert_ne!(fs::read(dir.join("ca.pem")).expect("it exists"), old_ca);
+    assert_ne!(before, stored(&dir, &name));
+    eventually("the new certificate", || {
+        (certificate(&dir, added) == stored(&dir, &name)).then_some(())
+    });
+    eventually("the new password", || (!reset.exists()).then_some(()));
+
+    // Clients with the old certificate of the CA, and with the new one.
+    fs::write(dir.join("ca.pem"), old_ca).expect("it is writable");
+    for file in ["admin.librdkafka", "admin.properties"] {
+        let create = [
+            "topic",
+            "create",
+            file,
+            "--replication",
+            "3",
+            "-b",
+            &format!("localhost:{added}"),
+        ];
+        let login = ["--client-config", file, "-X", "sasl.password=new"];
+        let made = run(&dir, &[&create[..], &login].concat());
+        assert_eq!(made.code, 0, "{file}: {}", made.err);
+    }
+}
+
+#[test]
+fn a_renewal_moves_a_key_from_the_settings_to_a_file_and_needs_the_right_ca() {
+    let (dir, other) = (TempDir::new(), TempDir::new());
+    init(&dir, "kafka1", &[]).refused(0, &[]);
+    let path = dir.join("kafka1/server.properties");
+    let settings = fs::read_to_string(&path).expect("it exists");
+    let location = "ssl.keystore.location=kafka1/keystore.pem\n";
+    let inline =
+        "ssl.keystore.key=a\\n\\\n  b\nssl.keystore.certificate.chain=c\\n\\\n  d\n# mine\n";
+    fs::write(&path, settings.replace(location, inline)).expect("it is writable");
+    let renewed = run(&dir, &["secure", "renew", "kafka1", "--dir", "."]);
+    assert!(
+        renewed.out.contains("restart this broker"),
+        "{}",
+        renewed.err
+    );
+    let expected = settings.replace(location, "# mine\n") + location;
+    assert_eq!(fs::read_to_string(&path).expect("it exists"), expected);
+
+    run(&dir, &["secure", "renew", "kafka2", "--dir", "."]).refused(1, &["no such broker"]);
+    run(&dir, &["secure", "add", "kafka2", "--dir", "."]).refused(1, &["single broker"]);
+    init(&other, "kafka1", &[]).refused(0, &[]);
+    fs::copy(other.join("ca-key.pem"), dir.join("ca-key.pem")).expect("it is writable");
+    run(&dir, &["secure", "renew", "--dir", "."]).refused(1, &["not from the same"]);
+}
+
 #[test]
 fn one_broker_can_be_secured_too() {
     let dir = TempDir::new();
@@ -183,7 +276,7 @@ fn secrets_are_only_for_their_owner_and_no_file_is_overwritten() {
         "admin.properties",
         "admin.librdkafka",
         "kafka1/server.properties",
-        "kafka2/server.properties",
+        "kafka2/keystore.pem",
     ] {
         assert_eq!(mode(name), 0o600, "{name}");
     }

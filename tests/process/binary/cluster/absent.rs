@@ -1,5 +1,6 @@
 //! Operations that work while brokers are down, and the errors of those that do not.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -127,8 +128,7 @@ fn start_and_lose_majority() -> (Cluster, usize) {
 }
 
 #[test]
-fn without_a_controller_new_producers_retry() {
-    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+fn without_a_controller_new_producers_get_ids_that_no_controller_assigns() {
     let (cluster, left) = start_and_lose_majority();
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
@@ -140,11 +140,14 @@ fn without_a_controller_new_producers_retry() {
     });
     let clients: Vec<_> = clients.collect();
     // The last one must not wait until the broker has looked for a controller for each of them.
-    for mut client in clients.into_iter().rev() {
+    let ids = clients.into_iter().rev().map(|mut client| {
         let answer = client.receive::<InitProducerIdRequest>(1);
-        let error = answer.expect("a response in time").error_code;
-        assert_eq!(error, COORDINATOR_LOAD_IN_PROGRESS);
-    }
+        let answer = answer.expect("a response in time");
+        assert_eq!(answer.error_code, 0);
+        answer.producer_id.0
+    });
+    let ids: BTreeSet<_> = ids.collect();
+    assert!(ids.len() == 4 && ids.first() >= Some(&(1 << 62)), "{ids:?}");
 }
 
 #[test]

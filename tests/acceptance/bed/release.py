@@ -172,7 +172,8 @@ def survey(world, cluster, store=None):
         found["topics"][name] = {"id": str(topic.topic_id), "settings": settings, "partitions": partitions}
         if settings.get("klamm.table.enable") == "true":
             duckdb = world.duckdb(cluster, store, name)
-            found["rows"][name] = typed_rows(duckdb) if "klamm.table.value.format" in settings else rows(duckdb)
+            is_typed = settings.get("klamm.table.value.format") in ["avro", "json-schema"]
+            found["rows"][name] = typed_rows(duckdb) if is_typed else rows(duckdb)
         if name == transactions.TOPIC:
             found["uncommitted"] = {name: partition_contents(cluster, name, 0, **transactions.UNCOMMITTED)}
     for group in admin.list_consumer_groups().result().valid:

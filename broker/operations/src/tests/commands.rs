@@ -1,6 +1,6 @@
 //! What commands change, and why they are rejected.
 
-use klamm_metadata::Duty;
+use klamm_metadata::{DUTIES_LEVEL, Duty};
 
 use super::*;
 
@@ -195,8 +195,8 @@ fn a_dead_broker_that_a_reassignment_waits_for_leaves_without_a_loss() {
 #[test]
 fn new_records_wait_until_the_level_is_finalized() {
     let mut world = world("----");
-    world.set_level(KLAMM_VERSION_LEVEL - 1);
-    world.register(4, '-', KLAMM_VERSION_LEVEL - 1);
+    world.set_level(DUTIES_LEVEL - 1);
+    world.register(4, '-', DUTIES_LEVEL - 1);
     world.stop(4);
     let finalize = || json!({"command": "finalize"});
     world.check_rejected(

@@ -1,6 +1,6 @@
 //! What health checks find.
 
-use klamm_metadata::{ConfigResource, ResourceKind};
+use klamm_metadata::{ConfigResource, DUTIES_LEVEL, ResourceKind};
 
 use super::*;
 
@@ -113,7 +113,7 @@ fn unknown_is_not_healthy() {
         Value::Null
     );
     // That is normal during an upgrade.
-    world.register(2, '-', KLAMM_VERSION_LEVEL - 1);
+    world.register(2, '-', DUTIES_LEVEL - 1);
     check(&world, Query::Health, 200, &[]);
     world.stop(2);
     world.stop(3);

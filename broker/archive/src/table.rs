@@ -49,6 +49,8 @@ use super::agreement::{agree, is_settled};
 use super::task_status::{TaskStatus, Tended};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
+use crate::location;
+use crate::opening::OpenError;
 
 /// Largest file of a table.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 30;
@@ -71,6 +73,9 @@ pub enum TableError {
     /// A batch at or after this offset cannot be parsed.
     #[error("a batch is damaged from={0}")]
     Damaged(Offset),
+    /// The location is not the cluster's archive any more.
+    #[error(transparent)]
+    Location(#[from] OpenError),
     /// The store reported an error.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -150,9 +155,10 @@ fn is_due(partition: &ArchivedPartition, now: Instant) -> bool {
         .archive()
         .and_then(|state| state.table_plan())
         .is_some();
-    // Records that are no longer on the disk have waited for long enough.
+    // Records that are no longer on the disk have waited for long enough, and nobody knows how long
+    // those of earlier leaders have.
     is_planned
-        || end < driver.log_start_offset()
+        || end < driver.log_start_offset().max(driver.epoch_start())
         || driver.log().size_bytes_after(end) >= config.flush_bytes
         || duty(partition).waits_for(now) >= Duration::from_millis(config.flush_ms)
 }
@@ -227,10 +233,12 @@ async fn advance(
         })
         .await);
     };
+    location::confirm(archiver, archive).await?;
     match files::write(archiver, archive, partition, state, part).await? {
         Made::Files(name, audit, last_error) => {
             let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
             counts::change(archive, partition, name.base(), add).await?;
+            location::confirm(archiver, archive).await?;
             Ok(note_written(archiver, partition, state, part, audit).await)
         }
         Made::LeadsNoMore => Ok(false),

@@ -4,9 +4,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use super::admin_port::port_of;
 use super::archive::{EARLIEST_LOCAL, LATEST_ARCHIVED, offset_of};
 use super::lost_cluster::{klamm, ready};
 use crate::broker::{Broker, serve};
+use crate::http::ask;
 use crate::ports::Ports;
 use crate::process::{Process, command};
 use crate::requests::batch;
@@ -225,13 +227,25 @@ fn waiting_records_are_archived_after_a_restart() {
     let site = Site::new();
     let never = [("klamm.archive.interval.ms", "3600000")];
     let broker = site.start(&never);
-    broker.client().create_topic("orders", &ARCHIVED);
+    let with_table = [
+        ARCHIVED[0],
+        ("klamm.table.enable", "true"),
+        ("klamm.table.flush.ms", "900000"),
+    ];
+    broker.client().create_topic("orders", &with_table);
     assert_eq!(
         broker.client().produce("orders", &batch(&[b"waits"])),
         Ok(0)
     );
     broker.stop();
-    await_archived(&site.start(&never), "orders", 0);
+    let broker = site.start(&never);
+    await_archived(&broker, "orders", 0);
+    eventually("the record is a row", || {
+        let metrics = ask(port_of(&broker.process), "GET", "/metrics", "")?.body;
+        metrics
+            .contains("\nklamm_table_rows_total 1\n")
+            .then_some(())
+    });
 }
 
 #[test]

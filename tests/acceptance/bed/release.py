@@ -152,7 +152,8 @@ def fill_typed_tables(cluster, schemas):
 
     cluster.create("avro", klamm_table_value_format="avro", **table)
     records.produce(cluster, "avro", range(300), value=order)
-    cluster.create("json", klamm_table_value_format="json-schema", klamm_table_value_schema=json.dumps(READING), **table)
+    with_schema = {"klamm_table_value_format": "json-schema", "klamm_table_value_schema": json.dumps(READING)}
+    cluster.create("json", **with_schema, **table)
     records.produce(cluster, "json", range(300))
     for topic in ["avro", "json"]:
         cluster.wait_until_caught_up(topic)

@@ -217,6 +217,7 @@ fn most_metas(objects: i64, objects_per_segment: i64) -> usize {
 
 /// `KLAMM_ARCHIVED_OBJECTS=105120` is a year with one object in five minutes.
 #[test]
+#[expect(clippy::disallowed_methods, reason = "reads the number of objects")]
 fn the_entries_of_archived_objects_do_not_pile_up() {
     let objects = std::env::var("KLAMM_ARCHIVED_OBJECTS");
     let most = most_metas(objects.map_or(1_500, |count| count.parse().unwrap()), 100);

@@ -243,7 +243,7 @@ fn waiting_records_are_archived_after_a_restart() {
     eventually("the record is a row", || {
         let metrics = ask(port_of(&broker.process), "GET", "/metrics", "")?.body;
         metrics
-            .contains("\nklamm_table_rows_total 1\n")
+            .contains("\nklamm_table_rows_total{kind=\"row\"} 1\n")
             .then_some(())
     });
 }

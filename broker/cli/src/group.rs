@@ -145,14 +145,16 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     }
 }
 
-/// The lag of each group in records. After a failure, the remaining ones stay unknown, since each
-/// could take the whole timeout.
+/// The lag of each group in records. After a timeout, the remaining ones stay unknown, since each
+/// could take as long.
 fn totals(cluster: &Cluster, groups: &[&GroupInfo]) -> Vec<Total> {
     let committed = groups.iter().map_while(|group| {
         let offsets = offsets::committed(cluster, group.name());
-        let offsets = offsets.inspect_err(|error| note(&format!("lags are missing: {error}")));
-        let offsets = offsets.ok()?;
-        Some((partitions(cluster, &offsets, &owners(group)), offsets))
+        match offsets.inspect_err(|error| note(&format!("a lag is missing: {error}"))) {
+            Ok(offsets) => Some((partitions(cluster, &offsets, &owners(group)), offsets)),
+            Err(CliError::TimedOut { .. }) => None,
+            Err(_) => Some(Default::default()),
+        }
     });
     let committed: Vec<_> = committed.collect();
     let all: BTreeSet<_> = committed

@@ -91,7 +91,7 @@ function status({ scope }, { phase, found, plan, held }) {
   const records = plural(found, 'record');
   switch (phase) {
     case 'running': return scope.isLive ? 'Live: waiting for new records' : 'Searching…';
-    case 'waiting': return 'Interrupted: the live view continues when the brokers answer';
+    case 'waiting': return 'Interrupted: the live view continues as soon as it can';
     case 'hidden': return 'Paused while the tab is hidden';
     case 'stopped': return `Stopped: ${records} so far`;
     case 'failed': return `Failed: ${records} so far`;

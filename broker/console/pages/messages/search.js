@@ -91,15 +91,18 @@ export class Search {
       this.#running.abort();
       this.#running = new AbortController();
       const mayPass = error instanceof ApiError && [0, 429, 503].includes(error.status);
-      if (this.scope.isLive && mayPass) this.#retry();
+      if (this.scope.isLive && mayPass) this.#retry(error.status ? error : undefined);
       else this.#show({ phase: 'failed', error: /** @type {Error} */ (error) });
     }
   }
 
-  /** Continues a live view at its cursor after a pause, unless the user stops it. */
-  #retry() {
+  /**
+   * Continues a live view at its cursor after a pause, unless the user stops it.
+   * @param {Error} [error] The broker's reason for a refusal.
+   */
+  #retry(error) {
     const { signal } = this.#running;
-    this.#show({ phase: 'waiting' });
+    this.#show({ phase: 'waiting', error });
     setTimeout(() => signal.aborted || this.resume(true), RETRY_PAUSE);
   }
 
@@ -182,7 +185,8 @@ export class Search {
         state.held = line;
       } else if (line.event === 'plan') {
         // A live view hears again of what still holds it up.
-        if (this.scope.isLive) Object.assign(state, { phase: 'running', problems: [], held: undefined });
+        const anew = { phase: 'running', problems: [], held: undefined, error: undefined };
+        if (this.scope.isLive) Object.assign(state, anew);
         this.#cursor = line.cursor;
         this.#progress = { deleted: 0 };
         state.plan ??= line;

@@ -103,6 +103,7 @@ export interface ProgressEvent {
   event: 'progress' | 'end';
   searched: number;
   deleted: number;
+  undecoded: number;
   total: number;
   cursor: string | null;
   reason?: 'finished' | 'limit' | 'bytes' | 'incomplete';

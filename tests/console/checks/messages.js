@@ -146,6 +146,8 @@ test("an Avro value is decoded and searched, and an unknown schema is named", co
   await shows(block(unknown, "Value"), /00 00 00 00 63/);
   await button(unknown, "Close").click();
 
+  await search(page, { Filter: "value.cents == 7" });
+  await status(page, /no match among the records that could be decoded.*1 record could not be decoded/s);
   await search(page, { Filter: "value.cents == 3998" });
   await status(page, /Finished: 1 record found/);
   const panel = await openRecord(page, { partition: 0, offset: 1 });

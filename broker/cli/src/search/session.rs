@@ -149,6 +149,12 @@ impl<'a> Session<'a> {
                         "{deleted} offsets were deleted before they could be searched"
                     ));
                 }
+                if let undecoded @ 1.. = number("undecoded") {
+                    self.note(&format!(
+                        "about {undecoded} records could not be decoded, and might match; a search \
+                         with --decode and without conditions says why"
+                    ));
+                }
                 self.has_ended = true;
             }
             // Newer brokers may have more events.

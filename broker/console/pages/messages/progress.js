@@ -72,6 +72,11 @@ export function Progress({ search, state, topic, children }) {
         ${openTransactions(held.transactions)}${' '}
         <button class="small" onClick=${() => changeQuery({ uncommitted: true })}>Show uncommitted records</button>
       <//>`}
+    ${state.undecoded > 0 && html`
+      <${Notice} tone="warn" role="status">
+        <b>About ${plural(state.undecoded, 'record')} could not be decoded, and might match.</b> A search without
+        conditions marks them, and says why.
+      <//>`}
     ${problems.length > 0 && html`
       <${Notice} tone="warn" role="status">
         ${problems.slice(0, 5).map(({ partition, broker, error }) => html`
@@ -87,7 +92,7 @@ export function Progress({ search, state, topic, children }) {
  * @param {Search} search
  * @param {SearchState} state
  */
-function status({ scope }, { phase, found, plan, held }) {
+function status({ scope }, { phase, found, plan, held, undecoded }) {
   const records = plural(found, 'record');
   switch (phase) {
     case 'running': return scope.isLive ? 'Live: waiting for new records' : 'Searching…';
@@ -101,6 +106,7 @@ function status({ scope }, { phase, found, plan, held }) {
   }
   if (held?.offsets) return `Finished up to an open transaction: ${records} found`;
   if (found) return scope.tail ? `Newest ${records}` : `Finished: ${records} found`;
+  if (undecoded) return 'Finished: no match among the records that could be decoded';
   if (hasConditions(scope.conditions)) return 'Finished: no records match';
   if (!scope.tail) return 'Finished: no records in this range';
   return plan?.total ? 'No records among the newest offsets' : 'No records';

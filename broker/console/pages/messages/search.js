@@ -13,6 +13,7 @@ import { ROWS_MAX } from './query.js';
  * @property {number} found Includes the records that were dropped.
  * @property {number} searched Offsets, in all runs.
  * @property {number} deleted Offsets that were gone before they could be searched, in all runs.
+ * @property {number} undecoded Records that might match if they could be decoded, in all runs.
  * @property {ProblemEvent[]} problems Those of the last run.
  * @property {PlanEvent} [plan] That of the first run.
  * @property {HeldEvent} [held]
@@ -35,7 +36,7 @@ const UPDATE_INTERVAL = 200;
 
 export class Search {
   /** @type {SearchState} */
-  #state = { phase: 'running', records: [], found: 0, searched: 0, deleted: 0, problems: [] };
+  #state = { phase: 'running', records: [], found: 0, searched: 0, deleted: 0, undecoded: 0, problems: [] };
   /** @type {string?} */
   #cursor = null;
   /**
@@ -47,7 +48,7 @@ export class Search {
   #timer = 0;
   #wasCut = false;
   /** The last progress of the current run. */
-  #progress = { deleted: 0 };
+  #progress = { deleted: 0, undecoded: 0 };
 
   /** The state for the page, which follows the real one within `UPDATE_INTERVAL`. */
   shown = new Store(this.#state);
@@ -188,12 +189,13 @@ export class Search {
         const anew = { phase: 'running', problems: [], held: undefined, error: undefined };
         if (this.scope.isLive) Object.assign(state, anew);
         this.#cursor = line.cursor;
-        this.#progress = { deleted: 0 };
+        this.#progress = { deleted: 0, undecoded: 0 };
         state.plan ??= line;
       } else {
         this.#cursor = line.cursor;
         state.searched = Math.max(0, (state.plan?.total ?? 0) - (line.total - line.searched));
         state.deleted += line.deleted - this.#progress.deleted;
+        state.undecoded += line.undecoded - this.#progress.undecoded;
         this.#progress = line;
         if (line.event === 'end') end = line;
       }

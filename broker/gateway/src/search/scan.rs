@@ -396,6 +396,7 @@ impl Scan {
             "bytes": self.bytes,
             "matched": self.matched,
             "deleted": self.plan.deleted,
+            "undecoded": self.matcher.as_ref().map_or(0, Matcher::undecoded),
             "cursor": self.plan.cursor(),
         })
     }

@@ -81,7 +81,8 @@ def examples(document):
         for method, operation in operations.items():
             given = {"path": {}, "query": {}}
             for parameter in operation.get("parameters", []):
-                given[parameter["in"]][parameter["name"]] = json.dumps(parameter["example"]).strip('"')
+                if "example" in parameter:
+                    given[parameter["in"]][parameter["name"]] = json.dumps(parameter["example"]).strip('"')
             path = template.format(**given["path"])
             content = operation.get("requestBody", {}).get("content", {}).get("application/json")
             for example in content["examples"].values() if content else []:

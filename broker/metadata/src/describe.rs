@@ -278,7 +278,7 @@ fn synonyms_of(row: &Setting, values: &[SourcedValue<'_>], main: &str) -> Vec<Co
         value: if row.sensitive {
             None
         } else {
-            Some(text.trim().to_owned())
+            Some(row.without_logins(text.trim().to_owned()))
         },
         source: *source,
     });
@@ -296,8 +296,6 @@ fn shown(row: &Setting, text: &str) -> Option<String> {
     if row.sensitive {
         return None;
     }
-    Some(
-        row.parse(text)
-            .map_or_else(|_| text.to_owned(), |value| value.to_string()),
-    )
+    let value = row.parse(text);
+    Some(row.without_logins(value.map_or_else(|_| text.to_owned(), |value| value.to_string())))
 }

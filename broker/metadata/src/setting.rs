@@ -199,6 +199,18 @@ pub const fn setting(name: &'static str, kind: Kind, default: Option<&'static st
 }
 
 impl Setting {
+    /// Hides `user:password` in the value of a setting for URLs. A password may have any characters.
+    pub fn without_logins(&self, value: String) -> String {
+        if !self.name.ends_with(".url") || value.starts_with("dir:") {
+            return value;
+        }
+        let hide = |part: &str| match part.rsplit_once('@') {
+            Some((_, place)) => format!("[hidden]@{place}"),
+            None => part.to_owned(),
+        };
+        value.split("://").map(hide).collect::<Vec<_>>().join("://")
+    }
+
     /// Sets the unit of the number.
     #[must_use]
     pub const fn unit(mut self, unit: Unit) -> Self {

@@ -24,6 +24,7 @@ mod listeners;
 pub mod logging;
 mod memory;
 mod page;
+mod registry;
 mod resolve;
 mod scope;
 mod security;
@@ -39,6 +40,7 @@ pub use error::{Impossible, SettingsError, UnknownSetting};
 pub use initial_users::{InitialUsers, InitialUsersError};
 pub use klamm_identity::tls::ClientTls;
 pub use page::settings_page;
+pub use registry::{RegistryConfig, RegistryServer};
 use resolve::checked_log_level;
 pub use security::{
     AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,
@@ -51,8 +53,7 @@ pub use typed::{
     CleanerConfig, ClusterConfig, ConnectionLimit, DiagnosticsConfig, DiskLimits, FetchConfig,
     GroupConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener, LogConfig, LogFormat,
     LostClusterPolicy, NetworkConfig, OffsetsConfig, PeerSecurity, ProduceValidation,
-    ProducerConfig, RegistryConfig, ThrottleConfig, TopicCreationConfig, TransactionsConfig,
-    WriterMode,
+    ProducerConfig, ThrottleConfig, TopicCreationConfig, TransactionsConfig, WriterMode,
 };
 
 /// The settings given at start, as text. Cheap to clone.
@@ -228,7 +229,7 @@ impl BrokerConfig {
             let value = if row.sensitive {
                 "[hidden]".to_owned()
             } else {
-                value.to_string()
+                row.without_logins(value.to_string())
             };
             Some((row.name, value, source))
         });

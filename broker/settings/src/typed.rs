@@ -4,7 +4,6 @@
 //! stands for the numbers by which Kafka means "no limit".
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use klamm_metadata::TopicConfig;
 use klamm_model::BrokerId;
 use klamm_tiering::S3Settings;
 
+use super::registry::RegistryConfig;
 use super::{AuthorizerConfig, InitialUsers, SecurityConfig, Settings, TlsConfig, TokenConfig};
 
 /// All settings of a broker.
@@ -313,22 +313,6 @@ pub struct DiskLimits {
     pub slow: u32,
     /// `klamm.archive.disk.full.percent`.
     pub full: u32,
-}
-
-/// The schema registry for values that refer to a schema.
-#[derive(Clone, PartialEq, Eq)]
-pub struct RegistryConfig {
-    /// Its URL, such as `https://registry:8081`.
-    pub url: String,
-    /// `klamm.schema.registry.basic.auth.user.info`: `user:password`.
-    pub user_info: Option<String>,
-}
-
-/// Leaves out the password.
-impl fmt::Debug for RegistryConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("RegistryConfig").field(&self.url).finish()
-    }
 }
 
 /// The location of the archive.

@@ -1,6 +1,9 @@
-"""Brokers find the right schemas in a registry with contexts, deleted subjects and references."""
+"""Brokers find the right schemas in a registry with contexts, deleted subjects and references, and reach one that
+has several URLs, a login and a certificate of its own."""
 
 import json
+import ssl
+import subprocess
 
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
@@ -15,7 +18,8 @@ def check(world):
     broker = Decoding(world, klamm_schema_registry_url=registry.url)
     for case in [contexts, deleted_references, json_references]:
         case(broker, registry)
-    return "contexts, deleted references, and references of JSON Schemas"
+    guarded(world)
+    return "contexts, deleted references, references of JSON Schemas, and a guarded registry"
 
 
 def record(name, **fields):
@@ -74,3 +78,25 @@ def json_references(broker, registry):
     )
     assert (found := broker.rows("visits", "id, customer.name")) == [(1, "Ada")], found
     assert (found := broker.shown("visits")) == [visit], found
+
+
+def guarded(world):
+    key, certificate = world.directory / "key.pem", world.directory / "certificate.pem"
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=registry"
+    words = [*new.split(), "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate]
+    subprocess.run(words, check=True, capture_output=True)
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    tls.load_cert_chain(certificate, key)
+    away, registry = world.registry(), world.registry(tls)
+    away.is_away, registry.login = True, "reader:hush,@"
+    registry.register("counts-value", record("Count", n="int"))
+    urls = f"{away.url},{registry.url}".replace("://", "://reader:hush%2C@@")
+    broker = Decoding(world, klamm_schema_registry_url=urls, klamm_schema_registry_ssl_truststore_location=certificate)
+    broker.create("counts", "avro")
+    broker.produce("counts", [frame(1, b"\x02")])
+    assert (found := broker.rows("counts")) == [(1,)], found
+
+    settings = broker.cluster.klamm("config", "get", "broker", 1, "--all", "--output", "json")
+    log = (broker.cluster.brokers[0].directory / "log").read_text()
+    for text in [settings, log]:
+        assert registry.url.replace("://", "://[hidden]@") in text and "hush" not in text, text

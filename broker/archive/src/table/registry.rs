@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ pub enum RegistryError {
 /// The client, with its cached answers.
 pub struct Registry {
     config: Option<RegistryConfig>,
+    /// The index of the server that answered last.
+    current: AtomicUsize,
     client: WebClient,
     runtime: Handle,
     known: Mutex<BTreeMap<(String, SchemaId), Known>>,
@@ -87,6 +90,7 @@ impl Registry {
     pub(crate) fn new(config: Option<RegistryConfig>, client: WebClient, runtime: Handle) -> Self {
         Self {
             config,
+            current: AtomicUsize::new(0),
             client,
             runtime,
             known: Mutex::default(),
@@ -218,17 +222,33 @@ impl Registry {
         }
     }
 
+    /// Sends a request to the servers in turn, until one of them answers without a failure of its own.
+    fn request(&self, path: &str) -> Result<WebAnswer, RegistryError> {
+        let config = self.config.as_ref().ok_or(RegistryError::None)?;
+        let servers = config.servers.iter().enumerate().cycle();
+        let servers = servers.skip(self.current.load(Ordering::Relaxed));
+        let (mut failure, mut reasons) = (None, Vec::new());
+        for (index, server) in servers.take(config.servers.len()) {
+            let asked = (self.client)(WebRequest {
+                url: format!("{}/{path}", server.url),
+                user_info: server.user_info.clone(),
+                tls: config.tls.clone(),
+            });
+            match self.runtime.block_on(asked) {
+                Ok(answer) if answer.status < 500 => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return Ok(answer);
+                }
+                Ok(answer) => failure = Some(answer),
+                Err(why) => reasons.push(format!("{}: {why}", server.url)),
+            }
+        }
+        failure.ok_or_else(|| RegistryError::Unavailable(reasons.join("; ")))
+    }
+
     /// Requests a path; `None` if the registry answers that nothing is there.
     fn ask(&self, path: &str) -> Result<Option<Value>, RegistryError> {
-        let config = self.config.as_ref().ok_or(RegistryError::None)?;
-        let url = format!("{}/{path}", config.url.trim_end_matches('/'));
-        let asked = (self.client)(WebRequest {
-            url,
-            user_info: config.user_info.clone(),
-            ..WebRequest::default()
-        });
-        let answer = self.runtime.block_on(asked);
-        let WebAnswer { status, body } = answer.map_err(RegistryError::Unavailable)?;
+        let WebAnswer { status, body } = self.request(path)?;
         let value: Option<Value> = serde_json::from_slice(&body).ok();
         match (status, value) {
             (200, Some(value)) => Ok(Some(value)),
@@ -278,6 +298,8 @@ fn escaped(subject: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klamm_settings::{ClientTls, RegistryServer};
+
     use super::*;
     use crate::http_client::Asked;
 
@@ -330,9 +352,13 @@ mod tests {
     fn with_registry(check: impl FnOnce(&Registry)) {
         let runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = { runtime }.build().expect("a runtime");
-        let config = RegistryConfig {
-            url: "http://registry/".to_owned(),
+        let server = RegistryServer {
+            url: "http://registry".to_owned(),
             user_info: None,
+        };
+        let config = RegistryConfig {
+            servers: vec![server],
+            tls: ClientTls::default(),
         };
         check(&Registry::new(
             Some(config),

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use klamm_identity::tls::ClientTls;
 use klamm_tiering::{S3Checksum, S3Encryption, S3Keys, S3Settings};
 
 use super::super::Impossible;
-use super::super::typed::{
-    ArchiveConfig, ArchivePlace, DiskLimits, LostClusterPolicy, RegistryConfig,
-};
+use super::super::typed::{ArchiveConfig, ArchivePlace, DiskLimits, LostClusterPolicy};
 use super::Resolver;
+use crate::registry::{RegistryConfig, RegistryServer};
 
 /// Directory of the default archive, in the first log directory.
 const OWN_DIRECTORY: &str = "archive";
@@ -35,7 +35,7 @@ impl Resolver<'_> {
             },
             fetch_wait: self.millis("remote.fetch.max.wait.ms"),
             lookup_limit: self.millis("remote.list.offsets.request.timeout.ms"),
-            registry: self.registry(),
+            registry: self.registry()?,
             lost_cluster: match self.text("klamm.archive.lost.cluster").as_str() {
                 "leave" => LostClusterPolicy::Leave,
                 _ => LostClusterPolicy::Wait,
@@ -43,13 +43,30 @@ impl Resolver<'_> {
         })
     }
 
-    fn registry(&self) -> Option<RegistryConfig> {
-        let url = self.text("klamm.schema.registry.url");
-        let user_info = self.optional("klamm.schema.registry.basic.auth.user.info");
-        (!url.is_empty()).then(|| RegistryConfig {
-            url,
-            user_info: user_info.map(|secret| secret.to_string()),
-        })
+    fn registry(&self) -> Result<Option<RegistryConfig>, Impossible> {
+        let get = |name: &str| {
+            let row = self
+                .layers
+                .table
+                .get(&format!("klamm.schema.registry.{name}"))?;
+            self.layers.broker_value(row).map(|value| value.to_string())
+        };
+        let Some(urls) = get("url").filter(|urls| !urls.is_empty()) else {
+            return Ok(None);
+        };
+        let user_info = get("basic.auth.user.info");
+        let servers = urls
+            .split(',')
+            .map(|url| RegistryServer::parse(url, user_info.as_deref()));
+        let servers = servers.collect::<Option<_>>().ok_or(Impossible::Registry {
+            setting: "url",
+            reason: "expected URLs such as https://registry:8081, separated by commas; write a comma in a password as %2C",
+        })?;
+        let tls = ClientTls::from_settings(&get).map_err(|error| Impossible::Registry {
+            setting: error.setting,
+            reason: error.reason,
+        })?;
+        Ok(Some(RegistryConfig { servers, tls }))
     }
 
     fn archive_place(&self) -> Result<Option<ArchivePlace>, Impossible> {

@@ -56,9 +56,19 @@ pub(super) const ROWS: &[Setting] = &[
         .at_once()
         .says("Maximum bytes per second that a broker sends to consumers from the archive."),
     string("klamm.schema.registry.url", "")
-        .says("Schema registry with Confluent's API, such as `https://registry:8081`, for tables with a column for each field."),
+        .says("Schema registry with Confluent's API, such as `https://registry:8081`, for tables with a column for each field and for searches. Several URLs, separated by commas, are tried in turn. A URL may contain `user:password@`, which is never shown."),
     setting("klamm.schema.registry.basic.auth.user.info", Kind::Password, None)
-        .says("Credentials for the schema registry: `user:password`."),
+        .says("Credentials for the schema registry, unless its URL has them: `user:password`."),
+    setting("klamm.schema.registry.ssl.truststore.location", Kind::String, None)
+        .says("File with the certificates that sign that of the schema registry: PKCS#12, JKS or PEM. Without it, the system's certificates are trusted."),
+    setting("klamm.schema.registry.ssl.truststore.password", Kind::Password, None)
+        .says("Password of that truststore."),
+    setting("klamm.schema.registry.ssl.keystore.location", Kind::String, None)
+        .says("File with a private key and its certificate chain, for a schema registry that asks for them."),
+    setting("klamm.schema.registry.ssl.keystore.password", Kind::Password, None)
+        .says("Password of that keystore."),
+    setting("klamm.schema.registry.ssl.key.password", Kind::Password, None)
+        .says("Password of its private key, if it differs from that of the keystore."),
     string("klamm.archive.s3.endpoint", "")
         .says("Endpoint of an S3-compatible store: `http://` or `https://`, host and port. Empty: `AWS_ENDPOINT_URL`, or AWS."),
     string("klamm.archive.s3.region", "")

@@ -6,7 +6,7 @@ use klamm_model::BrokerId;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Partition};
-use crate::plan::{Move, Obstacle, Plan, Scope, plan};
+use crate::plan::{Goal, Move, Obstacle, Plan, Scope, plan};
 use crate::words;
 
 /// A response lists at most this many waiting partitions.
@@ -43,7 +43,10 @@ impl<'a> Progress<'a> {
         for blocked in &plan.blocked {
             waiting.insert(blocked.partition, describe(&blocked.obstacle));
         }
+        // A new order of replicas moves nothing. It is chosen anew when the replicas are in place,
+        // so counting it would let the count rise.
         let planned = plan.moves.into_iter();
+        let planned = planned.filter(|step| step.goal != Goal::Leaders);
         Self {
             cluster,
             planned: planned.map(|step| (step.partition, step)).collect(),

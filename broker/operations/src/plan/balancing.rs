@@ -10,8 +10,9 @@ use super::layout::{Layout, amounts};
 use super::shares::{Amounts, GAIN_MIN, Shares, WORTHWHILE};
 use crate::cluster::{Broker, Partition};
 
-/// Limits the time for one plan. A later plan continues.
-const MOVES_MAX: usize = 1_000;
+/// A step rates all replicas of a broker, and moves one for each this many. Single moves would take
+/// quadratic time, and a plan that stops early does not know how much is left.
+const REPLICAS_PER_MOVE: usize = 128;
 /// Limit for the passes over all partitions when leaders are chosen. Three are usually enough.
 const PASSES_MAX: usize = 20;
 
@@ -42,31 +43,30 @@ fn move_replicas(layout: &mut Layout<'_>) {
     // Pairs of brokers between which no move helps. Skipping them keeps a step cheap; they are
     // tried again before the plan ends, because other moves may have changed that.
     let mut fruitless = BTreeSet::new();
-    let (mut moves, mut moves_at_last_retry) = (0, 0);
-    while moves < MOVES_MAX {
-        let pairs = pairs(&layout.shares, &brokers).into_iter();
-        let found = pairs.filter(|pair| !fruitless.contains(pair));
-        let found = found
-            .collect::<Vec<_>>()
-            .into_iter()
-            .find_map(|(from, to)| {
-                let best = best_replica(layout, replicas.get(&from)?, from, to);
-                if best.is_none() {
-                    fruitless.insert((from, to));
-                }
-                Some((best?, from, to))
-            });
-        match found {
-            Some((at, from, to)) => {
-                for held in replicas.values_mut() {
-                    held.remove(&at);
-                }
-                layout.replace(at, from, to, Goal::Balance);
-                moves += 1;
+    let mut has_moved = false;
+    // This ends, because a partition moves at most once.
+    loop {
+        let mut pairs = pairs(&layout.shares, &brokers);
+        pairs.retain(|pair| !fruitless.contains(pair));
+        let moved = pairs.into_iter().find_map(|(from, to)| {
+            let moved = move_best(layout, replicas.get(&from)?, from, to);
+            if moved.is_empty() {
+                fruitless.insert((from, to));
             }
-            None if moves > moves_at_last_retry => {
+            (!moved.is_empty()).then_some(moved)
+        });
+        match moved {
+            Some(moved) => {
+                for held in replicas.values_mut() {
+                    for at in &moved {
+                        held.remove(at);
+                    }
+                }
+                has_moved = true;
+            }
+            None if has_moved => {
                 fruitless.clear();
-                moves_at_last_retry = moves;
+                has_moved = false;
             }
             None => return,
         }
@@ -89,23 +89,35 @@ fn pairs(shares: &Shares, brokers: &[BrokerId]) -> Vec<(BrokerId, BrokerId)> {
     pairs.into_iter().map(|(_, pair)| pair).collect()
 }
 
-/// The replica that lowers the cost most for its weight. Its mix of bytes and traffic is closest to
-/// what the two brokers lack, so all measures reach their shares together. Preferring small
-/// replicas instead would overshoot the count, and later moves would have to undo that.
-fn best_replica(
-    layout: &Layout<'_>,
+/// Moves the replicas that lower the cost most for their weight, and returns them. Their mix of
+/// bytes and traffic is closest to what the two brokers lack, so all measures reach their shares
+/// together. Preferring small replicas instead would overshoot the count, and later moves would have
+/// to undo that.
+fn move_best(
+    layout: &mut Layout<'_>,
     replicas: &BTreeSet<usize>,
     from: BrokerId,
     to: BrokerId,
-) -> Option<usize> {
-    let rated = replicas.iter().filter_map(|at| {
-        let partition = layout.partition(*at);
-        let gain = layout.shares.gain(from, to, amounts(partition));
-        let helps = gain > GAIN_MIN && layout.allows(*at, from, to, Goal::Balance);
-        helps.then(|| (gain / layout.shares.weight(to, amounts(partition)), *at))
+) -> Vec<usize> {
+    let rating = |layout: &Layout<'_>, at: usize| {
+        let amounts = amounts(layout.partition(at));
+        let gain = layout.shares.gain(from, to, amounts);
+        let helps = gain > GAIN_MIN && layout.allows(at, from, to, Goal::Balance);
+        helps.then(|| gain / layout.shares.weight(to, amounts))
+    };
+    let rated = replicas.iter();
+    let mut rated: Vec<_> = rated
+        .filter_map(|at| Some((rating(layout, *at)?, *at)))
+        .collect();
+    rated.sort_by(|a, b| a.0.total_cmp(&b.0));
+    // Each move changes the ratings of the others.
+    let moved = rated.into_iter().rev().filter_map(|(_, at)| {
+        rating(layout, at)?;
+        layout.replace(at, from, to, Goal::Balance);
+        Some(at)
     });
-    let best = rated.max_by(|a, b| a.0.total_cmp(&b.0));
-    best.map(|(_, at)| at)
+    let count = replicas.len().div_ceil(REPLICAS_PER_MOVE);
+    moved.take(count).collect()
 }
 
 /// What leading a partition adds to a broker.

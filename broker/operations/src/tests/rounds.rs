@@ -259,3 +259,26 @@ fn balancing_gives_way_to_a_drain() {
     world.complete();
     assert_eq!(world.settle(), 0);
 }
+
+#[test]
+fn the_count_of_a_large_balancing_is_complete_and_falls_with_each_move() {
+    let mut world = world("---", 0);
+    for at in 0..1_800 {
+        let mut replicas = [1, 2, 3];
+        replicas.rotate_left(at % 3);
+        world.add(&format!("t{}", at % 60), &replicas, 0);
+    }
+    world.join('-');
+    world.command(json!({"command": "balance"})).unwrap();
+    let left = |world: &World| {
+        let plan = world.ask(Query::Balance).body;
+        plan["replicas_left"].as_u64().unwrap() as usize
+    };
+    let all = left(&world);
+    assert!((1_283..=1_350).contains(&all), "{all}");
+    while world.image.is_balancing() {
+        world.round();
+        world.complete();
+        assert_eq!(left(&world) + world.count_on(4), all);
+    }
+}

@@ -9,6 +9,7 @@
 //! (`flush.messages=1`).
 
 pub(crate) mod catching_up;
+mod completions;
 mod confirming;
 mod duties;
 pub(crate) mod forced;
@@ -57,6 +58,7 @@ pub(crate) struct Controller {
     pub(crate) producer_ids: ProducerIds,
     table_checks: TableChecks,
     changing: Mutex<()>,
+    completions: completions::Completions,
     /// When this broker began to serve, as the controller or not.
     started: Instant,
     /// Brokers that are about to be removed. They get no vote on the metadata.
@@ -101,6 +103,7 @@ impl Controller {
             producer_ids: ProducerIds::default(),
             table_checks,
             changing: Mutex::new(()),
+            completions: completions::Completions::default(),
             leaving: RefCell::default(),
             advanced: Notify::new(),
             news,

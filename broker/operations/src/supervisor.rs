@@ -17,12 +17,45 @@ use crate::snapshot::{PartitionKey, Snapshot};
 
 /// How long the planner leaves a topic alone after an operator has placed it.
 const HOLD_TIME: Duration = Duration::from_secs(3_600);
-/// Limit for the moves to one broker at a time. Most of them wait for one of its few copies.
-const MOVES_PER_RECEIVER_MAX: usize = 32;
-/// Limit for the moves to one broker that start in one round. Each creates files and changes its
-/// group's members three times; dozens at once delay clients by tens of milliseconds. Repairs and
-/// moves without a rate limit do not wait.
-const STARTS_PER_RECEIVER_MAX: usize = 4;
+
+/// The kinds of moves that have their own limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Weight {
+    /// Next to nothing is copied, and few clients notice the change of members.
+    Light,
+    Heavy,
+}
+
+impl Weight {
+    const LIGHT_BYTES_MAX: u64 = 1 << 20;
+    const LIGHT_BYTES_PER_SECOND_MAX: u64 = 100;
+
+    fn of(partition: &Partition<'_>) -> Self {
+        let is_idle = partition.in_rate + partition.out_rate <= Self::LIGHT_BYTES_PER_SECOND_MAX;
+        match is_idle && partition.size_bytes <= Self::LIGHT_BYTES_MAX {
+            true => Self::Light,
+            false => Self::Heavy,
+        }
+    }
+
+    /// Limit for the moves to one broker at a time. Most heavy ones wait for one of its few copies.
+    fn running_max(self) -> usize {
+        match self {
+            Self::Light => 256,
+            Self::Heavy => 32,
+        }
+    }
+
+    /// Limit for the moves to one broker that start in one round. Each creates files and changes its
+    /// group's members three times, which delays the partition's clients. Repairs and moves without
+    /// a rate limit do not wait.
+    fn starts_max(self) -> usize {
+        match self {
+            Self::Light => 96,
+            Self::Heavy => 4,
+        }
+    }
+}
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default)]
@@ -147,11 +180,13 @@ impl Supervisor {
 
     /// Starts as many of the moves as their receivers can take now.
     fn start(&mut self, cluster: &Cluster<'_>, moves: &[Move], round: &mut Round) {
-        let mut running: BTreeMap<BrokerId, usize> = BTreeMap::new();
-        for to in cluster.partitions.iter().flat_map(Partition::receivers) {
-            *running.entry(to).or_default() += 1;
+        let mut running: BTreeMap<(BrokerId, Weight), usize> = BTreeMap::new();
+        for partition in &cluster.partitions {
+            for to in partition.receivers() {
+                *running.entry((to, Weight::of(partition))).or_default() += 1;
+            }
         }
-        let mut started: BTreeMap<BrokerId, usize> = BTreeMap::new();
+        let mut started: BTreeMap<(BrokerId, Weight), usize> = BTreeMap::new();
         // Balancing gives way to everything else, and leaders are chosen when replicas are in place.
         let last_goal = match moves.first().map(|step| step.goal) {
             Some(Goal::Leaders) if !cluster.has_reassignments() => Goal::Leaders,
@@ -162,16 +197,17 @@ impl Supervisor {
             let partition = &cluster.partitions[step.partition];
             let receivers = step.receivers(partition);
             let is_urgent = step.goal == Goal::Repair || cluster.rules().move_rate.is_none();
+            let weight = Weight::of(partition);
             let is_free = |to: &BrokerId| {
-                running.get(to) < Some(&MOVES_PER_RECEIVER_MAX)
-                    && (is_urgent || started.get(to) < Some(&STARTS_PER_RECEIVER_MAX))
+                running.get(&(*to, weight)) < Some(&weight.running_max())
+                    && (is_urgent || started.get(&(*to, weight)) < Some(&weight.starts_max()))
             };
             if !receivers.iter().all(is_free) {
                 continue;
             }
             for to in receivers {
-                *running.entry(to).or_default() += 1;
-                *started.entry(to).or_default() += 1;
+                *running.entry((to, weight)).or_default() += 1;
+                *started.entry((to, weight)).or_default() += 1;
             }
             if step.goal == Goal::Repair && !partition.image.is_reassigning() {
                 self.repairs.insert(partition.key());

@@ -126,7 +126,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         Request::ProducerIds => allocate_producer_ids(controller).await,
         Request::CreateOnFirstUse(names) => create_on_first_use(controller, &names).await,
         Request::Reassigned { group, members } => {
-            complete_reassignment(controller, group, &members).await
+            super::completions::complete(controller, group, members).await
         }
         Request::Unregister(broker) => unregister(controller, broker, Guard::Majorities).await,
         Request::ElectUncleanly(group) => super::unclean::elect(controller, group).await,
@@ -295,22 +295,6 @@ pub(crate) async fn skip_used_producer_ids(controller: &Rc<Controller>) -> Resul
     change(controller, |decider| Decision {
         records: Vec::from_iter(decider.skip_producer_ids(first)),
         reply: (),
-    })
-    .await
-}
-
-async fn complete_reassignment(
-    controller: &Rc<Controller>,
-    group: Group,
-    members: &[u64],
-) -> Result<Answer, ErrorCode> {
-    change(controller, |decider| {
-        let Decision { records, .. } =
-            decider.complete_reassignment(group.topic_id, group.partition, members);
-        Decision {
-            records,
-            reply: Answer::Done,
-        }
     })
     .await
 }

@@ -28,31 +28,26 @@ pub(crate) async fn run(operations: Rc<Operations>) {
     loop {
         let wanted = operations.round_wanted.notified();
         let is_wanted = tokio::time::timeout(BUSY_PAUSE, wanted).await.is_ok();
-        let begun = shard.clock.now();
         if !shard.is_controller() {
             *operations.supervisor.lock().await = Supervisor::default();
             operations.moves.set(MoveCounts::default());
             (announced, due) = (Announced::default(), Instant::START);
-        } else if is_wanted || due <= begun {
-            let is_busy = round(&operations, &mut announced).await;
-            let is_busy = is_busy.unwrap_or_else(|error| {
+        } else if is_wanted || due <= shard.clock.now() {
+            let pause = round(&operations, &mut announced).await;
+            let pause = pause.unwrap_or_else(|error| {
                 tracing::debug!(%error, "the planner's round is repeated");
-                true
+                Duration::ZERO
             });
-            let now = shard.clock.now();
-            // Planning a very large cluster must not take a whole core.
-            due = now
-                + if is_busy {
-                    2 * now.since(begun)
-                } else {
-                    IDLE_PAUSE
-                };
+            due = shard.clock.now() + pause;
         }
     }
 }
 
-/// Runs one round. Returns whether the next one should follow soon.
-async fn round(operations: &Rc<Operations>, announced: &mut Announced) -> Result<bool, ErrorCode> {
+/// Runs one round. Returns the least pause before the next one.
+async fn round(
+    operations: &Rc<Operations>,
+    announced: &mut Announced,
+) -> Result<Duration, ErrorCode> {
     let (shard, controller) = (&operations.shard, &operations.controller);
     let reports = reports::collect(operations, reports::TIMEOUT).await;
     if !catch_up(controller).await {
@@ -66,6 +61,7 @@ async fn round(operations: &Rc<Operations>, announced: &mut Announced) -> Result
         (next, snapshot, round)
     };
     let (next, snapshot, round) = shard.background.run(planning).await;
+    let planning_time = shard.clock.now().since(now);
     *supervisor = next;
     if let Some(watcher) = operations.round_watcher.get() {
         watcher(&snapshot, &round);
@@ -84,7 +80,12 @@ async fn round(operations: &Rc<Operations>, announced: &mut Announced) -> Result
         .duties()
         .any(|(_, duty)| duty == Duty::Leaves);
     let is_moving = round.moves.running + round.moves.waiting > 0 || is_leaving;
-    Ok(!round.records.is_empty() || is_moving && round.moves.stuck_for < STUCK_AFTER)
+    let is_busy = !round.records.is_empty() || is_moving && round.moves.stuck_for < STUCK_AFTER;
+    Ok(match is_busy {
+        // Planning a very large cluster must not take a whole core.
+        true => 2 * planning_time,
+        false => IDLE_PAUSE,
+    })
 }
 
 /// Moves that have waited for this long are no reason to hurry.

@@ -282,3 +282,17 @@ fn the_count_of_a_large_balancing_is_complete_and_falls_with_each_move() {
         assert_eq!(left(&world) + world.count_on(4), all);
     }
 }
+
+#[test]
+fn small_idle_partitions_move_in_large_numbers_beside_the_others() {
+    let mut world = repairing("----", 10);
+    for _ in 0..300 {
+        world.add("empty", &[1, 2, 3], 0);
+    }
+    let busy = world.add("busy", &[1, 2, 3], 0);
+    world.partitions.insert(busy, (0, 1_000));
+    world.rules.move_rate = Some(GB);
+    world.set_duty(3, "drains");
+    let starts = [(); 4].map(|()| world.round().records.len());
+    assert_eq!(starts, [96 + 4, 96 + 4, 64 + 3, 0]);
+}

@@ -23,6 +23,7 @@ pub(crate) mod unclean;
 pub(crate) mod warnings;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -59,6 +60,8 @@ pub(crate) struct Controller {
     table_checks: TableChecks,
     changing: Mutex<()>,
     completions: completions::Completions,
+    /// The limits of replicas in the brokers' last reports.
+    pub(crate) reported_replicas_max: RefCell<BTreeMap<BrokerId, usize>>,
     /// When this broker began to serve, as the controller or not.
     started: Instant,
     /// Brokers that are about to be removed. They get no vote on the metadata.
@@ -104,6 +107,7 @@ impl Controller {
             table_checks,
             changing: Mutex::new(()),
             completions: completions::Completions::default(),
+            reported_replicas_max: RefCell::default(),
             leaving: RefCell::default(),
             advanced: Notify::new(),
             news,
@@ -159,6 +163,13 @@ impl Controller {
             .controller()
             .filter(|id| *id != own && peers.is_alive(*id));
         self.shard.is_controller().then_some(own).or(other)
+    }
+
+    /// The number of replicas that this broker can hold; `None` if `klamm.partitions.max` replaces
+    /// that limit.
+    pub(crate) fn replicas_max(&self) -> Option<usize> {
+        let is_derived = self.shard.config().topics.partitions_max.is_none();
+        is_derived.then_some(self.shard.partitions_affordable)
     }
 
     /// Whether the controller is reached, or a new one may be elected at any moment.
@@ -274,14 +285,25 @@ fn decided<T>(
         rules: TopicRules {
             num_partitions: topics.num_partitions,
             default_replication_factor: topics.default_replication_factor,
-            partitions_max: topics
-                .partitions_max
-                .unwrap_or(controller.shard.partitions_affordable),
+            partitions_max: topics.partitions_max.unwrap_or(usize::MAX),
             clamp_replication_factor: topics.clamp_replication_factor,
             deletion_enabled: topics.delete_enabled,
         },
+        replicas_max: &replicas_max(controller, image),
         ids: &mut controller.ids.borrow_mut(),
     })
+}
+
+/// The number of replicas that each broker can hold, unless the operator has set a limit. A broker
+/// that has not reported is assumed to be like this one.
+fn replicas_max(controller: &Controller, image: &MetadataImage) -> BTreeMap<BrokerId, usize> {
+    let Some(own) = controller.replicas_max() else {
+        return BTreeMap::new();
+    };
+    let reported = controller.reported_replicas_max.borrow();
+    let ids = image.brokers().map(|broker| broker.id);
+    ids.map(|id| (id, reported.get(&id).copied().unwrap_or(own)))
+        .collect()
 }
 
 async fn commit(

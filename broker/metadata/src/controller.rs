@@ -6,7 +6,7 @@
 //! and their texts are Kafka's (`ReplicationControlManager`, `ConfigurationControlManager`,
 //! `ClientQuotaControlManager`, `AclControlManager`, `ScramControlManager`, `DelegationTokenControlManager`, `ControllerApis`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_model::{BrokerId, ProducerId};
 
@@ -29,6 +29,7 @@ mod features;
 mod partitions;
 mod reassignments;
 mod replays;
+mod room;
 mod tables;
 mod topics;
 mod unclean;
@@ -69,6 +70,8 @@ pub struct Controller<'a> {
     pub table_checks: TableChecks,
     /// Limits and defaults for creating and deleting topics.
     pub rules: TopicRules,
+    /// The number of replicas that each broker can hold. One that is missing has no limit.
+    pub replicas_max: &'a BTreeMap<BrokerId, usize>,
     /// The source of ids for new topics.
     pub ids: &'a mut TopicIds,
 }
@@ -183,19 +186,13 @@ impl Controller<'_> {
         }
     }
 
-    /// The number of partitions that may still be created; zero if the limit is exceeded already.
-    fn room_for_partitions(&self) -> usize {
-        let there: usize = self
-            .image
-            .topics()
-            .map(|topic| topic.partitions.len())
-            .sum();
-        self.rules.partitions_max.saturating_sub(there)
-    }
-
     /// Places new partitions on the brokers that take new replicas.
     fn placement(&self) -> Placement {
-        let brokers = self.image.brokers();
+        self.placement_without(&[])
+    }
+
+    fn placement_without(&self, full: &[BrokerId]) -> Placement {
+        let brokers = self.image.brokers().filter(|one| !full.contains(&one.id));
         let brokers = brokers.filter(|broker| self.image.duty(broker.id).takes_replicas());
         let brokers = brokers.map(|broker| (broker.id, broker.rack.as_deref()));
         Placement::on(brokers, |id| self.alive.contains(&id))

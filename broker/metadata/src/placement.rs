@@ -64,6 +64,11 @@ impl Placement {
         self.alive
     }
 
+    /// The number of racks.
+    pub(crate) fn rack_count(&self) -> usize {
+        self.racks
+    }
+
     /// Whether partitions can have `factor` replicas, with a majority of them alive.
     pub(crate) fn fits(&self, factor: usize) -> bool {
         (1..=self.ring.len()).contains(&factor) && self.alive > factor / 2

@@ -62,6 +62,10 @@ pub enum Refusal {
         "The cluster is limited to {0} partition(s), and this would exceed the limit: delete topics, or raise klamm.partitions.max."
     )]
     PartitionsMax(usize),
+    #[error(
+        "Broker {broker} is limited to {max} replica(s), and this would exceed the limit: add brokers, delete topics, raise its limits for open files and mappings, or set klamm.partitions.max."
+    )]
+    ReplicasMax { broker: i32, max: usize },
     #[error("Excessively large number of additional partitions per request.")]
     TooManyAdditionalPartitions,
     #[error(
@@ -446,6 +450,7 @@ impl Refusal {
             Self::TooManyPartitions
             | Self::TooManyAdditionalPartitions
             | Self::PartitionsMax(_)
+            | Self::ReplicasMax { .. }
             | Self::TooManyAcls => 44,
             Self::NoDelegationToken => 62,
             Self::NotARenewer => 63,

@@ -143,7 +143,7 @@ fn describe(obstacle: &Obstacle) -> String {
             replication factor with `klamm reassign TOPIC --factor N`"
             .to_owned(),
         Obstacle::NoRoom => "no other broker has room for the replica: add a broker, or grow \
-            the disks"
+            the disks, or raise the limits for open files"
             .to_owned(),
         Obstacle::NotReady(brokers) => format!(
             "{} could take the replica, but {} not ready",

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! report   condition u8, total u64, free u64, deleted u64, moved u64, version: length u8, text,
-//!          count u32, count x replica, and if there are alarms: count u8, count x alarm
+//!          count u32, count x replica, count u8, count x alarm, replicas max u32 (0: none)
 //! replica  topic id 16 bytes, partition i32, size u64, in u64, out u64, end offset i64 (-1: none)
 //! alarm    problem u8, code: length u16, name, text: length u16, text
 //! ```
-//! Numbers are big-endian. Later versions may add bytes at the end.
+//! Numbers are big-endian. Earlier versions end after the replicas, and later ones may add bytes.
 
 use bytes::{Buf, BufMut, Bytes};
 use klamm_model::{Offset, PartitionIndex, TopicId};
@@ -31,6 +31,8 @@ pub struct Report {
     pub moved_bytes: u64,
     /// The open replicas.
     pub replicas: Vec<ReplicaReport>,
+    /// The number of replicas that the broker can hold, if there is a limit.
+    pub replicas_max: Option<usize>,
     /// What the broker knows to be wrong.
     pub alarms: Vec<Alarm>,
 }
@@ -121,9 +123,7 @@ impl Report {
             out.put_u64(replica.out_rate);
             out.put_i64(replica.end_offset.map_or(-1, Offset::get));
         }
-        if !self.alarms.is_empty() {
-            out.put_u8(u8::try_from(self.alarms.len()).unwrap_or(u8::MAX));
-        }
+        out.put_u8(u8::try_from(self.alarms.len()).unwrap_or(u8::MAX));
         for alarm in self.alarms.iter().take(u8::MAX.into()) {
             out.put_u8(alarm.is_problem.into());
             for text in [alarm.code.name(), &alarm.text] {
@@ -132,6 +132,7 @@ impl Report {
                 out.put_slice(text.as_bytes());
             }
         }
+        out.put_u32(u32::try_from(self.replicas_max.unwrap_or(0)).unwrap_or(0));
         out.into()
     }
 
@@ -148,7 +149,9 @@ impl Report {
         let replicas = (0..count).map(|_| replica(bytes)).collect::<Option<_>>()?;
         let count = bytes.try_get_u8().unwrap_or(0);
         let alarms = (0..count).map(|_| alarm(bytes)).collect::<Option<_>>()?;
+        let replicas_max = bytes.try_get_u32().ok().filter(|max| *max > 0);
         Some(Self {
+            replicas_max: replicas_max.map(|max| max as usize),
             alarms,
             condition,
             version,
@@ -216,12 +219,16 @@ mod tests {
             moved_bytes: 4,
             replicas: vec![replica(0, None), replica(1, Some(Offset::new(8)))],
             alarms: Vec::new(),
+            replicas_max: None,
         };
         let bytes = report.encode();
+        // As an earlier version sends it.
+        let bytes = bytes.slice(..bytes.len() - 5);
         for length in 0..bytes.len() {
             assert_eq!(Report::decode(&bytes[..length]), None, "{length}");
         }
         assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
+        report.replicas_max = Some(9);
         report.alarms.push(Alarm {
             code: Code::Clock,
             is_problem: true,

@@ -43,6 +43,7 @@ struct Machine {
     /// Files that are not replicas.
     other_bytes: u64,
     moved_bytes: u64,
+    replicas_max: Option<usize>,
     started: Instant,
     alarms: Vec<Alarm>,
 }
@@ -110,6 +111,7 @@ impl World {
             total_bytes: 1_000 * GB,
             other_bytes: 0,
             moved_bytes: 0,
+            replicas_max: None,
             started: Instant::START,
             alarms: Vec::new(),
         };
@@ -213,6 +215,7 @@ impl World {
             free_bytes: machine.total_bytes.saturating_sub(used),
             deleted_bytes: 0,
             moved_bytes: machine.moved_bytes,
+            replicas_max: machine.replicas_max,
             alarms: machine.alarms.clone(),
             replicas,
         })

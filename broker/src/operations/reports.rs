@@ -46,7 +46,12 @@ pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> R
     }
     let own = (shard.node_id, own(operations).await);
     let others = asking.join_all().await.into_iter().flatten();
-    others.chain([own]).collect()
+    let reports: Reports = others.chain([own]).collect();
+    let limits = reports.iter();
+    let limits = limits.filter_map(|(id, report)| Some((*id, report.replicas_max?)));
+    let known = &operations.controller.reported_replicas_max;
+    known.borrow_mut().extend(limits);
+    reports
 }
 
 /// The report of this broker.
@@ -79,6 +84,7 @@ pub(crate) async fn own(operations: &Operations) -> Report {
         deleted_bytes: shard.disks.deleted_bytes(now),
         moved_bytes: shard.counters().moved_bytes.load(Ordering::Relaxed),
         replicas,
+        replicas_max: operations.controller.replicas_max(),
         alarms: alarms::all(operations),
     }
 }

@@ -2,6 +2,7 @@
 
 use klamm_model::{BrokerId, PartitionIndex};
 
+use super::room::Room;
 use super::topics::duplicates;
 use super::{Controller, Decision, PARTITIONS_PER_REQUEST_MAX};
 use crate::image::{MetadataImage, PartitionImage, TopicImage};
@@ -26,10 +27,10 @@ pub enum Election {
     HandOver(BrokerId),
 }
 
-/// Numbers of partitions that a request may still add.
-struct Room {
+/// The partitions that a request may still add.
+struct Allowance {
     of_request: usize,
-    in_all: usize,
+    room: Room,
 }
 
 /// The outcome for each topic of the request.
@@ -46,9 +47,9 @@ impl Controller<'_> {
         let mut records = Vec::new();
         let mut reply = CreatePartitionsReply::new();
         let mut answered = std::collections::BTreeSet::new();
-        let mut room = Room {
+        let mut left = Allowance {
             of_request: PARTITIONS_PER_REQUEST_MAX,
-            in_all: self.room_for_partitions(),
+            room: self.room(),
         };
         for topic in topics {
             if !answered.insert(topic.topic.as_str()) {
@@ -57,7 +58,7 @@ impl Controller<'_> {
             let outcome = if twice.contains(topic.topic.as_str()) {
                 Err(Refusal::DuplicateTopicName)
             } else {
-                self.add_partitions(topic, &mut room, &mut records)
+                self.add_partitions(topic, &mut left, &mut records)
             };
             reply.push((topic.topic.clone(), outcome));
         }
@@ -70,7 +71,7 @@ impl Controller<'_> {
     fn add_partitions(
         &self,
         request: &NewPartitions,
-        room: &mut Room,
+        left: &mut Allowance,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<(), Refusal> {
         let topic = self
@@ -93,15 +94,13 @@ impl Controller<'_> {
         if topic.name.is_internal() {
             return Err(Refusal::FixedPartitionCount(request.topic.clone()));
         }
-        room.of_request = room
+        left.of_request = left
             .of_request
             .checked_sub(added)
             .ok_or(Refusal::TooManyAdditionalPartitions)?;
-        let replicas = self.replicas_of_added(request, topic, added)?;
-        room.in_all = room
-            .in_all
-            .checked_sub(added)
-            .ok_or(Refusal::PartitionsMax(self.rules.partitions_max))?;
+        let replicas = self.replicas_of_added(request, topic, added, &left.room)?;
+        left.room.check(&replicas)?;
+        left.room.take(&replicas);
         for (index, replicas) in (current..).zip(replicas) {
             let index = i32::try_from(index).expect("below the count, which is an i32");
             let (index, image) = (PartitionIndex(index), PartitionImage::of_brokers(replicas));
@@ -115,6 +114,7 @@ impl Controller<'_> {
         request: &NewPartitions,
         topic: &TopicImage,
         added: usize,
+        room: &Room,
     ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         let factor = topic.replication_factor();
         match &request.assignments {
@@ -136,9 +136,11 @@ impl Controller<'_> {
                     return Err(self.too_few_brokers(asked, &placement));
                 }
                 let first = topic.partitions[0].preferred_leader();
-                let turn = first.and_then(|broker| placement.turn_of(broker));
                 let there = topic.partitions.len();
-                Ok(placement.place(turn.unwrap_or(0), there, added, factor))
+                Ok(self.place_within(room, factor, |on| {
+                    let turn = first.and_then(|broker| on.turn_of(broker));
+                    on.place(turn.unwrap_or(0), there, added, factor)
+                }))
             }
         }
     }

@@ -69,6 +69,7 @@ pub(super) struct World {
     pub(super) image: MetadataImage,
     pub(super) alive: BTreeSet<BrokerId>,
     pub(super) rules: TopicRules,
+    pub(super) replicas_max: std::collections::BTreeMap<BrokerId, usize>,
     fixed: Configs,
     ids: TopicIds,
 }
@@ -85,6 +86,7 @@ impl World {
                 clamp_replication_factor: false,
                 deletion_enabled: true,
             },
+            replicas_max: Default::default(),
             fixed: configs(&[
                 ("node.id", "1"),
                 ("log.retention.hours", "100"),
@@ -173,6 +175,7 @@ impl World {
                 },
             },
             rules: self.rules,
+            replicas_max: &self.replicas_max,
             ids: &mut self.ids,
         };
         let decision = decide(&mut controller);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_model::{BrokerId, PartitionIndex, TopicId, TopicName};
 
+use super::room::Room;
 use super::{Controller, Decision, PARTITIONS_PER_REQUEST_MAX};
 use crate::describe::{ConfigEntry, topic_entries};
 use crate::image::{ConfigResource, PartitionImage, ResourceKind, TRANSACTIONS_LEVEL};
@@ -121,7 +122,7 @@ impl Controller<'_> {
         for topic in topics {
             *times.entry(&topic.name).or_default() += 1;
         }
-        let mut room = self.room_for_partitions();
+        let mut room = self.room();
         let too_many = self.partitions_of(topics) > PARTITIONS_PER_REQUEST_MAX;
         for topic in topics {
             let outcome = match times.remove(topic.name.as_str()) {
@@ -146,7 +147,7 @@ impl Controller<'_> {
     /// Restores deleted topics with their original ids.
     pub fn restore_topics(&mut self, topics: &[(TopicId, NewTopic)]) -> Decision<CreateReply> {
         let (mut records, mut reply) = (Vec::new(), CreateReply::new());
-        let mut room = self.room_for_partitions();
+        let mut room = self.room();
         for (turn, (id, topic)) in topics.iter().enumerate() {
             let place = (Some(*id), turn);
             let outcome = self.create_topic(topic, place, &mut room, &mut records);
@@ -249,7 +250,7 @@ impl Controller<'_> {
         &mut self,
         topic: &NewTopic,
         (id, turn): (Option<TopicId>, usize),
-        room: &mut usize,
+        room: &mut Room,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<CreatedTopic, Refusal> {
         let name = self.check_name(&topic.name)?;
@@ -263,18 +264,17 @@ impl Controller<'_> {
             let nothing = Configs::new();
             self.check_table(&topic.name, (&configs, &nothing), records)?;
         }
-        let partitions = self.assign(topic, turn)?;
+        let partitions = self.assign(topic, turn, room)?;
         match name.as_str() {
             TRANSACTIONS_TOPIC => self
                 .image
                 .require_level(TRANSACTIONS_LEVEL, "A transaction")?,
             _ => self.check_level_for(&config)?,
         }
-        *room = match room.checked_sub(partitions.len()) {
-            Some(left) => left,
-            None if topic.is_needed => 0,
-            None => return Err(Refusal::PartitionsMax(self.rules.partitions_max)),
-        };
+        if !topic.is_needed {
+            room.check(&partitions)?;
+        }
+        room.take(&partitions);
         let id = id.unwrap_or_else(|| self.unused_id());
         records.push(MetadataRecord::Topic { name, id });
         for (key, value) in &configs {
@@ -317,7 +317,12 @@ impl Controller<'_> {
         }
     }
 
-    fn assign(&self, topic: &NewTopic, turn: usize) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    fn assign(
+        &self,
+        topic: &NewTopic,
+        turn: usize,
+        room: &Room,
+    ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         if !topic.assignments.is_empty() {
             return self.assigned_by_hand(topic);
         }
@@ -331,7 +336,7 @@ impl Controller<'_> {
         // Check the replication factor first, as Kafka does.
         let factor = factor?;
         let count = count.ok_or(Refusal::PartitionCount)?;
-        Ok(placement.place(turn, 0, count, factor))
+        Ok(self.place_within(room, factor, |on| on.place(turn, 0, count, factor)))
     }
 
     fn replication_factor(&self, asked: i16, placement: &Placement) -> Result<usize, Refusal> {

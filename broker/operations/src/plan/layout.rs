@@ -20,6 +20,8 @@ pub(super) struct Layout<'a> {
     pub(super) racks: BTreeSet<Option<&'a str>>,
     held: &'a BTreeSet<TopicId>,
     disks: BTreeMap<BrokerId, Disk>,
+    /// The number of replicas that brokers with a limit can still take.
+    seats: BTreeMap<BrokerId, usize>,
     /// The partitions that the plan changes.
     goals: BTreeMap<usize, Goal>,
 }
@@ -50,6 +52,10 @@ impl<'a> Layout<'a> {
     pub(super) fn of(cluster: &'a Cluster<'a>, held: &'a BTreeSet<TopicId>) -> Self {
         let disks = cluster.brokers.values();
         let disks = disks.filter_map(|broker| Some((broker.id, Disk::without_replicas(broker)?)));
+        let seats = cluster.brokers.values().filter_map(|broker| {
+            let (max, held) = (broker.report()?.replicas_max?, cluster.held_by(broker.id));
+            Some((broker.id, max.saturating_sub(held.count())))
+        });
         let mut layout = Self {
             cluster,
             targets: cluster.partitions.iter().map(Partition::target).collect(),
@@ -57,6 +63,7 @@ impl<'a> Layout<'a> {
             racks: cluster.racks_of(cluster.ids(Broker::has_share)),
             held,
             disks: disks.collect(),
+            seats: seats.collect(),
             goals: BTreeMap::new(),
         };
         for (partition, target) in cluster.partitions.iter().zip(&layout.targets) {
@@ -144,7 +151,9 @@ impl<'a> Layout<'a> {
             Goal::Racks | Goal::Disk | Goal::Balance | Goal::Leaders => limit - MARGIN_PERCENT,
         };
         let fits = |disk: &Disk| disk.peak_bytes + partition.size_bytes <= disk.share(percent);
-        partition.is_on(broker) || self.disks.get(&broker).is_none_or(fits)
+        // The limit of replicas leaves half of the files to connections, which a repair may use.
+        let has_seat = goal == Goal::Repair || self.seats.get(&broker) != Some(&0);
+        partition.is_on(broker) || has_seat && self.disks.get(&broker).is_none_or(fits)
     }
 
     /// The bytes that have to leave a broker whose disks are above the limit.
@@ -185,6 +194,9 @@ impl<'a> Layout<'a> {
     pub(super) fn add(&mut self, at: usize, broker: BrokerId) {
         let partition = self.partition(at);
         self.shares.add(broker, amounts(partition));
+        if let Some(seats) = self.seats.get_mut(&broker) {
+            *seats = seats.saturating_sub(usize::from(!partition.is_on(broker)));
+        }
         if let Some(disk) = self.disks.get_mut(&broker) {
             disk.final_bytes += partition.size_bytes;
             if !partition.is_on(broker) {

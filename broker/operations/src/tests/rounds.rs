@@ -296,3 +296,15 @@ fn small_idle_partitions_move_in_large_numbers_beside_the_others() {
     let starts = [(); 4].map(|()| world.round().records.len());
     assert_eq!(starts, [96 + 4, 96 + 4, 64 + 3, 0]);
 }
+
+#[test]
+fn only_a_repair_exceeds_a_brokers_limit_of_replicas() {
+    let mut world = repairing("----", 5);
+    world.machine(4).replicas_max = Some(3);
+    world.set_duty(3, "drains");
+    world.settle();
+    assert_eq!((world.count_on(4), world.round().moves.waiting), (3, 2));
+    world.stop(3);
+    world.settle();
+    assert_eq!(world.count_on(4), 5);
+}

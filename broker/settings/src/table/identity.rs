@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("klamm.partitions.max", "-1")
         .valid(Valid::AtLeast(-1))
         .at_once()
-        .says("Maximum number of partitions. More are refused with `POLICY_VIOLATION`; existing ones stay, and `__consumer_offsets` is always created. -1 derives the limit from half of the open files (five for each partition) and `vm.max_map_count` (two for each), at most 20,000. (Kafka has no limit.)"),
+        .says("Maximum number of partitions in the cluster. More are refused with `POLICY_VIOLATION`; existing ones stay, and `__consumer_offsets` is always created. -1 limits the replicas on each broker instead, by half of its open files (five for each replica) and `vm.max_map_count` (two for each), at most 20,000. (Kafka has no limit.)"),
     int("max.request.partition.size.limit", "2000")
         .valid(Valid::AtLeast(1))
         .says("Maximum number of partitions in one DescribeTopicPartitions response."),

@@ -602,6 +602,38 @@ fn the_limit_of_partitions_prevents_new_ones_but_keeps_existing_ones() {
 }
 
 #[test]
+fn each_broker_has_its_own_limit_of_replicas() {
+    let mut world = World::of_brokers(4);
+    let limits = [(1, 2), (2, 10), (3, 10), (4, 10)];
+    world.replicas_max = limits.map(|(id, max)| (BrokerId(id), max)).into();
+    let held = |world: &World| {
+        let all = || world.image.topics().flat_map(|topic| &topic.partitions);
+        [1, 2, 3, 4].map(|id| all().filter_map(|one| one.replica_on(BrokerId(id))).count())
+    };
+    assert_eq!(told(world.create(topic("a", 8, 1))).0, 0);
+    assert_eq!(told(world.create(topic("b", 9, 2))).0, 0);
+    assert_eq!(held(&world), [2, 8, 8, 8], "the full broker is left out");
+    let (code, text) = told(world.create(topic("c", 1, 4)));
+    assert_eq!(code, 44);
+    assert!(
+        text.starts_with("Broker 1 is limited to 2 replica(s)"),
+        "{text}"
+    );
+    let mut grow = |count| {
+        let (topic, assignments) = ("a".to_owned(), None);
+        let new = NewPartitions {
+            topic,
+            count,
+            assignments,
+        };
+        let mut reply = world.with(|c| c.create_partitions(&[new], false));
+        told(reply.remove(0).1).0
+    };
+    assert_eq!([grow(15), grow(14)], [44, 0]);
+    assert_eq!(held(&world), [2, 10, 10, 10]);
+}
+
+#[test]
 fn a_restored_topic_may_contradict_the_defaults_of_its_new_cluster() {
     let mut world = World::new();
     let mut longer = with_config("t", "local.retention.ms", Some("999999999999"));

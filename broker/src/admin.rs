@@ -14,6 +14,7 @@ mod acls;
 mod archive;
 mod cluster;
 mod entrance;
+mod forwarding;
 mod latency;
 mod openapi;
 mod replays;

@@ -78,6 +78,8 @@ pub(crate) enum ReplayError {
     Request(String),
     #[error(transparent)]
     Refused(#[from] Refusal),
+    #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
+    NoController,
     #[error("{}", .0.message())]
     Metadata(ErrorCode),
 }
@@ -222,7 +224,7 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
     );
     // Retry until the result is saved. If another broker becomes the controller, this task is
     // ended.
-    while let Err(ReplayError::Metadata(_)) = change(&replays, |decider| {
+    while let Err(ReplayError::NoController | ReplayError::Metadata(_)) = change(&replays, |decider| {
         decider.move_replay(&name, state, reason.clone())
     })
     .await
@@ -315,7 +317,11 @@ async fn change(
     let changed = controller::change(&replays.controller, |decider| {
         Decision::of_either(decide(decider))
     });
-    Ok(changed.await.map_err(ReplayError::Metadata)??)
+    match changed.await {
+        Ok(decided) => Ok(decided?),
+        Err(ErrorCode::NotController) => Err(ReplayError::NoController),
+        Err(code) => Err(ReplayError::Metadata(code)),
+    }
 }
 
 fn name_of(state: ReplayState) -> &'static str {

@@ -35,7 +35,7 @@ enum State {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotBegun {
     /// Only the controller runs this job, and this broker is not the controller.
-    #[error("this broker is not the controller: ask another one")]
+    #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
     NotController,
     /// The topic does not exist. An empty result would look like success.
     #[error("there is no topic {0}")]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use klamm_data_plane::net::session::Session;
+use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_gateway::http::Peer;
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::{Operation, Resource};
@@ -153,6 +154,15 @@ impl Client {
                 permission,
                 request: self.request,
             }),
+        }
+    }
+
+    /// The client, as another broker gets to know it.
+    pub(super) fn forwarded(&self) -> ForwardedClient {
+        ForwardedClient {
+            principal: self.principal.clone(),
+            by_token: false,
+            address: self.address,
         }
     }
 

@@ -4,7 +4,6 @@ use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use klamm_metadata::acl::Operation;
 use klamm_metadata::{Refusal, ReplayState};
-use klamm_protocol::ErrorCode;
 use serde_json::Value;
 
 use super::Subject;
@@ -102,7 +101,7 @@ fn answer(outcome: Option<Result<Value, ReplayError>>) -> Answer {
         ReplayError::Request(_) => StatusCode::BAD_REQUEST,
         ReplayError::Refused(Refusal::NoReplay) => StatusCode::NOT_FOUND,
         ReplayError::Refused(_) => StatusCode::CONFLICT,
-        ReplayError::Metadata(ErrorCode::NotController) => StatusCode::MISDIRECTED_REQUEST,
+        ReplayError::NoController => StatusCode::MISDIRECTED_REQUEST,
         ReplayError::Metadata(_) => StatusCode::SERVICE_UNAVAILABLE,
     };
     text(status, format!("{error}\n"))

@@ -14,7 +14,7 @@ use klamm_gateway::http::{NEEDS_HTTPS, Peer, WebGuard};
 
 use super::entrance::{Client, Entrance};
 use super::route::{NoRoute, Route};
-use super::{Subject, acls, archive, cluster, latency, openapi, replays};
+use super::{Subject, acls, archive, cluster, forwarding, latency, openapi, replays};
 use crate::metrics::exposition::{self, Sources};
 use crate::metrics::history::History;
 use crate::metrics::survey::{self, Survey};
@@ -33,7 +33,7 @@ GET /archive/verification\n\
 \x20                   result of the verification\n\
 POST /archive/verification?topic=NAME\n\
 \x20                   verifies a topic's archive, for the partitions that this broker leads\n\
-GET /replays        all replays, with the progress of those that run on this broker\n\
+GET /replays        all replays, with their progress\n\
 POST /replays       creates a replay, which copies records again; the body is a JSON object with the options of\n\
 \x20                   `klamm replay create`, with `_` instead of `-`\n\
 POST /replays/NAME/pause, resume or cancel\n\
@@ -100,6 +100,10 @@ impl Routes {
         let authorization = head.headers.get(AUTHORIZATION);
         match self.entrance.admit(peer, route, authorization).await {
             Ok(client) => {
+                let subject = &self.subject;
+                if let Some(controller) = forwarding::target(subject, route, &body).await {
+                    return forwarding::forward(subject, controller, &client, &head, body).await;
+                }
                 let query = head.uri.query().unwrap_or_default();
                 self.serve(client, route, query, body).await
             }

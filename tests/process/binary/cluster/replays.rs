@@ -30,14 +30,19 @@ fn another_controller_continues_a_replay_without_duplicates() {
     let request =
         json!({"topic": "orders", "to": "again", "name": "x", "create_target": true, "rate": 200});
     let begun = eventually("the controller begins", || {
-        let ports = (0..3).map(|at| cluster.admin_port(at));
-        let answers = ports.filter_map(|port| ask(port, "POST", "/replays", &request.to_string()));
-        let statuses: Vec<_> = answers.map(|answer| answer.status).collect();
-        assert!(statuses.iter().all(|status| [200, 421].contains(status)));
-        statuses.iter().position(|status| *status == 200)
+        let status = ask(cluster.admin_port(0), "GET", "/cluster", "")?;
+        let status: Value = serde_json::from_str(&status.body).expect("JSON");
+        let at = cluster.slot_of_broker(status["controller"].as_i64()? as i32);
+        let other = cluster.admin_port((at + 1) % 3);
+        let answer = ask(other, "POST", "/replays", &request.to_string())?;
+        (answer.status == 200).then_some(at)
     });
+    for at in 0..3 {
+        let job = ask(cluster.admin_port(at), "POST", "/recovery?deleted=true", "");
+        assert_eq!(job.expect("it answers").status, 200);
+    }
     eventually("some records are copied", || {
-        let copied = known(&cluster, begun)["progress"]["copied"].as_u64();
+        let copied = known(&cluster, (begun + 1) % 3)["progress"]["copied"].as_u64();
         (copied? > 100).then_some(())
     });
     cluster.kill(begun);

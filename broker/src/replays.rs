@@ -9,6 +9,7 @@
 //! gone or has sent no heartbeat for some seconds; a new controller waits longer than that.
 
 mod process;
+mod topics;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use self::process::{Ended, Launch, Process};
+pub(crate) use self::topics::ReplayTopics;
 use crate::controller::{self, Controller};
 
 /// Returns the command line arguments that run a replay, or why the request is invalid. Receives
@@ -242,32 +244,10 @@ pub(crate) fn list(replays: &Replays) -> Value {
         .collect()
 }
 
-/// The topics of a replay.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ReplayTopics {
-    pub(crate) source: String,
-    /// `None` if the copies go to another cluster.
-    pub(crate) target: Option<String>,
-    /// Whether to create the target if it does not exist.
-    pub(crate) creates_target: bool,
-}
-
 /// The topics of a request, exactly as the process will use them.
 pub(crate) fn topics_of(replays: &Replays, request: &str) -> Result<ReplayTopics, ReplayError> {
     let arguments = arguments(replays, request).map_err(ReplayError::Request)?;
     Ok(ReplayTopics::of(&arguments))
-}
-
-impl ReplayTopics {
-    fn of(arguments: &[String]) -> Self {
-        let value = |option| arguments.iter().find_map(|one| one.strip_prefix(option));
-        let is_elsewhere = value("--target-bootstrap=").is_some();
-        Self {
-            source: arguments.last().cloned().unwrap_or_default(),
-            target: value("--to=").filter(|_| !is_elsewhere).map(str::to_owned),
-            creates_target: value("--create-target").is_some(),
-        }
-    }
 }
 
 /// Creates a replay of a user, or returns the existing one if the same request was made before.
@@ -276,10 +256,16 @@ pub(crate) async fn create(
     request: &str,
     user: &Principal,
 ) -> Result<Value, ReplayError> {
-    arguments(replays, request).map_err(ReplayError::Request)?;
+    let topics = topics_of(replays, request)?;
     let request: Value = serde_json::from_str(request).expect("its arguments were parsed");
     let name = request["name"].as_str().unwrap_or_default().to_owned();
     let request = request.to_string();
+    // Only the controller knows for sure that a topic is missing.
+    let image = replays.shard.image();
+    if replays.shard.is_controller() && image.replay(&name).is_none() {
+        let width = |topic: &str| Some(image.topic(topic)?.partitions.len());
+        topics.check(width).map_err(ReplayError::Request)?;
+    }
     let created = change(replays, |decider| {
         decider.create_replay(&name, &request, user)
     });
@@ -345,32 +331,4 @@ fn describe(replays: &Replays, name: &str, replay: &ReplayImage) -> Value {
         "request": request,
         "progress": progress,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_topics_are_those_of_the_process() {
-        let check = |words: &str, expected: (&str, Option<&str>, bool)| {
-            let words: Vec<_> = words.split(' ').map(str::to_owned).collect();
-            let topics = ReplayTopics::of(&words);
-            let found = (
-                &*topics.source,
-                topics.target.as_deref(),
-                topics.creates_target,
-            );
-            assert_eq!(found, expected);
-        };
-        check("replay run --to=b --name=x -- a", ("a", Some("b"), false));
-        check(
-            "replay run --to=b --create-target -- a",
-            ("a", Some("b"), true),
-        );
-        check(
-            "replay run --to=b --target-bootstrap=c:1 -- a",
-            ("a", None, false),
-        );
-    }
 }

@@ -32,6 +32,7 @@ pub(super) struct Export {
 
 impl Export {
     pub(super) fn run(self) -> Result<(), CliError> {
+        self.selection.check()?;
         let cluster = Cluster::connect(&self.connection)?;
         let partitions = self.selection.partitions(&cluster, &self.topic)?;
         let spans = self.selection.spans(&cluster, &self.topic, &partitions)?;

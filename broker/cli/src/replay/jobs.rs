@@ -98,7 +98,13 @@ impl Status {
             name.is_none_or(|name| replay["name"] == name)
         };
         let rows: Vec<_> = known.filter(is_wanted).map(row).collect();
-        Printer::new(self.admin.options.output).rows(COLUMNS, &rows, "there is no such replay")
+        if let Some(name) = self.name.as_ref().filter(|_| rows.is_empty()) {
+            return Err(CliError::Refused {
+                what: format!("replay {name}"),
+                why: "there is no such replay".to_owned(),
+            });
+        }
+        Printer::new(self.admin.options.output).rows(COLUMNS, &rows, "there are no replays")
     }
 
     /// The replays by name. The broker that runs a replay reports its progress, so its answer takes

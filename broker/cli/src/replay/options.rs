@@ -41,6 +41,7 @@ impl Options {
     /// # Errors
     /// The options contradict each other.
     pub(super) fn check(&self) -> Result<(), CliError> {
+        self.selection.check()?;
         let is_same = self.to == self.topic && self.target_bootstrap.is_none();
         match is_same && !self.allow_same_topic {
             true => Err(CliError::Usage(

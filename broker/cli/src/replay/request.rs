@@ -194,6 +194,14 @@ mod tests {
             r#"{"topic": "a", "to": "a", "name": "x"}"#,
             "--allow-same-topic",
         );
+        check(
+            r#"{"topic": "a", "to": "b", "name": "x", "from": "2026-12-19", "until": "2026-12-18"}"#,
+            "is before --from",
+        );
+        check(
+            r#"{"topic": "a", "to": "b", "name": "x", "from_offset": "0:5", "until_offset": "0:4"}"#,
+            "in partition 0",
+        );
         check(r#"{"topic": "a", "to": "b", "name": "x/y"}"#, "letters");
         check(
             r#"{"topic": "a", "to": "b", "name": "x", "key": "("}"#,

@@ -90,6 +90,27 @@ impl FromStr for HeaderFilter {
 }
 
 impl Selection {
+    /// # Errors
+    /// A range ends before it begins.
+    pub(super) fn check(&self) -> Result<(), CliError> {
+        if let Some((from, until)) = self.from.zip(self.until)
+            && until < from
+        {
+            let (from, until) = (time::format(from), time::format(until));
+            let text = format!("--until {until} is before --from {from}");
+            return Err(CliError::Usage(text));
+        }
+        for At { partition, offset } in &self.from_offset {
+            let is_before = |end: &At| end.partition == *partition && end.offset < *offset;
+            if self.until_offset.iter().any(is_before) {
+                return Err(CliError::Usage(format!(
+                    "--until-offset is before --from-offset in partition {partition}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// The selected partitions.
     pub(super) fn partitions(&self, cluster: &Cluster, topic: &str) -> Result<Vec<i32>, CliError> {
         let existing = Cluster::partitions(cluster.topic(topic)?);

@@ -161,19 +161,27 @@ fn brokers_copy_a_window_exactly_once_although_they_are_killed() {
 fn an_impossible_replay_is_refused_with_a_reason() {
     let world = World::start();
     world.out(&["topic", "create", "orders"]);
-    let words = [
-        "replay", "create", "orders", "--to", "nowhere", "--name", "x",
-    ];
-    world.out(&words);
-    let followed = world.run(&["replay", "status", "x", "--follow"]);
-    followed.refused(1, &["there is no such topic"]);
-    assert_eq!(known(&world)["state"], "failed");
+    let check = |words: &str, code, reason| {
+        let words = format!("replay {words}");
+        let words: Vec<_> = words.split(' ').collect();
+        world.run(&words).refused(code, &[reason]);
+    };
+    check("create orders --to nowhere --name x", 1, "no topic nowhere");
+    check("create ordres --to orders --name x", 1, "no topic ordres");
+    let reversed = "--from 2026-12-19 --until 2026-12-18";
+    let copy = format!("orders --to b --create-target --name x {reversed}");
+    check(&format!("create {copy}"), 1, "is before --from");
+    check(&format!("run {copy}"), 2, "is before --from");
+    check(&format!("export orders {reversed}"), 2, "is before --from");
+    check("status x", 1, "there is no such replay");
 }
 
 #[test]
 fn a_failed_replay_can_be_resumed_at_once() {
     let world = World::start();
     world.out(&["topic", "create", "orders"]);
+    let stamping = "message.timestamp.type=LogAppendTime";
+    world.out(&["topic", "create", "late", "-c", stamping]);
     world.out(&["replay", "create", "orders", "--to", "late", "--name", "x"]);
     let port = port_of(&world.broker.process);
     let wait_for = |state: &str| {
@@ -184,7 +192,9 @@ fn a_failed_replay_can_be_resumed_at_once() {
         });
     };
     wait_for("failed");
-    world.broker.client().create_topic("late", &[]);
+    let followed = world.run(&["replay", "status", "x", "--follow"]);
+    followed.refused(1, &["it replaces the timestamps"]);
+    world.out(&["config", "unset", "topic", "late", "message.timestamp.type"]);
     let resumed = ask(port, "POST", "/replays/x/resume", "").expect("it answers");
     assert_eq!(resumed.status, 200);
     wait_for("done");

@@ -9,6 +9,7 @@
 //! gone or has sent no heartbeat for some seconds; a new controller waits longer than that.
 
 mod process;
+mod result;
 mod topics;
 
 use std::cell::{Cell, RefCell};
@@ -198,7 +199,7 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
             (refusals, furthest) = (0, process.position());
         }
         match ended {
-            Ended::Done => break (ReplayState::Done, String::new()),
+            Ended::Done => break (ReplayState::Done, result::write(&process.reported.borrow())),
             Ended::Refused(reason) if refusals == REFUSALS_MAX => {
                 break (ReplayState::Failed, reason);
             }
@@ -226,10 +227,11 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
     );
     // Retry until the result is saved. If another broker becomes the controller, this task is
     // ended.
-    while let Err(ReplayError::NoController | ReplayError::Metadata(_)) = change(&replays, |decider| {
-        decider.move_replay(&name, state, reason.clone())
-    })
-    .await
+    while let Err(ReplayError::NoController | ReplayError::Metadata(_)) =
+        change(&replays, |decider| {
+            decider.move_replay(&name, state, reason.clone())
+        })
+        .await
     {
         tokio::time::sleep(RETRY_AFTER).await;
     }
@@ -322,12 +324,16 @@ fn name_of(state: ReplayState) -> &'static str {
 fn describe(replays: &Replays, name: &str, replay: &ReplayImage) -> Value {
     let running = replays.running.borrow();
     let progress = running.get(name).map(|run| run.progress.borrow().clone());
+    let (progress, reason) = match result::read(&replay.reason) {
+        Some((last, trouble)) if replay.state == ReplayState::Done => (Some(last), trouble),
+        _ => (progress, replay.reason.as_str()),
+    };
     let request: Value = serde_json::from_str(&replay.request).unwrap_or_default();
     json!({
         "name": name,
         "user": replay.user.to_string(),
         "state": name_of(replay.state),
-        "reason": Some(&replay.reason).filter(|reason| !reason.is_empty()),
+        "reason": Some(reason).filter(|reason| !reason.is_empty()),
         "request": request,
         "progress": progress,
     })

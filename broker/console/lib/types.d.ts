@@ -263,7 +263,7 @@ export interface Replay {
   state: string;
   reason: string | null;
   request: { topic: string; to: string; from?: string | number; until?: string | number };
-  progress: { position?: number; end?: number; copied: number } | null;
+  progress: { position?: number; end?: number; copied: number; is_lower_bound?: boolean } | null;
 }
 
 export interface ArchiveTask {

@@ -104,7 +104,8 @@ function bound(given, otherwise) {
 /** @param {Replay} replay */
 function stateOf({ name, state, reason, progress }) {
   const share = progress?.end ? (progress.position ?? 0) / progress.end : null;
-  const detail = reason ?? (progress && `${plural(progress.copied, 'record')} copied`);
+  const copied = progress && `${progress.is_lower_bound ? 'at least ' : ''}${plural(progress.copied, 'record')} copied`;
+  const detail = [copied, reason].filter(Boolean).join('; ');
   return html`
     ${badge(state, TONES[state])}
     ${share !== null && html` <progress aria-label="Progress of ${name}" value=${share} /> ${count(100 * share)} %`}

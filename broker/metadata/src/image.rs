@@ -99,7 +99,7 @@ pub struct ReplayImage {
     pub user: Principal,
     /// The state of the replay.
     pub state: ReplayState,
-    /// The reason of a failure; empty otherwise.
+    /// The reason of a failure, or the result of a replay that is done; empty otherwise.
     pub reason: String,
 }
 

@@ -48,7 +48,7 @@ impl Export {
             spans: &spans,
             skips_copies: false,
         };
-        let progress = Progress::new(&spans, &spans, false);
+        let progress = Progress::new(&spans, &spans, None);
         reading.each(progress, &interrupt, |_, message| {
             printer.raw(&record::json_line(message))
         })?;

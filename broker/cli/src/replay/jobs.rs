@@ -54,6 +54,7 @@ const COLUMNS: &[Column] = &[
     ("TO", "to"),
     ("STATE", "state"),
     ("LOOKED AT", "done"),
+    ("COPIED", "records"),
     ("TROUBLE", "reason"),
 ];
 
@@ -158,7 +159,11 @@ impl Status {
                 Some("done") => {
                     bar.finish_and_clear();
                     let printer = &mut Printer::new(self.admin.options.output);
-                    return printer.say(&replay, &format!("{name} is done"));
+                    let copied = progress::records(progress).map(|all| format!(": {all} copied"));
+                    let trouble = replay["reason"].as_str().map(|text| format!("; {text}"));
+                    let (copied, trouble) =
+                        (copied.unwrap_or_default(), trouble.unwrap_or_default());
+                    return printer.say(&replay, &format!("{name} is done{copied}{trouble}"));
                 }
                 Some("failed") => {
                     return Err(refused(replay["reason"].as_str().unwrap_or("it failed")));
@@ -180,6 +185,7 @@ fn row(mut replay: Value) -> Value {
     }
     let progress = &replay["progress"];
     let counts = (progress["position"].as_u64(), progress["end"].as_u64());
+    replay["records"] = json!(progress::records(progress));
     replay["done"] = match counts {
         (Some(position), Some(end)) => json!(format!("{}%", 100 * position / end.max(1))),
         _ => Value::Null,

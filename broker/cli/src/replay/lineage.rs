@@ -6,6 +6,8 @@ use rdkafka::message::{Header, Headers as _, Message, OwnedHeaders};
 const REPLAY: &str = "klamm.replay";
 /// The header that contains topic, partition and offset of the original record.
 const SOURCE: &str = "klamm.source";
+/// The header that counts the replay's copies in the partition, up to this one.
+const COUNT: &str = "klamm.count";
 
 /// The replay that made a copy, and the original record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +16,8 @@ pub(super) struct Lineage {
     pub(super) topic: String,
     pub(super) partition: i32,
     pub(super) offset: i64,
+    /// `None` if a version without this header has made the copy, or one before it.
+    pub(super) count: Option<u64>,
 }
 
 impl Lineage {
@@ -29,7 +33,15 @@ impl Lineage {
         let mut source = last(SOURCE)?.rsplitn(3, ':');
         let offset = source.next()?.parse().ok()?;
         let partition = source.next()?.parse().ok()?;
+        // Other clients may add headers, and a copy of a copy has those of both replays.
+        let ours = headers
+            .iter()
+            .filter(|one| [SOURCE, COUNT].contains(&one.key));
+        let has_count = ours.last()?.key == COUNT;
         Some(Self {
+            count: last(COUNT)
+                .filter(|_| has_count)
+                .and_then(|text| text.parse().ok()),
             replay: last(REPLAY)?.to_owned(),
             topic: source.next()?.to_owned(),
             partition,
@@ -45,12 +57,16 @@ impl Lineage {
         }
         let source = format!("{}:{}:{}", self.topic, self.partition, self.offset);
         let ours = [(REPLAY, &self.replay), (SOURCE, &source)];
-        ours.into_iter().fold(headers, |headers, (key, value)| {
-            headers.insert(Header {
-                key,
-                value: Some(value),
+        let count = self.count.map(|count| count.to_string());
+        let count = count.as_ref().map(|count| (COUNT, count));
+        ours.into_iter()
+            .chain(count)
+            .fold(headers, |headers, (key, value)| {
+                headers.insert(Header {
+                    key,
+                    value: Some(value),
+                })
             })
-        })
     }
 }
 
@@ -73,6 +89,7 @@ mod tests {
             topic: "orders".to_owned(),
             partition: 3,
             offset,
+            count: (offset == 9).then_some(4),
         };
         assert_eq!(Lineage::of(&message(None)), None);
         let own = OwnedHeaders::new().insert(Header {

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::source::Span;
+use super::target::Target;
 use crate::clock::Deadline;
 use crate::error::CliError;
 use crate::output::{Output, Printer};
@@ -15,44 +16,46 @@ use crate::output::{Output, Printer};
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
-pub(super) struct Progress {
+pub(super) struct Progress<'a> {
     /// Number of offsets in the whole replay.
     all: u64,
     /// Number of offsets that earlier processes had finished.
     before: u64,
-    shown: Shown,
+    shown: Shown<'a>,
 }
 
-enum Shown {
+enum Shown<'a> {
     Bar(ProgressBar),
-    Lines { next: Deadline },
+    Lines { next: Deadline, target: &'a Target },
 }
 
-impl Progress {
-    /// The progress of a replay over `whole`, of which `left` remains. `is_told` selects lines
-    /// instead of a bar.
-    pub(super) fn new(whole: &[Span], left: &[Span], is_told: bool) -> Self {
+impl<'a> Progress<'a> {
+    /// The progress of a replay over `whole`, of which `left` remains. With `told`, lines
+    /// report the copies in that target, instead of a bar.
+    pub(super) fn new(whole: &[Span], left: &[Span], told: Option<&'a Target>) -> Self {
         let (all, left) = (length(whole), length(left));
         Self {
             all,
             before: all.saturating_sub(left),
-            shown: match is_told {
-                true => Shown::Lines {
+            shown: match told {
+                Some(target) => Shown::Lines {
+                    target,
                     next: Deadline::after(Duration::ZERO),
                 },
-                false => Shown::Bar(bar(all)),
+                None => Shown::Bar(bar(all)),
             },
         }
     }
 
-    /// Updates the progress: this process has passed `passed` offsets and copied `records` records.
-    pub(super) fn at(&mut self, passed: u64, records: u64) -> Result<(), CliError> {
+    /// Updates the progress: this process has passed `passed` offsets.
+    pub(super) fn at(&mut self, passed: u64) -> Result<(), CliError> {
         let position = self.before + passed;
         match &mut self.shown {
             Shown::Bar(bar) => bar.set_position(position),
-            Shown::Lines { next } if next.has_passed() => {
+            Shown::Lines { next, target } if next.has_passed() => {
                 *next = Deadline::after(INTERVAL);
-                let line = json!({ "position": position, "end": self.all, "copied": records });
+                let mut line = copies(target);
+                (line["position"], line["end"]) = (position.into(), self.all.into());
                 Printer::new(Output::Json).say(&line, "")?;
             }
             Shown::Lines { .. } => {}
@@ -65,6 +68,21 @@ impl Progress {
             bar.finish_and_clear();
         }
     }
+}
+
+/// The number of copies, as the broker shows it.
+pub(super) fn copies(target: &Target) -> Value {
+    let (copied, is_lower_bound) = target.copied();
+    json!({"copied": copied, "is_lower_bound": is_lower_bound})
+}
+
+/// `1400 records`, or `at least 1400 records`; `None` without a number of copies.
+pub(super) fn records(copies: &Value) -> Option<String> {
+    let doubt = match copies["is_lower_bound"] == true {
+        true => "at least ",
+        false => "",
+    };
+    Some(format!("{doubt}{} records", copies["copied"].as_u64()?))
 }
 
 fn length(spans: &[Span]) -> u64 {

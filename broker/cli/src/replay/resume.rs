@@ -12,13 +12,13 @@ use crate::error::CliError;
 /// the copies may be further back, so each further search covers ten times as many.
 const FIRST_LOOK: i64 = 1000;
 
-/// The original offset of the last copied record, by partition. Partitions without a copy are not
+/// The lineage of the last copy, by partition. Partitions without a copy are not
 /// included. `cluster` is that of the target.
 pub(super) fn find(
     cluster: &Cluster,
     options: &Options,
     spans: &[Span],
-) -> Result<BTreeMap<i32, i64>, CliError> {
+) -> Result<BTreeMap<i32, Lineage>, CliError> {
     let partitions = spans
         .iter()
         .map(|span| (options.to.clone(), span.partition));
@@ -39,7 +39,7 @@ fn find_in(
     options: &Options,
     partition: i32,
     offsets: std::ops::Range<i64>,
-) -> Result<Option<i64>, CliError> {
+) -> Result<Option<Lineage>, CliError> {
     // Copies of another topic may have the same replay name, and their offsets say nothing here.
     let is_ours = |copy: &Lineage| copy.replay == options.name && copy.topic == options.topic;
     let (mut to, mut count) = (offsets.end, FIRST_LOOK);
@@ -56,7 +56,7 @@ fn find_in(
             match source.next()? {
                 Next::Record(_, message) => {
                     let copy = Lineage::of(&message).filter(is_ours);
-                    last = copy.map(|copy| copy.offset).or(last);
+                    last = copy.or(last);
                 }
                 Next::Nothing => {}
                 Next::End => break,

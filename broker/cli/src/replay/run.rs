@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::heartbeat;
 use super::options::Options;
-use super::progress::Progress;
+use super::progress::{self, Progress};
 use super::resume;
 use super::source::{Reading, Span};
 use super::target::Target;
@@ -68,21 +68,24 @@ impl Run {
             other => self.connection.to(other.as_deref(), &self.target_property),
         };
         let width = Cluster::partitions(cluster.topic(&options.topic)?).len();
-        let target = Target::open(&connection, options, width)?;
-        let left = self.left(&target, &whole)?;
-        let progress = Progress::new(&whole, &left, self.led);
+        let mut target = Target::open(&connection, options, width)?;
+        let left = self.left(&mut target, &whole)?;
+        let progress = Progress::new(&whole, &left, self.led.then_some(&target));
         self.copy(&cluster, &target, &left, progress, &interrupt)
     }
 
     /// The part of `whole` that earlier processes with the same name have not copied.
-    fn left(&self, target: &Target, whole: &[Span]) -> Result<Vec<Span>, CliError> {
+    fn left(&self, target: &mut Target, whole: &[Span]) -> Result<Vec<Span>, CliError> {
         let done = resume::find(&target.cluster, &self.options, whole)?;
+        target.continue_after(&done);
         if !done.is_empty() {
             let name = &self.options.name;
             note(&format!("continuing {name} where it was interrupted"));
         }
         let left = whole.iter().map(|span| {
-            let next = done.get(&span.partition).map_or(span.from, |last| last + 1);
+            let next = done
+                .get(&span.partition)
+                .map_or(span.from, |last| last.offset + 1);
             Span {
                 from: span.from.max(next),
                 ..*span
@@ -99,7 +102,7 @@ impl Run {
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
         let mut counts = vec![(0_u64, 0_u64); spans.len()];
-        let progress = Progress::new(spans, spans, self.led);
+        let progress = Progress::new(spans, spans, None);
         self.reading(cluster, spans)
             .each(progress, interrupt, |index, message| {
                 let (records, bytes) = &mut counts[index];
@@ -125,7 +128,7 @@ impl Run {
         cluster: &Cluster,
         target: &Target,
         spans: &[Span],
-        progress: Progress,
+        progress: Progress<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
         let reading = self.reading(cluster, spans);
@@ -142,9 +145,19 @@ impl Run {
         let Options {
             name, topic, to, ..
         } = &self.options;
+        let (mut printer, in_all) = (
+            Printer::new(self.connection.output),
+            progress::copies(target),
+        );
+        if self.led {
+            return printer.say(&in_all, "");
+        }
+        let mut sentence = format!("{delivered} records of {topic} copied to {to}");
+        if let Some(all) = progress::records(&in_all).filter(|_| in_all["copied"] != delivered) {
+            sentence += &format!("; {all} with those of earlier runs");
+        }
         let object = json!({"name": name, "topic": topic, "to": to, "copied": delivered});
-        let sentence = format!("{delivered} records of {topic} copied to {to}");
-        Printer::new(self.connection.output).say(&object, &sentence)
+        printer.say(&object, &sentence)
     }
 
     fn reading<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> Reading<'a> {

@@ -41,25 +41,23 @@ impl Reading<'_> {
     /// Calls `take` for each selected record, with the index of its partition in `spans`.
     pub(super) fn each(
         &self,
-        mut progress: Progress,
+        mut progress: Progress<'_>,
         interrupt: &Interrupt,
         mut take: impl FnMut(usize, &BorrowedMessage<'_>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
         let mut source = Source::open(self.cluster, self.topic, self.spans)?;
-        let mut taken = 0;
         while !interrupt.asked() {
             match source.next()? {
                 Next::Record(index, message) => {
                     let is_copy = self.skips_copies && Lineage::of(&message).is_some();
                     if !is_copy && self.selection.wants(&message) {
                         take(index, &message)?;
-                        taken += 1;
                     }
                 }
                 Next::Nothing => {}
                 Next::End => break,
             }
-            progress.at(source.passed(), taken)?;
+            progress.at(source.passed())?;
         }
         progress.finish();
         Ok(())

@@ -1,7 +1,8 @@
 //! Writes copies to the target, in order and without gaps in each partition, even if leaders
 //! change.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -46,6 +47,10 @@ pub(super) struct Target {
     started: Instant,
     records: Cell<u64>,
     bytes: Cell<u64>,
+    /// The number of copies in each partition that has any, if it is known.
+    counts: RefCell<BTreeMap<i32, Option<u64>>>,
+    /// The known copies of earlier processes.
+    copied_before: u64,
 }
 
 impl Target {
@@ -92,7 +97,33 @@ impl Target {
             started: clock::now(),
             records: Cell::default(),
             bytes: Cell::default(),
+            counts: RefCell::default(),
+            copied_before: 0,
         })
+    }
+
+    /// Continues counting after the last copies that earlier processes have made.
+    pub(super) fn continue_after(&mut self, last: &BTreeMap<i32, Lineage>) {
+        self.copied_before = last.values().map(|copy| copy.count.unwrap_or(1)).sum();
+        let counts = last
+            .iter()
+            .map(|(partition, copy)| (*partition, copy.count));
+        self.counts = RefCell::new(counts.collect());
+    }
+
+    /// The delivered copies of this process and earlier ones, and whether there may be more.
+    pub(super) fn copied(&self) -> (u64, bool) {
+        let delivered = self.producer.context().delivered.load(Ordering::Relaxed);
+        let is_lower_bound = self.counts.borrow().values().any(Option::is_none);
+        (self.copied_before + delivered, is_lower_bound)
+    }
+
+    /// Counts the next copy in a partition.
+    fn count(&self, partition: i32) -> Option<u64> {
+        let mut counts = self.counts.borrow_mut();
+        let count = counts.entry(partition).or_insert(Some(0));
+        *count = count.map(|count| count + 1);
+        *count
     }
 
     /// Hands a copy to the client when the rate limits allow it and there is room in its queue.
@@ -107,6 +138,7 @@ impl Target {
             topic: options.topic.clone(),
             partition: message.partition(),
             offset: message.offset(),
+            count: self.count(message.partition()),
         };
         let mut copy: BaseRecord<'_, [u8], [u8]> =
             BaseRecord::to(&options.to).partition(message.partition());

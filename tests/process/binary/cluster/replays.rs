@@ -50,5 +50,6 @@ fn another_controller_continues_a_replay_without_duplicates() {
     eventually("another controller continues the replay", || {
         (known(&cluster, other)["state"] == "done").then_some(())
     });
+    assert_eq!(known(&cluster, other)["progress"]["copied"], COUNT);
     assert_eq!(cluster.values("again", 0), values);
 }

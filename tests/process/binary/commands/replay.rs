@@ -142,7 +142,8 @@ fn brokers_copy_a_window_exactly_once_although_they_are_killed() {
     // The target's records contain the position, so that any client can continue the replay.
     world.out(&["replay", "cancel", "incident"]);
     world.out(&create);
-    world.out(&["replay", "status", "incident", "--follow"]);
+    let done = world.out(&["replay", "status", "incident", "--follow"]);
+    assert_eq!(done, "incident is done: 1402 records copied\n");
     assert_eq!(known(&world)["state"], "done");
     assert_eq!(copies(&world, "0"), expected[0]);
     assert_eq!(copies(&world, "1"), expected[1]);

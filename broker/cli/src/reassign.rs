@@ -1,12 +1,15 @@
 //! `klamm reassign`: moves a topic to other brokers, or changes replication factors.
 
+mod plan;
+
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
 use ureq::http::Method;
 
+use self::plan::Plan;
 use crate::admin::Admin;
 use crate::error::CliError;
 use crate::files;
@@ -36,7 +39,12 @@ pub struct Reassign {
     #[arg(long, value_name = "N", requires = "factor", conflicts_with = "to", value_parser = clap::value_parser!(u16).range(1..))]
     from_factor: Option<u16>,
     /// A file in the JSON format of kafka-reassign-partitions.sh, or - for standard input
-    #[arg(long, value_name = "FILE", conflicts_with = "chosen")]
+    #[arg(
+        long,
+        alias = "reassignment-json-file",
+        value_name = "FILE",
+        conflicts_with = "chosen"
+    )]
     file: Option<PathBuf>,
     #[command(flatten)]
     wait: Wait,
@@ -107,14 +115,7 @@ impl Reassign {
                 usage("name the brokers with --to, or the number of replicas with --factor")
             }
             (None, Some(topic), _) => self.start(printer, &self.placement(topic)),
-            (None, None, Some(file)) => {
-                let plan = serde_json::from_str(&files::read_text(file)?);
-                let plan = plan.map_err(|error| CliError::Refused {
-                    what: format!("{} is not JSON", file.display()),
-                    why: error.to_string(),
-                })?;
-                self.start(printer, &plan)
-            }
+            (None, None, Some(file)) => self.start(printer, &read_plan(file)?),
             (None, None, None) if self.from_factor.is_some() => {
                 let request = json!({"from_factor": self.from_factor, "factor": self.factor});
                 self.start(printer, &request)
@@ -180,6 +181,24 @@ impl Reassign {
         };
         self.wait.follow(&self.admin, printer, &work, state, judge)
     }
+}
+
+/// The request for the plan in a file.
+fn read_plan(file: &Path) -> Result<Value, CliError> {
+    let refused = |what, why| CliError::Refused {
+        what: format!("{} is not {what}", file.display()),
+        why,
+    };
+    let json = serde_json::from_str(&files::read_text(file)?);
+    let json = json.map_err(|error| refused("JSON", error.to_string()))?;
+    let plan = Plan::read(json).map_err(|why| refused("a valid plan", why))?;
+    if plan.has_log_dirs {
+        note(
+            "the plan's log_dirs are not applied: replicas that stay keep their directories, and \
+             brokers choose those of new ones. kafka-reassign-partitions.sh moves them between directories",
+        );
+    }
+    Ok(plan.request)
 }
 
 fn list(printer: &mut Printer, state: &Value) -> Result<(), CliError> {

@@ -100,6 +100,9 @@ fn reassignment(fields: &mut Fields) -> Result<Command, String> {
 
 /// The partitions in the format of `kafka-reassign-partitions.sh`.
 fn assignments(partitions: Vec<Value>) -> Result<Vec<Reassignment>, String> {
+    if partitions.is_empty() {
+        return Err("the plan lists no partitions".to_owned());
+    }
     let mut seen = BTreeSet::new();
     let read = |entry| {
         let mut fields = Fields::of(entry, "each of the partitions")?;

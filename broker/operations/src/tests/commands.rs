@@ -304,6 +304,7 @@ fn malformed_commands_name_the_field() {
     );
     let one = |dirs| json!({"topic": "t", "partition": 0, "replicas": [1], "log_dirs": [dirs]});
     let file = |partitions| json!({"command": "reassign", "partitions": partitions});
+    check(file(json!([])), "the plan lists no partitions");
     check(file(json!([one("any"), one("any")])), "t-0 is listed twice");
     check(
         file(json!([one("/data")])),

@@ -61,6 +61,8 @@ pub(crate) struct Broker {
     pub(crate) latencies: RefCell<History>,
     /// Passes requests of other brokers to the admin port, once this broker serves.
     pub(crate) admin: OnceCell<Relay>,
+    /// The URLs of the open ports, with their kinds: `admin` or `http`.
+    pub(crate) web_ports: RefCell<Vec<(&'static str, String)>>,
     /// Limits the log lines about failed logins on HTTP ports.
     refused_logins: LogLimit,
 }
@@ -100,6 +102,7 @@ impl Broker {
             subscriptions: RefCell::default(),
             latencies: RefCell::default(),
             admin: OnceCell::new(),
+            web_ports: RefCell::default(),
             refused_logins: LogLimit::default(),
             audit_log: Rc::new(AuditLog::new(&shard)),
             operations: Rc::new(Operations::new(

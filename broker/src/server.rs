@@ -199,7 +199,8 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<()
     let clock = Clock::start();
     let (questions, asked) = Questions::new();
     let (relay, relayed) = Relay::new();
-    let admin_state = AdminState {
+    let mut admin_state = AdminState {
+        url: None,
         health: Arc::new(Health::new(clock.now())),
         counters: Arc::default(),
         questions: (questions.clone(), asked),
@@ -218,7 +219,7 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<()
     };
     let (certificates, tls_listeners) = Certificates::load(&config)?;
     // Open this first: it shows the progress of a long start.
-    admin_port::open(&config, tls_listeners.admin.clone(), subject, relayed)?;
+    admin_state.url = admin_port::open(&config, tls_listeners.admin.clone(), subject, relayed)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -233,6 +234,8 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<()
 
 /// The data plane's part of the state that it shares with the admin port.
 struct AdminState {
+    /// `None` if there is no admin port.
+    url: Option<String>,
     health: Arc<Health>,
     counters: Arc<Counters>,
     questions: (Questions, mpsc::Receiver<Question>),
@@ -414,6 +417,7 @@ async fn serve(
 ) -> Result<(), ServeError> {
     let mut signals = stop::Signals::install().map_err(ServeError::Process)?;
     let AdminState {
+        url,
         health,
         counters,
         questions: (questions, asked),
@@ -463,6 +467,8 @@ async fn serve(
         await_current_disks(&broker, &health).await;
         accepting = begin_serving(started, tls);
         start::announce_addresses(&shard, &addresses);
+        let admin_port = url.map(|url| ("admin", url));
+        broker.web_ports.borrow_mut().extend(admin_port);
         let host = BrokerHost {
             own: shard.node_id,
             questions,

@@ -2,11 +2,14 @@
 //! cover.
 
 mod client;
+mod discovery;
 mod login;
 mod operations;
+mod ports;
+mod probe;
 mod tls;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -15,6 +18,8 @@ use serde_json::Value;
 use ureq::http::StatusCode;
 
 pub(crate) use self::client::{Answer, Client, HttpOptions, encoded, with_query};
+pub(crate) use self::ports::Typed;
+use self::ports::{Kind, Wanted};
 use crate::clock;
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -26,58 +31,130 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Limit for the size of an answer; larger answers are errors.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
+const ALL_PORTS: &str = "use --bootstrap, or name the admin ports of all brokers with --admin";
+
 /// Options of every command that uses the admin port.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "The brokers")]
 pub(crate) struct Admin {
+    #[command(flatten)]
+    typed: Typed,
     /// The admin port (klamm.admin.listener) of a broker as HOST:PORT, or https://HOST:PORT if it has
-    /// TLS; or several separated by commas
+    /// TLS; or several separated by commas [default: those that --bootstrap tells, or 127.0.0.1:9644]
     #[arg(
         short,
         long,
         global = true,
         value_name = "HOST:PORT",
         env = "KLAMM_ADMIN",
-        default_value = "127.0.0.1:9644",
         value_delimiter = ','
     )]
     admin: Vec<String>,
     #[command(flatten)]
     pub(crate) options: HttpOptions,
+    #[arg(skip)]
+    wanted: Cell<Wanted>,
     /// Created for the first request.
     #[arg(skip)]
-    client: OnceCell<Client>,
+    found: OnceCell<Found>,
+}
+
+/// The ports that a command uses, and the client for them.
+#[derive(Clone, Debug)]
+struct Found {
+    client: Client,
+    /// In the order in which to try them.
+    ports: RefCell<Vec<String>>,
+    /// The ports that stayed silent while others answered.
+    silent: Vec<String>,
+}
+
+impl Found {
+    fn find(
+        kind: Kind,
+        (named, typed): (&[String], Typed),
+        options: &HttpOptions,
+        wanted: Wanted,
+    ) -> Result<Self, CliError> {
+        let mut ports = kind.ports((named, typed), options, wanted)?;
+        let client = Client::new(options, &ports, Some(options.timeout))?;
+        if ports != named && !ports.iter().all(|port| client.withholds_password(port)) {
+            ports.retain(|port| !client.withholds_password(port));
+        }
+        let silent = probe::silent(&client, &ports, wanted);
+        ports.sort_by_key(|port| silent.contains(port));
+        let ports = RefCell::new(ports);
+        Ok(Self { client, ports, silent })
+    }
+}
+
+/// The HTTP port for a request. `named` is the one in `--http` or its variable.
+pub(crate) fn http_port(
+    named: Option<&String>,
+    typed: Typed,
+    options: &HttpOptions,
+) -> Result<String, CliError> {
+    let named = Vec::from_iter(named.cloned());
+    let found = Found::find(Kind::Http, (&named, typed), options, Wanted::Any)?;
+    Ok(found.ports.into_inner().swap_remove(0))
 }
 
 impl Admin {
     /// A client for these ports, with the properties, timeout and output format of `connection`.
     pub(crate) fn at(ports: Vec<String>, connection: &Connection) -> Result<Self, CliError> {
         Ok(Self {
+            typed: Typed::default(),
             admin: ports,
             options: HttpOptions {
+                bootstrap: None,
                 client_config: None,
                 property: connection.property_pairs()?,
                 timeout: connection.timeout,
                 output: connection.output,
             },
-            client: OnceCell::new(),
+            wanted: Cell::default(),
+            found: OnceCell::new(),
         })
     }
 
-    /// The ports that the user named.
-    pub(crate) fn ports(&self) -> &[String] {
-        &self.admin
+    /// Makes the command go to the broker that the user calls `self`.
+    pub(crate) fn address_self(&self) {
+        self.wanted.set(Wanted::Own);
     }
 
-    /// Sends a request that only the controller can handle to each port in turn. Returns the
-    /// controller's port and its answer.
+    /// The ports of all brokers, as far as they are named or can be found.
+    pub(crate) fn ports(&self) -> Result<Vec<String>, CliError> {
+        self.wanted.set(Wanted::All);
+        self.in_order()
+    }
+
+    /// Whether there is a port for each broker of the cluster. Says so if there is not.
+    pub(crate) fn covers_cluster(&self) -> bool {
+        let (Ok(ports), Ok(all)) = (self.ports(), self.query("/cluster/brokers")) else {
+            return false;
+        };
+        let (asked, all) = (ports.len(), all["brokers"].as_array().map_or(0, Vec::len));
+        if asked < all {
+            note(&format!(
+                "only {asked} of {all} brokers were asked: {ALL_PORTS}"
+            ));
+        }
+        asked >= all
+    }
+
+    fn in_order(&self) -> Result<Vec<String>, CliError> {
+        Ok(self.found()?.ports.borrow().clone())
+    }
+
+    /// Sends a request that only the controller can handle to each port in turn: brokers of earlier
+    /// versions do not pass it on. Returns the port that has taken it, and the answer.
     pub(crate) fn post_to_controller(
         &self,
         path: &str,
         body: &str,
     ) -> Result<(String, String), CliError> {
         let mut elsewhere = None;
-        for port in &self.admin {
+        for port in &self.in_order()? {
             let answer = self.post(port, path, body)?;
             let is_elsewhere = match &answer {
                 Ok(answer) => answer.status() == StatusCode::MISDIRECTED_REQUEST,
@@ -89,7 +166,7 @@ impl Admin {
                 Err(error) => return Err(error),
             }
         }
-        Err(elsewhere.expect("there is a default"))
+        Err(elsewhere.expect("there is a port"))
     }
 
     /// Runs a job for a topic on all brokers, each of which handles the partitions that it leads.
@@ -97,15 +174,14 @@ impl Admin {
     pub(crate) fn run_on_leaders(&self, path: &str, topic: &str) -> Result<Vec<Value>, CliError> {
         let begin = format!("{path}?topic={topic}");
         let mut rows = Vec::new();
-        for port in &self.admin {
+        for port in &self.ports()? {
             let report = self.run_job(port, path, &begin)?;
             rows.extend(report.as_array().into_iter().flatten().cloned());
         }
         rows.sort_by_key(|row| row["partition"].as_i64());
         if let Some(missing) = missing(&rows) {
             note(&format!(
-                "{missing} of {topic} were left out, because other brokers lead them: name the admin \
-                 ports of all brokers with --admin"
+                "{missing} of {topic} were left out, because other brokers lead them: {ALL_PORTS}"
             ));
         }
         Ok(rows)
@@ -113,6 +189,7 @@ impl Admin {
 
     /// Starts a job on a broker, and waits for its report.
     fn run_job(&self, port: &str, path: &str, begin: &str) -> Result<Value, CliError> {
+        self.check_answers(port)?;
         let begun = self.read(port, self.post(port, begin, "")?)?;
         self.await_job(port, path, &begun)
     }
@@ -146,8 +223,18 @@ impl Admin {
         self.first(|port| self.get_from(port, path))
     }
 
+    /// Like [`get`](Self::get), but a broker that cannot answer at the moment counts as unreachable.
+    pub(crate) fn get_available(&self, path: &str) -> Result<String, CliError> {
+        self.first(|port| match receive(port, self.client()?.get(port, path))? {
+            (status, body) if status.is_success() => Ok(body),
+            (StatusCode::SERVICE_UNAVAILABLE, body) => Err(unreachable(port, body.trim_end())),
+            (_, body) => Err(refusal(port, &body)),
+        })
+    }
+
     /// Sends a GET request to this port.
     pub(crate) fn get_from(&self, port: &str, path: &str) -> Result<String, CliError> {
+        self.check_answers(port)?;
         self.read(port, self.client()?.get(port, path))
     }
 
@@ -155,23 +242,43 @@ impl Admin {
         Ok(self.client()?.post(port, path, body))
     }
 
+    /// Keeps a command for all brokers from waiting for one that hangs.
+    fn check_answers(&self, port: &str) -> Result<(), CliError> {
+        let is_silent = self.found()?.silent.iter().any(|silent| silent == port);
+        match is_silent && self.wanted.get() == Wanted::All {
+            true => Err(unreachable(port, "it stays silent, while other brokers answer")),
+            false => Ok(()),
+        }
+    }
+
+    /// Asks the ports in turn until one answers. That one is asked first next time.
     fn first<T>(&self, ask: impl Fn(&str) -> Result<T, CliError>) -> Result<T, CliError> {
-        let (last, others) = self.admin.split_last().expect("there is a default");
-        for port in others {
+        let mut unreachable = None;
+        for (at, port) in self.in_order()?.iter().enumerate() {
             match ask(port) {
-                Err(CliError::Unreachable { .. }) => {}
-                answer => return answer,
+                Err(error @ CliError::Unreachable { .. }) => unreachable = Some(error),
+                answer => {
+                    if self.wanted.get() == Wanted::Any {
+                        self.found()?.ports.borrow_mut().rotate_left(at);
+                    }
+                    return answer;
+                }
             }
         }
-        ask(last)
+        Err(unreachable.expect("there is a port"))
+    }
+
+    fn found(&self) -> Result<&Found, CliError> {
+        if let Some(found) = self.found.get() {
+            return Ok(found);
+        }
+        let named = (&self.admin[..], self.typed);
+        let found = Found::find(Kind::Admin, named, &self.options, self.wanted.get())?;
+        Ok(self.found.get_or_init(|| found))
     }
 
     fn client(&self) -> Result<&Client, CliError> {
-        if let Some(client) = self.client.get() {
-            return Ok(client);
-        }
-        let client = Client::new(&self.options, &self.admin, Some(self.options.timeout))?;
-        Ok(self.client.get_or_init(|| client))
+        Ok(&self.found()?.client)
     }
 
     fn read(&self, port: &str, answer: Answer) -> Result<String, CliError> {
@@ -184,14 +291,18 @@ impl Admin {
 
 /// Reads the status and the body of a response.
 fn receive(port: &str, answer: Answer) -> Result<(StatusCode, String), CliError> {
-    let unreachable = |error: ureq::Error| CliError::Unreachable {
-        bootstrap: format!("the admin port {port}"),
-        why: error.to_string(),
-    };
+    let unreachable = |error: ureq::Error| unreachable(port, &error.to_string());
     let mut answer = answer.map_err(unreachable)?;
     let body = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX);
     let body = body.read_to_string().map_err(unreachable)?;
     Ok((answer.status(), body))
+}
+
+fn unreachable(port: &str, why: &str) -> CliError {
+    CliError::Unreachable {
+        bootstrap: format!("the admin port {port}"),
+        why: why.to_owned(),
+    }
 }
 
 fn refusal(port: &str, why: &str) -> CliError {

@@ -19,8 +19,8 @@ pub struct Archive {
 
 const EXAMPLES: &str = "Examples:\n  \
     klamm archive verify orders\n  \
-    klamm archive verify orders --admin broker1:9644,broker2:9644,broker3:9644\n\n\
-    Each broker checks the partitions that it leads, so name the admin ports of all brokers. This\n\
+    klamm archive verify orders -b broker1:9092\n\n\
+    Each broker checks the partitions that it leads: use -b, or name all ports in --admin. This\n\
     reads the whole archive of the topic from the object store.";
 
 #[derive(Debug, Subcommand)]

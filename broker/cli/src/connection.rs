@@ -19,6 +19,9 @@ use crate::output::Output;
 /// The default address of a broker.
 const BOOTSTRAP: &str = "127.0.0.1:9092";
 
+/// The names of `--bootstrap` in Kafka's tools.
+pub(crate) const BOOTSTRAP_ALIASES: [&str; 2] = ["bootstrap-server", "broker-list"];
+
 /// Options of every command that connects to a cluster.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "The cluster")]
@@ -27,6 +30,7 @@ pub(crate) struct Connection {
     #[arg(
         short,
         long,
+        aliases = BOOTSTRAP_ALIASES,
         global = true,
         value_name = "HOST:PORT",
         env = "KLAMM_BOOTSTRAP"
@@ -86,6 +90,12 @@ impl Connection {
         )?;
         look_for_certificates(&mut config);
         Ok(config)
+    }
+
+    /// Whether the user has named brokers, in any way.
+    pub(crate) fn names_brokers(&self) -> bool {
+        let is_named = |config: ClientConfig| config.get("bootstrap.servers") != Some(BOOTSTRAP);
+        self.bootstrap.is_some() || self.properties().is_ok_and(is_named)
     }
 
     /// The names and values of the [`properties`](Self::properties), with their passwords.

@@ -36,8 +36,8 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm cluster drain 3 --remove\n  \
     klamm cluster health --before-stop self --wait 10m\n  \
     klamm cluster balance --dry-run\n  \
-    klamm cluster latency --admin broker1:9644,broker2:9644,broker3:9644\n\n\
-    Any broker's admin port will do, except for `latency`. `self` is the broker at that port.\n\n\
+    klamm cluster latency -b broker1:9092\n\n\
+    Any broker will do. `self` is the one in --admin or -b, or else the one on this machine.\n\n\
     Exit codes: 0 done or healthy · 1 rejected or unhealthy · 2 wrong usage · 3 no answer or no \
     controller · 4 still in progress · 130 interrupted";
 
@@ -51,7 +51,7 @@ enum Action {
         #[arg(value_parser = broker)]
         broker: Option<String>,
     },
-    /// Shows the latencies of the last hour, for each broker in --admin.
+    /// Shows the latencies of the last hour, for each broker.
     Latency,
     /// Moves everything off a broker.
     Drain(Drain),
@@ -166,9 +166,25 @@ fn broker(text: &str) -> Result<String, String> {
     }
 }
 
+impl Action {
+    fn names_self(&self) -> bool {
+        match self {
+            Self::Brokers { broker: Some(broker) }
+            | Self::Undrain { broker }
+            | Self::Drain(Drain { broker, .. })
+            | Self::Remove(Remove { broker, .. }) => broker == "self",
+            Self::Health(health) => health.only_self || health.before_stop.as_deref() == Some("self"),
+            _ => false,
+        }
+    }
+}
+
 impl Operate {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let admin = &self.admin;
+        if self.action.names_self() {
+            admin.address_self();
+        }
         let printer = &mut Printer::new(admin.options.output);
         match self.action {
             Action::Status => show::status(printer, &admin.query("/cluster")?),

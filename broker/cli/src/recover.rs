@@ -38,7 +38,7 @@ const UNDELETE_EXAMPLES: &str = "Examples:\n  \
     klamm undelete orders\n  \
     klamm undelete --list\n  \
     klamm undelete orders --at 2026-12-18T18:00:00Z\n  \
-    klamm undelete orders --admin broker1:9644,broker2:9644,broker3:9644\n\n\
+    klamm undelete orders -b broker1:9092\n\n\
     Archived records are restored with the topic's id, settings and offsets, as long as the archive\n\
     keeps them (klamm.archive.deleted.retention.ms). If several topics of this name were deleted, the\n\
     last one that has records is restored.";
@@ -47,14 +47,13 @@ const UNDELETE_EXAMPLES: &str = "Examples:\n  \
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Recover {
-    /// The admin port (klamm.admin.listener) of the controller, or a list of ports to find it among;
-    /// https://HOST:PORT if it has TLS
+    /// The admin port (klamm.admin.listener) of a broker as HOST:PORT, or https://HOST:PORT if it has
+    /// TLS; or several separated by commas [default: those that --bootstrap tells, or 127.0.0.1:9644]
     #[arg(
         short,
         long,
         value_name = "HOST:PORT",
         env = "KLAMM_ADMIN",
-        default_value = "127.0.0.1:9644",
         value_delimiter = ','
     )]
     admin: Vec<String>,

@@ -10,7 +10,7 @@ use clap::Args;
 
 use self::session::Session;
 use self::stream::Stream;
-use crate::admin::{Client, HttpOptions, encoded, with_query};
+use crate::admin::{Client, HttpOptions, Typed, encoded, http_port, with_query};
 use crate::consume::Template;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -21,6 +21,8 @@ use crate::output::Printer;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Search {
+    #[command(flatten)]
+    typed: Typed,
     /// The topic to search
     topic: String,
     /// Only records with exactly this key
@@ -71,15 +73,14 @@ pub struct Search {
     #[arg(short, long, default_value = r"%s\n")]
     format: Template,
     /// The HTTP port (klamm.http.listeners) of any broker as HOST:PORT, or https://HOST:PORT if it has
-    /// TLS
+    /// TLS [default: one that --bootstrap tells, or 127.0.0.1:8080]
     #[arg(
         long,
         value_name = "HOST:PORT",
         env = "KLAMM_HTTP",
-        default_value = "127.0.0.1:8080",
         help_heading = "The brokers"
     )]
-    http: String,
+    http: Option<String>,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     options: HttpOptions,
@@ -95,12 +96,19 @@ const EXAMPLES: &str = "Examples:\n  \
     comparisons. After Ctrl-C or --limit, the command prints the --cursor with which to continue.";
 
 impl Search {
-    pub(crate) fn run(self) -> Result<(), CliError> {
+    pub(crate) fn run(mut self) -> Result<(), CliError> {
+        let port = http_port(self.http.as_ref(), self.typed, &self.options)?;
+        self.http = Some(port.clone());
         // A search may take hours, so the timeout applies to each line instead.
-        let client = Client::new(&self.options, std::slice::from_ref(&self.http), None)?;
+        let client = Client::new(&self.options, std::slice::from_ref(&port), None)?;
         let interrupt = Interrupt::catch()?;
-        let stream = Stream::open(client, self.http.clone(), self.path());
+        let stream = Stream::open(client, port, self.path());
         Session::new(&self, Printer::new(self.options.output)).run(&stream, &interrupt)
+    }
+
+    /// The HTTP port, once it is found.
+    fn port(&self) -> &str {
+        self.http.as_deref().unwrap_or_default()
     }
 
     fn path(&self) -> String {

@@ -31,7 +31,7 @@ const EXAMPLES: &str = "Examples:\n  \
     aws firehose describe-delivery-stream --delivery-stream-name orders > stream.json\n  \
     klamm table from-firehose stream.json > orders.properties\n  \
     klamm topic create orders --config-file orders.properties\n\n\
-    `redrive` needs the admin ports of all brokers, because each handles the partitions it leads.";
+    `redrive` needs -b or all ports in --admin, because each broker handles the partitions it leads.";
 
 #[derive(Debug, Subcommand)]
 enum Action {

@@ -21,8 +21,8 @@ pub struct Tier {
 
 const EXAMPLES: &str = "Examples:\n  \
     klamm tier status\n  \
-    klamm tier status orders --admin broker1:9644,broker2:9644,broker3:9644\n\n\
-    Each broker reports the partitions that it leads, so name the admin ports of all brokers.";
+    klamm tier status orders -b broker1:9092\n\n\
+    Each broker reports the partitions that it leads: use -b, or name all ports in --admin.";
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -65,7 +65,8 @@ impl Tier {
         let Action::Status { topics } = &self.action;
         let mut printer = Printer::new(self.admin.options.output);
         let (mut partitions, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
-        for port in self.admin.ports() {
+        let ports = self.admin.ports()?;
+        for port in &ports {
             let answer = match self.admin.get_from(port, "/archive") {
                 Err(error @ CliError::Unreachable { .. }) => {
                     silent.push(error);
@@ -92,10 +93,16 @@ impl Tier {
             let billed = status["topics"].as_array().into_iter().flatten();
             costs.extend(billed.map(|topic| cost(&status, topic)));
         }
-        let total = self.admin.ports().len();
+        let total = ports.len();
+        let is_whole = silent.len() < total && self.admin.covers_cluster() && silent.is_empty();
         if silent.len() < total && !printer.is_json() {
             let rows: Vec<_> = partitions.iter().map(row).collect();
-            printer.rows(COLUMNS, &rows, "no partition is archived")?;
+            let none = match (is_whole, topics.is_empty()) {
+                (true, true) => "no partition that has a leader is archived",
+                (true, false) => "no partition of these topics is archived and has a leader",
+                (false, _) => "the brokers that have answered lead no such partition",
+            };
+            printer.rows(COLUMNS, &rows, none)?;
             let tables = tables(&partitions, silent.is_empty());
             if !tables.is_empty() {
                 printer.title("tables, in these partitions:")?;

@@ -2,7 +2,7 @@
 //! value.
 
 use klamm_metadata::acl::Operation::DescribeConfigs;
-use klamm_metadata::{ConfigEntry, ConfigSynonym, Describer};
+use klamm_metadata::{ConfigEntry, ConfigSource, ConfigSynonym, Describer, ResourceKind};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -14,6 +14,7 @@ use klamm_protocol::messages::describe_configs_response::{
 use klamm_protocol::messages::text_of;
 
 use super::{broker_loggers, permissions, refusal};
+use crate::broker::Broker;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: &DescribeConfigsRequest) {
@@ -25,6 +26,9 @@ pub(crate) fn handle(call: Call, request: &DescribeConfigsRequest) {
     };
     let results = request.resources.iter().map(|resource| {
         let (kind, name) = (resource.resource_type, &resource.resource_name);
+        if ResourceKind::from_wire(kind) == Some(ResourceKind::Topic) && **name == *PORTS {
+            return ports(&call.broker, resource);
+        }
         if let Err(error) = permissions::check_settings(&call.rights, DescribeConfigs, kind, name) {
             return denied(resource, error);
         }
@@ -35,6 +39,27 @@ pub(crate) fn handle(call: Call, request: &DescribeConfigsRequest) {
     });
     let response = DescribeConfigsResponse::default().with_results(results.collect());
     call.reply(response);
+}
+
+/// A name that no topic can have. Its settings are the broker's admin and HTTP ports, so that the
+/// command line finds them. Like the addresses in Metadata, they need no permission.
+const PORTS: &str = "klamm:ports";
+
+fn ports(broker: &Broker, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
+    let ports = broker.web_ports.borrow();
+    // The first entry tells a broker without such ports from one that does not know the name.
+    let id = [("broker", broker.shard.node_id.0.to_string())];
+    let entries = id.iter().chain(&*ports).map(|(name, value)| {
+        DescribeConfigsResourceResult::default()
+            .with_name(text_of(name))
+            .with_value(Some(text_of(value)))
+            .with_read_only(true)
+            .with_config_source(ConfigSource::StaticBroker as i8)
+    });
+    DescribeConfigsResult::default()
+        .with_resource_type(resource.resource_type)
+        .with_resource_name(resource.resource_name.clone())
+        .with_configs(entries.collect())
 }
 
 fn denied(resource: &DescribeConfigsResource, error: ErrorCode) -> DescribeConfigsResult {

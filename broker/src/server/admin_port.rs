@@ -11,14 +11,14 @@ use super::{ServeError, listeners};
 use crate::admin::{self, Protection, Subject};
 use crate::relay::Relayed;
 
-/// Starts the admin port's thread, and logs the port's address. The thread also runs without a port,
+/// Starts the admin port's thread, and returns the port's URL. The thread also runs without a port,
 /// for `relayed` requests.
 pub(super) fn open(
     config: &BrokerConfig,
     tls: Option<Arc<TlsListener>>,
     subject: Subject,
     relayed: mpsc::Receiver<Relayed>,
-) -> Result<(), ServeError> {
+) -> Result<Option<String>, ServeError> {
     let listener = config.admin.as_ref();
     let bound = listener.map(bind).transpose()?.flatten();
     let address = bound.as_ref().map(TcpListener::local_addr).transpose();
@@ -32,7 +32,7 @@ pub(super) fn open(
     let has_tls = protection.tls.is_some();
     admin::start(bound, relayed, subject, protection).map_err(ServeError::Process)?;
     let Some(address) = address else {
-        return Ok(());
+        return Ok(None);
     };
     if config.authorizer.is_some() && !has_tls && !address.ip().is_loopback() {
         tracing::warn!(
@@ -41,8 +41,9 @@ pub(super) fn open(
         );
     }
     let scheme = if has_tls { "https" } else { "http" };
-    tracing::info!("admin port: {scheme}://{address}");
-    Ok(())
+    let url = format!("{scheme}://{address}");
+    tracing::info!("admin port: {url}");
+    Ok(Some(url))
 }
 
 /// If the default port is not available, the broker starts without one, so that a second broker on

@@ -70,7 +70,9 @@ pub(super) fn serve(
     };
     klamm_gateway::start(config, Box::new(host))?;
     for address in addresses {
-        tracing::info!("console: {scheme}://{address}");
+        let url = format!("{scheme}://{address}");
+        tracing::info!("console: {url}");
+        broker.web_ports.borrow_mut().push(("http", url));
     }
     Ok(())
 }

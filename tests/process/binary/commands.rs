@@ -2,6 +2,7 @@
 //! codes.
 
 mod acls;
+mod addresses;
 mod bench;
 mod bench_team;
 mod dump;

@@ -12,7 +12,7 @@ use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpCon
 
 use super::login::Properties;
 use super::tls::Encryption;
-use crate::connection::{ClientFile, duration, pair};
+use crate::connection::{BOOTSTRAP_ALIASES, ClientFile, Connection, duration, pair};
 use crate::error::CliError;
 use crate::output::{Output, note};
 
@@ -23,6 +23,17 @@ const BUFFER_BYTES: usize = 16 << 10;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "The brokers")]
 pub(crate) struct HttpOptions {
+    /// Address of a broker for Kafka's clients as HOST:PORT, or several separated by commas. The brokers
+    /// tell their other ports
+    #[arg(
+        short,
+        long,
+        aliases = BOOTSTRAP_ALIASES,
+        global = true,
+        value_name = "HOST:PORT",
+        env = "KLAMM_BOOTSTRAP"
+    )]
+    pub(super) bootstrap: Option<String>,
     /// A file of client properties with user, password and certificates, with the names of librdkafka or
     /// of Kafka's Java tools
     #[arg(
@@ -41,6 +52,14 @@ pub(crate) struct HttpOptions {
     /// Output for people (table), or one JSON object per line for programs (json)
     #[arg(short, long, global = true, value_enum, default_value = "table")]
     pub(crate) output: Output,
+}
+
+impl HttpOptions {
+    /// The same options for Kafka's protocol.
+    pub(super) fn connection(&self) -> Connection {
+        let (file, property) = (self.client_config.clone(), self.property.clone());
+        Connection::of(Vec::new(), self.timeout).elsewhere(self.bootstrap.clone(), file, property)
+    }
 }
 
 /// The HTTP client, with the properties for logins.
@@ -96,6 +115,12 @@ impl Client {
     pub(super) fn post(&self, port: &str, path: &str, body: &str) -> Answer {
         let url = url(port, path);
         self.log_in(self.agent.post(&url), &url).send(body)
+    }
+
+    /// Whether the user has a password that cannot be sent to this port.
+    pub(super) fn withholds_password(&self, port: &str) -> bool {
+        let has_login = |url: &str| self.properties.authorization(url).is_some();
+        has_login("https://any") && !has_login(&url(port, "/"))
     }
 
     /// Adds name and password to a request, if there are any.

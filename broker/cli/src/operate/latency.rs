@@ -18,16 +18,18 @@ const COLUMNS: &[Column] = &[
 
 pub(super) fn run(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
     let (mut all, mut silent) = (Vec::new(), Vec::new());
-    for port in admin.ports() {
+    let ports = admin.ports()?;
+    for port in &ports {
         match admin.get_from(port, "/latency") {
             Err(error @ CliError::Unreachable { .. }) => silent.push(error),
             answer if printer.is_json() => all.push(parse(&answer?)?),
             answer => all.extend(rows(&parse(&answer?)?)),
         }
     }
-    let total = admin.ports().len();
+    let total = ports.len();
     if silent.len() < total {
         printer.rows(COLUMNS, &all, "nothing was measured")?;
+        admin.covers_cluster();
     }
     verdict(silent, total)
 }

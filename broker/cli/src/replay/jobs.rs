@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::progress;
 use super::request::Request;
 use crate::admin::{Admin, parse};
-use crate::clock;
+use crate::clock::{self, Deadline};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::output::{Column, Printer};
@@ -108,31 +108,14 @@ impl Status {
         Printer::new(self.admin.options.output).rows(COLUMNS, &rows, "there are no replays")
     }
 
-    /// The replays by name. The broker that runs a replay reports its progress, so its answer takes
-    /// precedence.
+    /// The replays by name.
     fn known(&self) -> Result<BTreeMap<String, Value>, CliError> {
-        let mut known = BTreeMap::new();
-        let mut unreachable = None;
-        for port in self.admin.ports() {
-            let answer = match self.admin.get_from(port, "/replays") {
-                Ok(answer) => parse(&answer)?,
-                Err(error @ CliError::Unreachable { .. }) => {
-                    unreachable = Some(error);
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
-            for replay in answer.as_array().into_iter().flatten() {
-                let name = replay["name"].as_str().unwrap_or_default().to_owned();
-                if !known.contains_key(&name) || !replay["progress"].is_null() {
-                    known.insert(name, replay.clone());
-                }
-            }
-        }
-        match unreachable {
-            Some(error) if known.is_empty() => Err(error),
-            _ => Ok(known),
-        }
+        let answer = parse(&self.admin.get_available("/replays")?)?;
+        let replays = answer.as_array().into_iter().flatten();
+        let name = |replay: &Value| replay["name"].as_str().unwrap_or_default().to_owned();
+        Ok(replays
+            .map(|replay| (name(replay), replay.clone()))
+            .collect())
     }
 
     fn follow(&self, name: &str) -> Result<(), CliError> {
@@ -142,8 +125,17 @@ impl Status {
             what: format!("replay {name}"),
             why: why.to_owned(),
         };
+        let mut patience = Deadline::after(Duration::ZERO);
         while !interrupt.asked() {
-            let mut known = self.known()?;
+            // The replay survives a change of controller, and so does this.
+            let mut known = match self.known() {
+                Err(CliError::Unreachable { .. }) if !patience.has_passed() => {
+                    clock::sleep(PAUSE);
+                    continue;
+                }
+                known => known?,
+            };
+            patience = Deadline::after(self.admin.options.timeout);
             let replay = known
                 .remove(name)
                 .ok_or_else(|| refused("there is no such replay"))?;

@@ -84,7 +84,7 @@ impl<'a> Session<'a> {
                     patience = Deadline::after(timeout);
                 }
                 None if patience.has_passed() => {
-                    let what = format!("the search at {}", self.search.http);
+                    let what = format!("the search at {}", self.search.port());
                     let seconds = timeout.as_secs();
                     return Err(CliError::TimedOut { what, seconds });
                 }
@@ -108,7 +108,7 @@ impl<'a> Session<'a> {
             Received::Line(line) => line,
             Received::Refused(status, body) => return Err(refusal(self.search, status, &body)),
             Received::Closed(why) => {
-                let bootstrap = format!("the HTTP port {}", self.search.http);
+                let bootstrap = format!("the HTTP port {}", self.search.port());
                 return Err(CliError::Unreachable { bootstrap, why });
             }
         };

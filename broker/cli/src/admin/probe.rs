@@ -1,0 +1,46 @@
+//! Finds out which of several ports answer. A machine that hangs still accepts connections, so a
+//! request to it would wait for the whole timeout.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a request of the HTTP client cannot be interrupted; it ends with the process"
+)]
+
+use std::sync::mpsc::sync_channel;
+
+use super::client::Client;
+use super::ports::Wanted;
+use crate::clock::Deadline;
+
+/// The ports that stay silent while another one answers. Ports that refuse the connection are not
+/// among them: a request to those fails at once, with the reason.
+pub(crate) fn silent(client: &Client, ports: &[String], wanted: Wanted) -> Vec<String> {
+    // `self` is the first broker that can be reached, however slow it is.
+    if ports.len() < 2 || wanted == Wanted::Own {
+        return Vec::new();
+    }
+    let (sender, answers) = sync_channel(ports.len());
+    for port in ports {
+        let (client, port, sender) = (client.clone(), port.clone(), sender.clone());
+        std::thread::spawn(move || {
+            // Any status will do: the HTTP port does not have this path.
+            let has_answered = client.get(&port, "/health/live").is_ok();
+            // Fails only if nobody waits any more.
+            let _ = sender.send((port, has_answered));
+        });
+    }
+    drop(sender);
+    let (mut silent, mut deadline) = (ports.to_vec(), None::<Deadline>);
+    while let Some((port, has_answered)) = match deadline {
+        Some(deadline) => answers.recv_timeout(deadline.left()).ok(),
+        None => answers.recv().ok(),
+    } {
+        if has_answered && wanted == Wanted::Any && port == ports[0] {
+            return Vec::new();
+        }
+        silent.retain(|other| *other != port);
+        if has_answered {
+            deadline.get_or_insert_with(|| Deadline::after(wanted.patience()));
+        }
+    }
+    silent
+}

@@ -19,7 +19,8 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::isolation::{self, Isolation};
 use crate::output::Printer;
-use crate::record::{self, Position};
+use crate::position::Position;
+use crate::record;
 
 /// `klamm consume`.
 #[derive(Debug, Args)]
@@ -27,9 +28,10 @@ use crate::record::{self, Position};
 pub struct Consume {
     /// The topic to read from
     topic: String,
-    /// Where to start: beginning, end, an offset, or a time such as 2026-11-25T10:00:00Z or
-    /// 2026-11-25T11:00:00+01:00. With a time, records with earlier timestamps are left out
-    #[arg(long, value_name = "POSITION", default_value = "beginning")]
+    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition, a time
+    /// such as 2026-11-25T10:00:00Z, or 10m for ten minutes ago. With a time, records with earlier
+    /// timestamps are left out
+    #[arg(long, value_name = "POSITION", default_value = "beginning", allow_hyphen_values = true)]
     from: Position,
     /// Read only these partitions, such as 0,2
     #[arg(short, long, value_delimiter = ',', conflicts_with = "group")]
@@ -140,7 +142,7 @@ impl Consume {
         let otherwise = match self.from {
             Position::Beginning => "earliest",
             Position::End => "latest",
-            Position::Offset(_) | Position::Time(_) => {
+            Position::Offset(_) | Position::BeforeEnd(_) | Position::Time(_) => {
                 return Err(CliError::Usage(format!(
                     "a group starts at its committed offsets: change them with `klamm group reset {group}`"
                 )));

@@ -39,6 +39,7 @@ mod mock;
 mod native;
 mod operate;
 mod output;
+mod position;
 mod produce;
 mod properties;
 mod reassign;

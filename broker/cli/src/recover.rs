@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use clap::Args;
-use klamm_view::time;
 use serde_json::{Value, json};
 
 use crate::admin::Admin;
@@ -28,7 +27,7 @@ pub struct Undelete {
     #[arg(long, value_name = "ID", conflicts_with_all = ["at", "list"])]
     id: Option<String>,
     /// Restore the topic that existed at this time, such as 2026-12-18T18:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = time::parse, conflicts_with = "list")]
+    #[arg(long, value_name = "TIME", value_parser = crate::position::time, allow_hyphen_values = true, conflicts_with = "list")]
     at: Option<i64>,
     #[command(flatten)]
     admin: Admin,

@@ -16,6 +16,7 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::isolation::Isolation;
 use crate::output::Printer;
+use crate::position::Position;
 
 /// `klamm search`.
 #[derive(Debug, Args)]
@@ -34,14 +35,19 @@ pub struct Search {
     /// Only records for which this expression is true, such as 'value.total > 100'
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
-    /// Where to start: beginning (default), end, an offset, -N for the last N offsets of each
-    /// partition, or a time such as 2026-11-25T10:00:00Z
-    #[arg(long, value_name = "POSITION", allow_negative_numbers = true)]
-    from: Option<String>,
+    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition, a time
+    /// such as 2026-11-25T10:00:00Z, or 10m for ten minutes ago [default: beginning]
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    from: Option<Position>,
     /// Only records before this offset, or with a timestamp before this time [default: the current
     /// end]
-    #[arg(long, value_name = "POSITION", conflicts_with = "follow")]
-    until: Option<String>,
+    #[arg(
+        long,
+        value_name = "POSITION",
+        conflicts_with = "follow",
+        allow_hyphen_values = true
+    )]
+    until: Option<Position>,
     /// How long after its timestamp a record may have been written, such as 10m. With this limit,
     /// the search does not have to read all records after the time in --until
     #[arg(long, value_name = "DURATION", requires = "until")]
@@ -115,12 +121,14 @@ impl Search {
         let partitions: Vec<_> = self.partition.iter().map(u32::to_string).collect();
         let partitions = Some(partitions.join(",")).filter(|list| !list.is_empty());
         let limit = self.limit.map(|limit| limit.to_string());
+        let [from, until] =
+            [&self.from, &self.until].map(|one| one.as_ref().map(Position::to_string));
         let is_new = |_: &&str| self.cursor.is_none();
         let reads_uncommitted = self.isolation == Isolation::ReadUncommitted;
         let parameters = [
             ("events", Some("true")),
-            ("from", self.from.as_deref().filter(is_new)),
-            ("until", self.until.as_deref().filter(is_new)),
+            ("from", from.as_deref().filter(is_new)),
+            ("until", until.as_deref().filter(is_new)),
             ("late_by", self.late_by.as_deref().filter(is_new)),
             ("partition", partitions.as_deref().filter(is_new)),
             ("cursor", self.cursor.as_deref()),

@@ -12,7 +12,7 @@ use super::{committed, consumer_of, fetch};
 use crate::cluster::{Cluster, Partition, Watch};
 use crate::error::CliError;
 use crate::output::{Column, Printer};
-use crate::record::Position;
+use crate::position::Position;
 
 /// `klamm group reset`.
 #[derive(Debug, Args)]
@@ -22,9 +22,9 @@ pub(super) struct Reset {
     /// A topic, or some of its partitions as TOPIC:0,1,2; repeatable
     #[arg(long = "topic", required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// The new position: beginning, end, an offset, or a time such as 2026-11-25T10:00:00Z or
-    /// 2026-11-25T11:00:00+01:00
-    #[arg(long, value_name = "POSITION")]
+    /// The new position: beginning, end, an offset, -N for the last N offsets of each partition, a time
+    /// such as 2026-11-25T10:00:00Z, or 10m for ten minutes ago
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Position,
     /// Commit the new offsets; without this they are only shown
     #[arg(long)]

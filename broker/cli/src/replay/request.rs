@@ -6,9 +6,11 @@
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use klamm_view::time;
 use serde_json::{Map, Value};
 
 use super::options::Options;
+use crate::position;
 
 /// See the [module](self).
 #[derive(Clone, Debug, PartialEq)]
@@ -26,6 +28,11 @@ pub fn replay_arguments(request: &str, bootstrap: &str) -> Result<Vec<String>, S
         Ok(_) => return Err("the request must be a JSON object".to_owned()),
         Err(error) => return Err(format!("the request is not valid JSON: {error}")),
     };
+    if let Some((name, _)) = request.relative_times().next() {
+        return Err(format!(
+            "{name} must be a date or milliseconds since 1970: a replay that continues needs the same range"
+        ));
+    }
     let words = request.words()?;
     let command = Options::augment_args(Command::new("replay").no_binary_name(true));
     let options = command
@@ -59,6 +66,17 @@ fn field(argument: &Arg) -> String {
 }
 
 impl Request {
+    /// The fields with times that only the command line understands, such as `10m`, and their
+    /// present meaning.
+    fn relative_times(&self) -> impl Iterator<Item = (&'static str, i64)> {
+        ["from", "until"].into_iter().filter_map(|name| {
+            let value = self.0.get(name)?;
+            let text = value.get(0).unwrap_or(value).as_str()?;
+            let millis = position::time(text).ok()?;
+            time::parse(text).is_err().then_some((name, millis))
+        })
+    }
+
     /// The arguments as one would type them.
     fn words(&self) -> Result<Vec<String>, String> {
         let mut fields = self.0.clone();
@@ -137,7 +155,13 @@ impl FromArgMatches for Request {
             };
             Some((field(&argument), value.filter(|_| is_typed)?))
         });
-        Ok(Self(typed.collect()))
+        let mut request = Self(typed.collect());
+        for (name, millis) in request.relative_times().collect::<Vec<_>>() {
+            request
+                .0
+                .insert(name.to_owned(), time::format(millis).into());
+        }
+        Ok(request)
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -179,6 +203,14 @@ mod tests {
             ]
         );
         assert_eq!(of_typed(&words[5..].join(" ")), request);
+    }
+
+    #[test]
+    fn a_stored_replay_has_no_time_that_depends_on_now() {
+        let typed = of_typed("a --to b --name x --from -10m");
+        assert!(time::parse(typed.0["from"].as_str().expect("a string")).is_ok());
+        let sent = r#"{"topic": "a", "to": "b", "name": "x", "from": "10m"}"#;
+        assert!(replay_arguments(sent, "here:1").is_err_and(|why| why.contains("must be a date")));
     }
 
     #[test]

@@ -138,8 +138,10 @@ impl Run {
         let delivered = target.finish()?;
         copied?;
         if interrupt.asked() {
+            let window = self.options.selection.window();
+            let window = if window.is_empty() { window } else { format!(", with{window}") };
             return Err(CliError::Interrupted(format!(
-                "{delivered} records were copied; run the same command to continue"
+                "{delivered} records were copied; run the same command to continue{window}"
             )));
         }
         let Options {

@@ -12,17 +12,17 @@ use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::connection::duration;
 use crate::error::CliError;
-use crate::record::check_end;
+use crate::position::{self, check_end};
 
 /// Options that select records.
 #[derive(Debug, Args)]
 pub(super) struct Selection {
     /// Only records with this timestamp or later, such as 2026-12-18T18:00:00Z,
-    /// 2026-12-18T19:00:00+01:00, or milliseconds since 1970
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// 2026-12-18T19:00:00+01:00, 10m for ten minutes ago, or milliseconds since 1970
+    #[arg(long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
     from: Option<i64>,
     /// Only records with an earlier timestamp than this
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
     until: Option<i64>,
     /// Only records from these offsets on, such as 0:1200,1:900
     #[arg(long, value_name = "PARTITION:OFFSET", value_delimiter = ',')]
@@ -109,6 +109,14 @@ impl Selection {
             }
         }
         Ok(())
+    }
+
+    /// The options for the time range, without times that depend on now.
+    pub(super) fn window(&self) -> String {
+        let times = [("from", self.from), ("until", self.until)].into_iter();
+        let options =
+            times.filter_map(|(name, at)| Some(format!(" --{name} {}", time::format(at?))));
+        options.collect()
     }
 
     /// The selected partitions.

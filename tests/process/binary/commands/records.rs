@@ -112,6 +112,9 @@ fn consuming_begins_and_ends_at_the_given_positions() {
     check(&["-e"], "1 2 3 4 5 ");
     check(&["-e", "--from", "3"], "4 5 ");
     check(&["-e", "--from", "end"], "");
+    check(&["-e", "--from", "-2"], "4 5 ");
+    check(&["-e", "--from", "10m"], "");
+    check(&["-e", "--from", "-1000y"], "1 2 3 4 5 ");
     check(&["-e", "--from", "99"], "");
     check(&["-e", "--from", "1970-01-01T00:03:00Z"], "3 4 5 ");
     check(&["-e", "--from", "1971-01-01T00:00:00Z"], "");

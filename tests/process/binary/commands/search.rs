@@ -98,6 +98,7 @@ fn conditions_and_positions_select_records() {
     check(&["--text", "ORDER C"], "c");
     check(&["--filter", r#"value.total >= 20 && !(key ~ "d+")"#], "ce");
     check(&["--from", "-2"], "de");
+    check(&["--from", "1000y", "--until", "latest"], "abcde");
     check(
         &["--from", "2025-11-26T01:00:00+01:00", "--until", "3"],
         "bc",

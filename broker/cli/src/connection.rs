@@ -39,14 +39,16 @@ pub(crate) struct Connection {
     /// A file of client properties (TLS, SASL), one `key=value` per line, with the names of librdkafka
     /// or of Kafka's Java tools
     #[arg(
+        short = 'F',
         long,
         visible_alias = "command-config",
+        aliases = ["consumer.config", "producer.config"],
         global = true,
         value_name = "FILE"
     )]
     client_config: Option<PathBuf>,
     /// A client property, with librdkafka's name; repeatable, and overrides the file
-    #[arg(short = 'X', global = true, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(short = 'X', long = "command-property", aliases = ["consumer-property", "producer-property"], global = true, value_name = "KEY=VALUE", value_parser = pair)]
     property: Vec<(String, String)>,
     /// Longest wait for a response from the cluster, such as 10s or 2m
     #[arg(long, global = true, value_name = "TIME", default_value = "15s", value_parser = duration)]

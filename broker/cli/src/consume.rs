@@ -27,28 +27,44 @@ use crate::record;
 #[command(after_help = EXAMPLES)]
 pub struct Consume {
     /// The topic to read from
+    #[arg(
+        default_value = "",
+        hide_default_value = true,
+        required_unless_present = "named_topic"
+    )]
     topic: String,
+    #[arg(short = 't', long = "topic", hide = true, conflicts_with = "topic")]
+    named_topic: Option<String>,
     /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition, a time
     /// such as 2026-11-25T10:00:00Z, or 10m for ten minutes ago. With a time, records with earlier
     /// timestamps are left out
-    #[arg(long, value_name = "POSITION", default_value = "beginning", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        alias = "offset",
+        value_name = "POSITION",
+        default_value = "beginning",
+        allow_hyphen_values = true
+    )]
     from: Position,
+    /// The default; Kafka's tool needs this option for it
+    #[arg(long = "from-beginning", hide = true, conflicts_with = "from")]
+    _from_beginning: bool,
     /// Read only these partitions, such as 0,2
     #[arg(short, long, value_delimiter = ',', conflicts_with = "group")]
     partition: Vec<i32>,
     /// Read as a member of this consumer group: start at its committed offsets, and commit what was
     /// printed
-    #[arg(short, long)]
+    #[arg(short, long, short_alias = 'G')]
     group: Option<String>,
     /// Stop after this many records
-    #[arg(short = 'n', long)]
+    #[arg(short = 'n', long, short_alias = 'c', alias = "max-messages")]
     count: Option<u64>,
     /// Stop at the end of the partitions instead of waiting for new records
     #[arg(short, long)]
     exit_at_end: bool,
     /// Whether to include the records of open and aborted transactions (read_uncommitted) [default:
     /// read_committed]
-    #[arg(long, value_enum)]
+    #[arg(long, alias = "isolation-level", value_enum)]
     isolation: Option<Isolation>,
     /// Format of a printed record: %s value, %k key, %h headers, %t topic, %p partition, %o offset,
     /// %T timestamp in ms, %D date, %% a percent sign; \n \t \0
@@ -72,6 +88,7 @@ const TURN: Duration = Duration::from_millis(100);
 
 impl Consume {
     pub(crate) fn run(mut self) -> Result<(), CliError> {
+        self.topic = self.named_topic.take().unwrap_or(self.topic);
         if let Some(isolation) = self.isolation {
             self.connection = isolation.apply(&self.connection);
         }

@@ -29,16 +29,19 @@ use crate::record::{self, sent_timestamp};
 #[command(after_help = EXAMPLES)]
 pub struct Produce {
     /// The topic to write to
+    #[arg(default_value = "", hide_default_value = true, required_unless_present = "named_topic")]
     topic: String,
+    #[arg(short = 't', long = "topic", hide = true, conflicts_with = "topic")]
+    named_topic: Option<String>,
     /// Read from this file instead of standard input
-    #[arg(short, long)]
+    #[arg(short, long, short_alias = 'l')]
     file: Option<PathBuf>,
     /// Format of each line: a value (line), or a JSON object as printed by `klamm consume --output
     /// json` (json)
     #[arg(long, value_enum, default_value = "line")]
     format: Format,
     /// The separator between key and value in a line, such as :
-    #[arg(short = 'k', long, value_name = "TEXT")]
+    #[arg(short = 'k', long, short_alias = 'K', value_name = "TEXT")]
     key_separator: Option<String>,
     /// A header to add to every record; repeatable
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE", value_parser = pair)]
@@ -47,11 +50,11 @@ pub struct Produce {
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Compression of record batches
-    #[arg(short = 'z', long, value_enum, default_value = "none")]
+    #[arg(short = 'z', long, alias = "compression-codec", value_enum, default_value = "none")]
     compression: Compression,
     /// Replicas that must have a record before it counts as delivered: all in-sync replicas (all),
     /// the leader (1), or none (0)
-    #[arg(long, value_enum, default_value = "all")]
+    #[arg(long, alias = "request-required-acks", value_enum, default_value = "all", allow_negative_numbers = true)]
     acks: Acks,
     /// Whether an unknown field has been reported.
     #[arg(skip)]
@@ -102,6 +105,7 @@ impl Compression {
 /// Replicas that must have a record before it counts as delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Acks {
+    #[value(alias = "-1")]
     All,
     #[value(name = "1")]
     Leader,
@@ -127,7 +131,8 @@ const TOPIC_APPEARS: Duration = Duration::from_secs(5);
 const REFUSALS_TOLD: u64 = 5;
 
 impl Produce {
-    pub(crate) fn run(self) -> Result<(), CliError> {
+    pub(crate) fn run(mut self) -> Result<(), CliError> {
+        self.topic = self.named_topic.take().unwrap_or(self.topic);
         if self.format == Format::Json && self.key_separator.is_some() {
             return Err(CliError::Usage(
                 "--key-separator applies to --format line only; JSON objects have a key field"

@@ -33,7 +33,7 @@ pub struct Reassign {
     )]
     to: Vec<u32>,
     /// Give each partition this many replicas
-    #[arg(long, value_name = "N", requires = "chosen", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, alias = "replication-factor", value_name = "N", requires = "chosen", value_parser = clap::value_parser!(u16).range(1..))]
     factor: Option<u16>,
     /// Instead of one topic, add replicas to all partitions that have this many replicas
     #[arg(long, value_name = "N", requires = "factor", conflicts_with = "to", value_parser = clap::value_parser!(u16).range(1..))]

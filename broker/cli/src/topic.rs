@@ -49,17 +49,15 @@ enum Action {
     },
     /// Shows leaders, replicas, offsets, and settings that differ from their defaults.
     Describe {
-        /// The topics to describe
-        #[arg(required = true)]
-        topics: Vec<String>,
+        #[command(flatten)]
+        topics: Names,
     },
     /// Creates topics.
     Create(Create),
     /// Deletes topics and all their records.
     Delete {
-        /// The topics to delete
-        #[arg(required = true)]
-        topics: Vec<String>,
+        #[command(flatten)]
+        topics: Names,
         /// Do not fail if a topic does not exist
         #[arg(long)]
         if_exists: bool,
@@ -79,16 +77,31 @@ enum Action {
     },
 }
 
+/// The topics of a command. Kafka's tools name them with an option.
+#[derive(Debug, Args)]
+struct Names {
+    /// The names of the topics
+    #[arg(required_unless_present = "named_topics")]
+    topics: Vec<String>,
+    #[arg(short = 't', long = "topic", hide = true)]
+    named_topics: Vec<String>,
+}
+
+impl Names {
+    fn all(&self) -> Vec<String> {
+        [&self.topics[..], &self.named_topics].concat()
+    }
+}
+
 #[derive(Debug, Args)]
 struct Create {
-    /// The names of the new topics
-    #[arg(required = true)]
-    topics: Vec<String>,
+    #[command(flatten)]
+    topics: Names,
     /// Partitions of each topic; by default the cluster's num.partitions
     #[arg(long, value_parser = clap::value_parser!(i32).range(1..=100_000))]
     partitions: Option<i32>,
     /// Replicas of each partition; by default the cluster's default.replication.factor
-    #[arg(long, value_parser = clap::value_parser!(i32).range(1..=1_000))]
+    #[arg(long, alias = "replication-factor", value_parser = clap::value_parser!(i32).range(1..=1_000))]
     replication: Option<i32>,
     /// A setting of the topic; repeatable, and overrides the file
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = pair)]
@@ -127,10 +140,10 @@ impl Topic {
         let mut printer = Printer::new(self.connection.output);
         match self.action {
             Action::List { internal } => list(&cluster, internal, &mut printer),
-            Action::Describe { topics } => describe(&cluster, &topics, &mut printer),
+            Action::Describe { topics } => describe(&cluster, &topics.all(), &mut printer),
             Action::Create(create) => create.run(&cluster, &mut printer),
             Action::Delete { topics, if_exists } => {
-                delete(&cluster, &topics, if_exists, &mut printer)
+                delete(&cluster, &topics.all(), if_exists, &mut printer)
             }
             Action::Empty { topic } => empty(&cluster, &topic, &mut printer),
             Action::Partitions { topic, total } => grow(&cluster, &topic, total, &mut printer),
@@ -255,7 +268,8 @@ fn partitions(cluster: &Cluster, topic: &MetadataTopic) -> Vec<Value> {
 impl Create {
     fn run(&self, cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
         let settings = properties::with(self.config_file.as_deref(), &self.config)?;
-        let new = self.topics.iter().map(|name| NewTopic {
+        let names = self.topics.all();
+        let new = names.iter().map(|name| NewTopic {
             name,
             partitions: self.partitions,
             replicas: self.replication,

@@ -37,6 +37,7 @@ pub(crate) struct HttpOptions {
     /// A file of client properties with user, password and certificates, with the names of librdkafka or
     /// of Kafka's Java tools
     #[arg(
+        short = 'F',
         long,
         visible_alias = "command-config",
         global = true,
@@ -44,7 +45,7 @@ pub(crate) struct HttpOptions {
     )]
     pub(super) client_config: Option<PathBuf>,
     /// A client property; repeatable, and overrides the file
-    #[arg(short = 'X', global = true, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(short = 'X', long = "command-property", global = true, value_name = "KEY=VALUE", value_parser = pair)]
     pub(super) property: Vec<(String, String)>,
     /// Longest wait for an answer, such as 10s or 2m
     #[arg(long, global = true, value_name = "TIME", default_value = "15s", value_parser = duration)]

@@ -24,8 +24,23 @@ pub(super) struct Reset {
     topics: Vec<String>,
     /// The new position: beginning, end, an offset, -N for the last N offsets of each partition, a time
     /// such as 2026-11-25T10:00:00Z, or 10m for ten minutes ago
-    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        aliases = ["to-offset", "to-datetime"],
+        value_name = "POSITION",
+        allow_hyphen_values = true,
+        required_unless_present_any = ["to_earliest", "to_latest"],
+        default_value = "end",
+        hide_default_value = true
+    )]
     to: Position,
+    #[arg(long, hide = true, conflicts_with_all = ["to", "to_latest"])]
+    to_earliest: bool,
+    #[arg(long, hide = true, conflicts_with = "to")]
+    to_latest: bool,
+    /// The default; Kafka's tool has this option for it
+    #[arg(long = "dry-run", hide = true, conflicts_with = "execute")]
+    _dry_run: bool,
     /// Commit the new offsets; without this they are only shown
     #[arg(long)]
     execute: bool,
@@ -44,7 +59,12 @@ impl Reset {
         let partitions = self.partitions(cluster)?;
         let consumer = consumer_of(cluster, &self.group)?;
         let before = committed(cluster, &consumer, &partitions)?;
-        let targets = self.to.offsets(cluster, &partitions)?;
+        let to = match (self.to_earliest, self.to_latest) {
+            (true, _) => &Position::Beginning,
+            (_, true) => &Position::End,
+            _ => &self.to,
+        };
+        let targets = to.offsets(cluster, &partitions)?;
         if self.execute {
             let offsets = partitions.iter().cloned().zip(targets.iter().copied());
             commit(

@@ -212,3 +212,36 @@ fn help_contains_examples_and_shells_get_completions() {
         );
     }
 }
+
+#[test]
+fn the_options_of_kafkas_tools_and_kcat_work() {
+    let world = World::start();
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    world.out(&words("topic create --topic t --replication-factor 1"));
+    let produce = words("produce -t t -K : --request-required-acks -1");
+    world.feed(&produce, b"a:1\nb:2\nc:3\n").refused(0, &[]);
+    let check = |line, expected: &str| assert_eq!(world.out(&words(line)), expected, "{line}");
+    check(
+        "consume --topic t --from-beginning --max-messages 2",
+        "1\n2\n",
+    );
+    check(
+        "consume t --offset -2 -c 1 --consumer-property client.id=x",
+        "2\n",
+    );
+    for (line, offset) in [
+        ("group reset g --topic t --to-earliest --dry-run", 0),
+        ("group reset g --topic t --to-offset 1", 1),
+        ("group reset g --topic t --to-latest", 3),
+    ] {
+        assert_eq!(world.json(&words(line))[0]["new"], offset, "{line}");
+    }
+    for line in [
+        "consume",
+        "produce",
+        "topic delete",
+        "group reset g --topic t",
+    ] {
+        world.run(&words(line)).refused(2, &["required"]);
+    }
+}

@@ -218,7 +218,17 @@ impl Produce {
                 .fetch_metadata(Some(&self.topic), cluster.timeout())
                 .map_err(|error| cluster.failed(format!("topic {}", self.topic), &error))?;
             match partitions(&metadata) {
-                Ok(count) => return self.look_at_partition(count),
+                Ok(count) => {
+                    // The name may be a typing error.
+                    if cluster.topic(&self.topic).is_err() {
+                        note(&format!(
+                            "topic {} did not exist, and the cluster has created it with its defaults; \
+                             -X allow.auto.create.topics=false prevents that",
+                            self.topic
+                        ));
+                    }
+                    return self.look_at_partition(count);
+                }
                 Err(error) if deadline.has_passed() => {
                     return Err(CliError::Refused {
                         what: format!("topic {}", self.topic),

@@ -220,3 +220,23 @@ fn a_record_that_is_refused_is_counted_and_reported() {
         .feed(&["produce", "t", "--format", "json"], misspelt)
         .refused(1, &["line 1: ", "\"Value\""]);
 }
+
+#[test]
+fn a_topic_is_not_created_silently() {
+    let world = World::with(&[("auto.create.topics.enable", "true")]);
+    let first = world.feed(&["produce", "ordres"], b"a\n");
+    first.refused(
+        0,
+        &["topic ordres did not exist, and the cluster has created it"],
+    );
+    assert_eq!(world.feed(&["produce", "ordres"], b"b\n").err, "");
+    let strict = [
+        "produce",
+        "other",
+        "-X",
+        "allow.auto.create.topics=false",
+        "--timeout",
+        "2s",
+    ];
+    world.run(&strict).refused(1, &["klamm topic create other"]);
+}

@@ -72,11 +72,11 @@ struct Found {
 impl Found {
     fn find(
         kind: Kind,
-        (named, typed): (&[String], Typed),
+        named: &[String],
         options: &HttpOptions,
         wanted: Wanted,
     ) -> Result<Self, CliError> {
-        let mut ports = kind.ports((named, typed), options, wanted)?;
+        let mut ports = kind.ports(named, options, wanted)?;
         let client = Client::new(options, &ports, Some(options.timeout))?;
         if ports != named && !ports.iter().all(|port| client.withholds_password(port)) {
             ports.retain(|port| !client.withholds_password(port));
@@ -84,7 +84,11 @@ impl Found {
         let silent = probe::silent(&client, &ports, wanted);
         ports.sort_by_key(|port| silent.contains(port));
         let ports = RefCell::new(ports);
-        Ok(Self { client, ports, silent })
+        Ok(Self {
+            client,
+            ports,
+            silent,
+        })
     }
 }
 
@@ -225,11 +229,13 @@ impl Admin {
 
     /// Like [`get`](Self::get), but a broker that cannot answer at the moment counts as unreachable.
     pub(crate) fn get_available(&self, path: &str) -> Result<String, CliError> {
-        self.first(|port| match receive(port, self.client()?.get(port, path))? {
-            (status, body) if status.is_success() => Ok(body),
-            (StatusCode::SERVICE_UNAVAILABLE, body) => Err(unreachable(port, body.trim_end())),
-            (_, body) => Err(refusal(port, &body)),
-        })
+        self.first(
+            |port| match receive(port, self.client()?.get(port, path))? {
+                (status, body) if status.is_success() => Ok(body),
+                (StatusCode::SERVICE_UNAVAILABLE, body) => Err(unreachable(port, body.trim_end())),
+                (_, body) => Err(refusal(port, &body)),
+            },
+        )
     }
 
     /// Sends a GET request to this port.
@@ -246,7 +252,10 @@ impl Admin {
     fn check_answers(&self, port: &str) -> Result<(), CliError> {
         let is_silent = self.found()?.silent.iter().any(|silent| silent == port);
         match is_silent && self.wanted.get() == Wanted::All {
-            true => Err(unreachable(port, "it stays silent, while other brokers answer")),
+            true => Err(unreachable(
+                port,
+                "it stays silent, while other brokers answer",
+            )),
             false => Ok(()),
         }
     }
@@ -291,7 +300,7 @@ impl Admin {
 
 /// Reads the status and the body of a response.
 fn receive(port: &str, answer: Answer) -> Result<(StatusCode, String), CliError> {
-    let unreachable = |error: ureq::Error| unreachable(port, &error.to_string());
+    let unreachable = |error: ureq::Error| unreachable(port, &explained(&error));
     let mut answer = answer.map_err(unreachable)?;
     let body = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX);
     let body = body.read_to_string().map_err(unreachable)?;
@@ -305,11 +314,36 @@ fn unreachable(port: &str, why: &str) -> CliError {
     }
 }
 
-fn refusal(port: &str, why: &str) -> CliError {
-    CliError::Refused {
-        what: format!("the broker at {port} refused the request"),
-        why: why.trim_end().to_owned(),
+/// The text of an error, with the likely cause if the port does not speak HTTP.
+pub(crate) fn explained(error: &ureq::Error) -> String {
+    use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
+    match error {
+        ureq::Error::Io(io) if !matches!(io.kind(), ConnectionReset | UnexpectedEof) => {
+            error.to_string()
+        }
+        ureq::Error::Io(_) | ureq::Error::Protocol(_) => {
+            format!("{error}; if this is the port for Kafka's clients, name it with --bootstrap")
+        }
+        _ => error.to_string(),
     }
+}
+
+fn refusal(port: &str, why: &str) -> CliError {
+    // Only the HTTP API has errors of this form.
+    let is_http_api = parse(why).is_ok_and(|body| body["error"].is_string());
+    let (what, why) = match why.trim_end() {
+        _ if is_http_api => (
+            format!("{port} is not an admin port"),
+            "it answers like the console's port; --bootstrap finds the right one",
+        ),
+        "" => (
+            format!("{port} refused the request"),
+            "it gives no reason; is it an admin port?",
+        ),
+        why => (format!("the broker at {port} refused the request"), why),
+    };
+    let why = why.to_owned();
+    CliError::Refused { what, why }
 }
 
 /// Reports the brokers out of `total` that did not answer.

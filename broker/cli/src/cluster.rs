@@ -15,7 +15,7 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 pub(crate) use self::watch::Watch;
 use crate::clock::{self, Deadline};
 use crate::connection::Connection;
-use crate::error::{CliError, words};
+use crate::error::{CliError, UNREACHABLE, words};
 use crate::output::note;
 
 /// How long one attempt to reach the cluster takes before checking for errors.
@@ -318,16 +318,29 @@ fn first_answer(
         while consumer.poll(Duration::ZERO).is_some() {}
         let hopeless = watch.is_refused() || watch.is_down() && second_address.has_passed();
         if hopeless || deadline.has_passed() {
-            let otherwise = || words(&error);
-            return Err(CliError::Unreachable {
-                bootstrap: config
-                    .get("bootstrap.servers")
-                    .unwrap_or_default()
-                    .to_owned(),
-                why: watch.why().unwrap_or_else(otherwise),
-            });
+            let bootstrap = config.get("bootstrap.servers").unwrap_or_default();
+            return Err(unanswered(watch, bootstrap, &error));
         }
     }
+}
+
+/// Why there is no first answer.
+fn unanswered(watch: &Watch, bootstrap: &str, error: &KafkaError) -> CliError {
+    /// librdkafka takes the first bytes of `HTTP/1.1` for the size of a response.
+    const HTTP_AS_SIZE: &str = "Invalid response size 1213486160";
+    let why = watch.why().unwrap_or_else(|| words(error));
+    let text = match watch.failed_login() {
+        Some(why) => format!("the login at {bootstrap} has failed: {why}"),
+        None if watch.is_refused() => format!("TLS with {bootstrap} has failed: {why}"),
+        None if why.contains(HTTP_AS_SIZE) => format!(
+            "{bootstrap} speaks HTTP, like an admin port: --bootstrap takes the port for Kafka's clients"
+        ),
+        None => {
+            let bootstrap = bootstrap.to_owned();
+            return CliError::Unreachable { bootstrap, why };
+        }
+    };
+    CliError::rejected(UNREACHABLE, text)
 }
 
 #[cfg(test)]

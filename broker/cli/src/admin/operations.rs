@@ -46,7 +46,12 @@ impl Admin {
             };
             let (status, text) = receive(port, answer.unwrap_or_else(|error| Err(error.into())))?;
             match serde_json::from_str::<Value>(&text) {
-                Ok(body) if body.is_object() => Ok(Reply { status, body }),
+                Ok(body)
+                    if body["reasons"].is_array() || body.is_object() && status.is_success() =>
+                {
+                    Ok(Reply { status, body })
+                }
+                Ok(_) => Err(refusal(port, &text)),
                 _ => Err(not_understood(port, status, &text)),
             }
         })

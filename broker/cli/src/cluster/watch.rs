@@ -1,7 +1,7 @@
 //! Remembers errors that librdkafka reports in the background, to explain why a command failed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
@@ -15,6 +15,8 @@ pub(crate) struct Watch {
     why: Mutex<Option<String>>,
     down: AtomicBool,
     refused: AtomicBool,
+    /// The reason of a failed login. Later errors are only its consequences.
+    login: OnceLock<String>,
 }
 
 impl Watch {
@@ -27,6 +29,11 @@ impl Watch {
     fn note(&self, reason: &str) {
         let mut why = self.why.lock().unwrap_or_else(PoisonError::into_inner);
         *why = Some(reason.to_owned());
+    }
+
+    /// Why a login has failed, if one has.
+    pub(crate) fn failed_login(&self) -> Option<&str> {
+        self.login.get().map(String::as_str)
     }
 
     /// Whether connecting to every address has failed.
@@ -54,7 +61,10 @@ impl ClientContext for Watch {
                 self.down.store(true, Ordering::Relaxed);
                 return;
             }
-            Some(RDKafkaErrorCode::Authentication | RDKafkaErrorCode::SSL) => {
+            Some(code @ (RDKafkaErrorCode::Authentication | RDKafkaErrorCode::SSL)) => {
+                if code == RDKafkaErrorCode::Authentication {
+                    self.login.get_or_init(|| reason.to_owned());
+                }
                 self.refused.store(true, Ordering::Relaxed);
             }
             _ => {}

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ureq::http::StatusCode;
 
-use crate::admin::{Answer, Client};
+use crate::admin::{Answer, Client, explained};
 
 /// Lines that are read ahead. Few, because one may have many megabytes.
 const WAITING_MAX: usize = 32;
@@ -41,7 +41,7 @@ impl Stream {
         std::thread::spawn(move || {
             let last = forward(client.get(&port, &path), &sender);
             // Fails only if the command has ended.
-            let _ = sender.send(last.unwrap_or_else(|error| Received::Closed(error.to_string())));
+            let _ = sender.send(last.unwrap_or_else(|error| Received::Closed(explained(&error))));
         });
         Self(receiver)
     }

@@ -32,7 +32,12 @@ fn the_bootstrap_address_leads_to_the_other_ports() {
             commands[1].env_remove("KLAMM_ADMIN");
         }
         for done in commands.iter_mut().map(did) {
-            assert!(done.out.contains(expected), "{line}: {}{}", done.out, done.err);
+            assert!(
+                done.out.contains(expected),
+                "{line}: {}{}",
+                done.out,
+                done.err
+            );
         }
     }
 }
@@ -41,9 +46,15 @@ fn the_bootstrap_address_leads_to_the_other_ports() {
 fn a_user_without_permissions_on_the_cluster_finds_the_http_port() {
     let world = World::secured_with(&[HTTP]);
     world.out(&["topic", "create", "t"]);
-    world.feed(&["user", "set", "alice"], b"secret").refused(0, &[]);
-    world.out(&["acl", "add", "--user", "alice", "--topic", "t", "--allow", "read"]);
-    world.run_as("alice", "secret", &["search", "t"]).refused(0, &[]);
+    world
+        .feed(&["user", "set", "alice"], b"secret")
+        .refused(0, &[]);
+    world.out(&[
+        "acl", "add", "--user", "alice", "--topic", "t", "--allow", "read",
+    ]);
+    world
+        .run_as("alice", "secret", &["search", "t"])
+        .refused(0, &[]);
 }
 
 #[test]
@@ -65,4 +76,22 @@ fn a_first_port_that_hangs_does_not_use_up_the_timeout() {
     world.out(&[&["replay", "status"][..], &options].concat());
     let all = world.run(&[&["cluster", "latency"][..], &options].concat());
     all.refused(4, &["it stays silent", "1 of 2 brokers did not answer"]);
+}
+
+#[test]
+fn a_port_of_the_wrong_kind_and_an_unknown_topic_are_named_as_the_cause() {
+    let world = World::with(&[HTTP]);
+    let line = world.broker.says("console: http://");
+    let http = line.rsplit("http://").next().expect("it is there").trim();
+    let admin = format!("127.0.0.1:{}", port_of(&world.broker.process));
+    for command in ["cluster", "tier"] {
+        let refused = world.run(&[command, "status", "--admin", http]);
+        refused.refused(1, &["is not an admin port"]);
+    }
+    let kafka = world.run(&["cluster", "status", "--admin", &world.bootstrap()]);
+    kafka.refused(3, &["name it with --bootstrap"]);
+    let listed = world.run(&["topic", "list", "-b", &admin, "--timeout", "5s"]);
+    listed.refused(3, &["speaks HTTP"]);
+    let searched = world.run(&["search", "missing", "--http", http]);
+    searched.refused(1, &["topic missing: there is no such topic"]);
 }

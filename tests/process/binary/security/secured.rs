@@ -80,7 +80,7 @@ fn a_secured_cluster_serves_users_with_a_password_and_permissions() {
         run(&dir, &words.collect::<Vec<_>>())
     };
     let topic = ["topic", "create", "orders"];
-    with(&topic, &["sasl.password=wrong"]).refused(3, &["Authentication failed"]);
+    with(&topic, &["sasl.password=wrong"]).refused(3, &["the login at", "Authentication failed"]);
     with(&topic, &["security.protocol=SSL", "socket.timeout.ms=1000"])
         .refused(3, &["no broker answers"]);
     for mechanism in ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"] {

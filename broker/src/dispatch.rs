@@ -113,7 +113,7 @@ impl Dispatcher {
             }
             Err(error) => {
                 self.broker.shard.counters().refused(Refusal::Request);
-                refuse(&error, slot);
+                refuse(&error, frame, slot);
             }
         }
         None
@@ -166,7 +166,7 @@ fn is_for_controller(request: &Request) -> bool {
 
 /// Handles a request that cannot be decoded, as Kafka does: an unsupported version of ApiVersions
 /// gets a response, anything else closes the connection.
-fn refuse(error: &DecodeError, slot: ReplySlot) {
+fn refuse(error: &DecodeError, frame: Bytes, slot: ReplySlot) {
     match error {
         DecodeError::UnsupportedApiVersions { correlation_id, .. } => {
             let answer =
@@ -174,7 +174,9 @@ fn refuse(error: &DecodeError, slot: ReplySlot) {
             slot.send(answer.into_pieces());
         }
         DecodeError::Unsupported { .. } | DecodeError::Malformed { .. } => {
-            tracing::warn!(client = %slot.connection().peer, %error, "request refused");
+            let client_id = klamm_protocol::request::client_id_of(frame);
+            let client = slot.connection().peer;
+            tracing::warn!(%client, client_id, %error, "request refused");
             slot.close();
         }
     }

@@ -55,7 +55,7 @@ pub enum DecodeError {
         correlation_id: i32,
     },
     /// The API or version is not served. Close the connection, as Kafka does.
-    #[error("unsupported api or version key={key} version={version}")]
+    #[error("unsupported api or version {} version={version}{}", api_of(*key), versions_of(*key))]
     Unsupported {
         /// The API's number.
         key: i16,
@@ -63,7 +63,7 @@ pub enum DecodeError {
         version: i16,
     },
     /// The bytes are not a valid request. Close the connection, as Kafka does.
-    #[error("malformed request: {fault} key={key} version={version}")]
+    #[error("malformed request: {fault} {} version={version}", api_of(*key))]
     Malformed {
         /// The API's number, or -1 if the frame is too short to contain it.
         key: i16,
@@ -72,6 +72,29 @@ pub enum DecodeError {
         /// The reason.
         fault: Fault,
     },
+}
+
+/// The name of an API for a log line, or its number if it is not served.
+fn api_of(key: i16) -> String {
+    ApiKey::from_code(key).map_or_else(|| format!("key={key}"), |api| format!("api={}", api.name()))
+}
+
+fn versions_of(key: i16) -> String {
+    let api = ApiKey::from_code(key).map(ApiKey::api);
+    let versions = api.map(|api| format!(" supported={}-{}", api.accepted_min, api.max));
+    versions.unwrap_or_default()
+}
+
+/// The start of the client id in a frame that cannot be decoded, if it has one. All versions of the
+/// header have it in the same place.
+pub fn client_id_of(frame: Bytes) -> Option<String> {
+    /// The client chooses the id, and must not fill the log with it.
+    const CHARACTERS_MAX: usize = 100;
+    let mut reader = Reader::new(frame);
+    // Key and version, and the correlation id.
+    reader.int32().and_then(|_| reader.int32()).ok()?;
+    let id = reader.nullable_text_of_16_bits().ok()??;
+    Some(id.chars().take(CHARACTERS_MAX).collect())
 }
 
 macro_rules! requests {

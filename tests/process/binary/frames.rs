@@ -66,7 +66,11 @@ fn invalid_frames_end_the_connection_and_are_logged() {
     );
     check(
         &framed(&[0, metadata_key, 0, 99, 0, 0, 0, 1, 0xff, 0xff]),
-        "version=99",
+        "api=Metadata version=99 supported=",
+    );
+    check(
+        &framed(&[0, 2, 0, 0, 0, 0, 0, 1, 0, 3, b'o', b'l', b'd']),
+        "client_id=\"old\"",
     );
     broker.assert_no_errors();
 }

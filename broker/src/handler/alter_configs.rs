@@ -32,13 +32,19 @@ pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {
             resources.partition(|resource| resource.kind == broker_loggers::KIND);
         let loggers = loggers.iter().map(refused_logger);
         let (resources, denied) = permissions::divide_resources(&rights, resources);
+        let mut records = Vec::new();
         let decided = change(&controller, |decider| {
-            decider.alter_configs(&resources, request.validate_only)
+            let decision = decider.alter_configs(&resources, request.validate_only);
+            records.clone_from(&decision.records);
+            decision
         });
-        let results = refusal::of_alterations(decided.await, &resources);
+        let decided = decided.await;
+        if decided.is_ok() {
+            permissions::report_alterations(&rights, &records);
+        }
+        let results = refusal::of_alterations(decided, &resources);
         if !request.validate_only {
             refusal::warn_without_effect(&controller, &results, &resources, |(key, _)| Some(key));
-            permissions::report_alterations(&rights, &resources, &results, |(key, _)| key);
         }
         let responses = results
             .into_iter()

@@ -38,15 +38,21 @@ pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {
             }
         });
         let (resources, denied) = permissions::divide_resources(&rights, resources.collect());
+        let mut records = Vec::new();
         let decided = change(&broker.controller, |decider| {
-            decider.incremental_alter_configs(&resources, request.validate_only)
+            let decision = decider.incremental_alter_configs(&resources, request.validate_only);
+            records.clone_from(&decision.records);
+            decision
         });
-        let results = refusal::of_alterations(decided.await, &resources);
+        let decided = decided.await;
+        if decided.is_ok() {
+            permissions::report_alterations(&rights, &records);
+        }
+        let results = refusal::of_alterations(decided, &resources);
         if !request.validate_only {
             refusal::warn_without_effect(&broker.controller, &results, &resources, |change| {
                 change.value.is_some().then_some(&change.key)
             });
-            permissions::report_alterations(&rights, &resources, &results, |change| &change.key);
         }
         responses.extend(results.into_iter().chain(denied).map(|altered| {
             AlterConfigsResourceResponse::default()

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use klamm_metadata::ResourceKind;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::AlterResource;
+use klamm_metadata::{MetadataRecord, ResourceKind};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::text_of;
 
-use super::refusal::{self, Altered};
+use super::refusal::Altered;
 use crate::access::Rights;
 
 /// Divides the items of a request into those for the controller, and those that the client may not
@@ -78,25 +78,26 @@ fn protecting(kind: i8, name: &str) -> Resource<'_> {
     }
 }
 
-/// Adds changed settings to the audit log: only their names, because values may be secret. `key`
-/// returns the setting that a change is about.
-pub(super) fn report_alterations<C>(
-    rights: &Rights,
-    resources: &[AlterResource<C>],
-    altered: &[Altered],
-    key: impl Fn(&C) -> &str,
-) {
-    for resource in refusal::done(resources, altered) {
-        let Some(kind) = ResourceKind::from_wire(resource.kind) else {
-            continue;
-        };
+/// Adds changed settings to the audit log: only their names, because values may be secret. `written`
+/// are the records of the change, so settings that a request only repeats are left out.
+pub(super) fn report_alterations(rights: &Rights, written: &[MetadataRecord]) {
+    let mut changed: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for record in written {
+        if let MetadataRecord::Config { resource, key, .. } = record {
+            changed.entry(resource).or_default().push(key);
+        }
+    }
+    for (resource, keys) in changed {
         let name = match resource.name.as_str() {
             "" => "<default>",
             name => name,
         };
-        let keys: Vec<_> = resource.changes.iter().map(&key).collect();
-        let change = format!("settings of {kind:?}:{name}: {}", keys.join(", "));
-        let protecting = protecting(resource.kind, &resource.name);
+        let change = format!(
+            "settings of {:?}:{name}: {}",
+            resource.kind,
+            keys.join(", ")
+        );
+        let protecting = protecting(resource.kind as i8, &resource.name);
         rights.report_change(Operation::AlterConfigs, protecting, change);
     }
 }

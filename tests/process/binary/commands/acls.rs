@@ -303,3 +303,15 @@ fn acls_are_copied_from_another_cluster() {
         &["User:tokens", "kafka-acls.sh", "3 exist already", "1 of 4"],
     );
 }
+
+#[test]
+fn the_audit_log_names_only_settings_that_have_changed() {
+    let world = World::secured();
+    world.out(&["topic", "create", "t", "-c", "segment.ms=3600000"]);
+    world.out(&["config", "unset", "topic", "t", "retention.bytes"]);
+    let settings = ["segment.ms=3600000", "retention.ms=86400000"];
+    world.out(&[&["config", "set", "topic", "t"][..], &settings].concat());
+    let line = world.broker.says("settings of Topic:t");
+    assert!(line.contains("settings of Topic:t: retention.ms"), "{line}");
+    assert!(!line.contains("segment.ms"), "{line}");
+}

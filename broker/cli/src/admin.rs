@@ -72,11 +72,11 @@ struct Found {
 impl Found {
     fn find(
         kind: Kind,
-        named: &[String],
+        (named, typed): (&[String], Typed),
         options: &HttpOptions,
         wanted: Wanted,
     ) -> Result<Self, CliError> {
-        let mut ports = kind.ports(named, options, wanted)?;
+        let mut ports = kind.ports((named, typed), options, wanted)?;
         let client = Client::new(options, &ports, Some(options.timeout))?;
         if ports != named && !ports.iter().all(|port| client.withholds_password(port)) {
             ports.retain(|port| !client.withholds_password(port));

@@ -113,7 +113,8 @@ impl Cluster {
         let found = self.topics().find(|topic| topic.name() == name);
         found.ok_or_else(|| CliError::Refused {
             what: format!("topic {name}"),
-            why: "there is no such topic; `klamm topic list` names those that exist".to_owned(),
+            why: "there is no such topic, or this client may not see it: see `klamm topic list`"
+                .to_owned(),
         })
     }
 

@@ -156,6 +156,10 @@ impl Config {
     }
 }
 
+/// The meaning of no [`entries`]: librdkafka drops the error.
+pub(crate) const HIDDEN: &str =
+    "the cluster does not show them; that needs the permission describe-configs";
+
 /// All settings of a topic or broker, sorted by name.
 pub(crate) fn entries(cluster: &Cluster, of: &Resource) -> Result<Vec<ConfigEntry>, CliError> {
     let specifier = match of {
@@ -231,6 +235,12 @@ fn get(
         cluster.topic(name)?;
     }
     let entries = entries(cluster, resource)?;
+    if entries.is_empty() {
+        return Err(CliError::Refused {
+            what: format!("settings of {resource}"),
+            why: HIDDEN.to_owned(),
+        });
+    }
     if let Some(unknown) = keys
         .iter()
         .find(|key| !entries.iter().any(|entry| entry.name == **key))
@@ -263,7 +273,11 @@ fn change(
     for change in changes {
         let (key, value, sentence) = match change {
             Change::Set { key, value } => (key, Some(value), format!("{resource}: {key}={value}")),
-            Change::Unset { key } => (key, None, format!("{resource}: {key} is the default again")),
+            Change::Unset { key } => (
+                key,
+                None,
+                format!("{resource}: {key} is no longer set here"),
+            ),
         };
         let object = json!({"resource": resource.to_string(), "name": key, "value": value});
         printer.say(&object, &sentence)?;

@@ -33,7 +33,7 @@ impl Isolation {
 }
 
 /// The offsets from the oldest open transaction to the end, in the partitions that have one.
-fn held(
+pub(crate) fn held(
     connection: &Connection,
     partitions: &[Partition],
 ) -> Result<BTreeMap<Partition, Range<i64>>, CliError> {

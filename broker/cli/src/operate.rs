@@ -169,11 +169,15 @@ fn broker(text: &str) -> Result<String, String> {
 impl Action {
     fn names_self(&self) -> bool {
         match self {
-            Self::Brokers { broker: Some(broker) }
+            Self::Brokers {
+                broker: Some(broker),
+            }
             | Self::Undrain { broker }
             | Self::Drain(Drain { broker, .. })
             | Self::Remove(Remove { broker, .. }) => broker == "self",
-            Self::Health(health) => health.only_self || health.before_stop.as_deref() == Some("self"),
+            Self::Health(health) => {
+                health.only_self || health.before_stop.as_deref() == Some("self")
+            }
             _ => false,
         }
     }
@@ -315,7 +319,16 @@ impl Balance {
             done: "the cluster is balanced".to_owned(),
             going_on: "balancing continues: `klamm cluster status` shows it, `klamm cluster balance --stop` ends it".to_owned(),
         };
-        let judge = |plan: &Value| Ok(Step::of(plan["balancing"] == false, plan));
+        let judge = |plan: &Value| {
+            // A changing load leaves a few moves, too, so this is no failure.
+            let left = items(&plan["moves"]).len();
+            Ok(match plan["balancing"] == false {
+                true if left > 0 => Step::Ended(format!(
+                    "balancing has ended or was stopped, and {left} more moves would improve the balance: see --dry-run"
+                )),
+                is_done => Step::of(is_done, plan),
+            })
+        };
         self.wait.follow(admin, printer, &work, plan, judge)
     }
 }

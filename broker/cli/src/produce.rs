@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -29,7 +29,11 @@ use crate::record::{self, sent_timestamp};
 #[command(after_help = EXAMPLES)]
 pub struct Produce {
     /// The topic to write to
-    #[arg(default_value = "", hide_default_value = true, required_unless_present = "named_topic")]
+    #[arg(
+        default_value = "",
+        hide_default_value = true,
+        required_unless_present = "named_topic"
+    )]
     topic: String,
     #[arg(short = 't', long = "topic", hide = true, conflicts_with = "topic")]
     named_topic: Option<String>,
@@ -50,11 +54,23 @@ pub struct Produce {
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     /// Compression of record batches
-    #[arg(short = 'z', long, alias = "compression-codec", value_enum, default_value = "none")]
+    #[arg(
+        short = 'z',
+        long,
+        alias = "compression-codec",
+        value_enum,
+        default_value = "none"
+    )]
     compression: Compression,
     /// Replicas that must have a record before it counts as delivered: all in-sync replicas (all),
     /// the leader (1), or none (0)
-    #[arg(long, alias = "request-required-acks", value_enum, default_value = "all", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        alias = "request-required-acks",
+        value_enum,
+        default_value = "all",
+        allow_negative_numbers = true
+    )]
     acks: Acks,
     /// Whether an unknown field has been reported.
     #[arg(skip)]
@@ -157,6 +173,9 @@ impl Produce {
         let failed = deliveries.failed.load(Ordering::Relaxed);
         let unknown = u64::try_from(producer.in_flight_count()).unwrap_or(0);
         self.tell(delivered, failed + unknown)?;
+        if unknown > 0 || deliveries.has_timed_out.load(Ordering::Relaxed) {
+            note("records without an answer count as not delivered, but may have been written");
+        }
         sent?;
         if interrupt.asked() {
             return Err(CliError::Interrupted(format!(
@@ -332,7 +351,10 @@ impl Produce {
     fn tell(&self, delivered: u64, failed: u64) -> Result<(), CliError> {
         let topic = &self.topic;
         let object = json!({"topic": topic, "delivered": delivered, "failed": failed});
-        let mut sentence = format!("{delivered} records delivered to {topic}");
+        let mut sentence = match self.acks {
+            Acks::Nobody => format!("{delivered} records sent to {topic}, without confirmation"),
+            Acks::All | Acks::Leader => format!("{delivered} records delivered to {topic}"),
+        };
         if failed > 0 {
             sentence.push_str(&format!(", {failed} not"));
         }
@@ -396,6 +418,7 @@ fn base_record<'a>(topic: &'a str, record: &'a Input) -> BaseRecord<'a, [u8], [u
 struct Deliveries {
     delivered: AtomicU64,
     failed: AtomicU64,
+    has_timed_out: AtomicBool,
 }
 
 impl Deliveries {
@@ -420,7 +443,12 @@ impl ProducerContext for Deliveries {
             Ok(_) => {
                 self.delivered.fetch_add(1, Ordering::Relaxed);
             }
-            Err((error, _)) => self.refused(&words(error)),
+            Err((error, _)) => {
+                if error.rdkafka_error_code() == Some(RDKafkaErrorCode::MessageTimedOut) {
+                    self.has_timed_out.store(true, Ordering::Relaxed);
+                }
+                self.refused(&words(error));
+            }
         }
     }
 }

@@ -106,8 +106,18 @@ impl Reassign {
             (Some(Action::Cancel { topic }), None, None) => {
                 let query = topic.as_ref().map(|name| format!("?topic={name}"));
                 let path = PATH.to_owned() + &query.unwrap_or_default();
+                let is_meant =
+                    |one: &Value| topic.as_ref().is_none_or(|name| one["topic"] == **name);
+                let were_any = items(&admin.query(PATH)?["reassignments"])
+                    .iter()
+                    .any(is_meant);
                 let state = admin.operate(Method::DELETE, &path, "")?;
-                let sentence = "cancelled: the partitions return to their earlier replicas. Drains and repairs continue";
+                let sentence = match were_any {
+                    true => {
+                        "cancelled: the partitions return to their earlier replicas. Drains and repairs continue"
+                    }
+                    false => "no such reassignment was in progress",
+                };
                 printer.say(&state, sentence)
             }
             (Some(_), ..) => usage("`list` and `cancel` come first, and take no --file"),
@@ -169,14 +179,10 @@ impl Reassign {
                 },
             })
         };
-        let done = match self.from_factor {
-            Some(1) => "no partition has 1 replica now".to_owned(),
-            Some(factor) => format!("no partition has {factor} replicas now"),
-            None => "the reassignment has ended".to_owned(),
-        };
         let work = Work {
             path: PATH.to_owned(),
-            done,
+            // It ends, too, if somebody cancels it.
+            done: "the reassignment has ended".to_owned(),
             going_on: "the reassignment continues: `klamm reassign list` shows it, `klamm reassign cancel` cancels it".to_owned(),
         };
         self.wait.follow(&self.admin, printer, &work, state, judge)

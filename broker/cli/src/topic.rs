@@ -196,7 +196,7 @@ fn list(cluster: &Cluster, internal: bool, printer: &mut Printer) -> Result<(), 
         }
     }
     let rows: Vec<_> = shown.into_iter().map(summary).collect();
-    printer.rows(LIST, &rows, "there are no topics")
+    printer.rows(LIST, &rows, "there are no topics that this client may see")
 }
 
 fn summary(topic: &MetadataTopic) -> Value {
@@ -219,6 +219,10 @@ fn describe(cluster: &Cluster, topics: &[String], printer: &mut Printer) -> Resu
         let topic = cluster.topic(name)?;
         let partitions = partitions(cluster, topic);
         let settings = config::entries(cluster, &Resource::Topic(name.clone()))?;
+        let are_hidden = settings.is_empty();
+        if are_hidden {
+            note(&format!("settings of topic {name}: {}", config::HIDDEN));
+        }
         let settings: Vec<_> = settings
             .iter()
             .filter(|entry| !config::is_default(entry))
@@ -227,13 +231,14 @@ fn describe(cluster: &Cluster, topics: &[String], printer: &mut Printer) -> Resu
         if printer.is_json() {
             let mut object = summary(topic);
             object["partitions"] = Value::Array(partitions);
-            object["configs"] = Value::Array(settings);
+            object["configs"] = json!((!are_hidden).then_some(settings));
             printer.say(&object, "")?;
             continue;
         }
         printer.title(&format!("Topic {name}"))?;
         printer.table(PARTITIONS, &partitions)?;
         match settings.is_empty() {
+            true if are_hidden => {}
             true => printer.say(&Value::Null, "All settings are defaults.\n")?,
             false => {
                 printer.table(CONFIGS, &settings)?;

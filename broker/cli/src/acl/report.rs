@@ -60,7 +60,7 @@ impl Report {
             refusals.read(log)?;
         }
         let rows: Vec<_> = refusals.found.iter().map(row).collect();
-        printer.rows(COLUMNS, &rows, "nothing was refused")?;
+        printer.rows(COLUMNS, &rows, "these logs show no refusal")?;
         if refusals.omitted > 0 {
             let omitted = refusals.omitted;
             note(&format!(

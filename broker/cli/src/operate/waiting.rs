@@ -39,6 +39,8 @@ pub(crate) struct Work {
 /// What a state says about the work.
 pub(crate) enum Step {
     Done,
+    /// The work has ended with another result, which this sentence names.
+    Ended(String),
     Left {
         partitions: u64,
         bytes: u64,
@@ -82,9 +84,14 @@ impl Wait {
         let mut patience = Deadline::after(admin.options.timeout);
         loop {
             let step = judge(&state)?;
-            if matches!(step, Step::Done) {
+            let result = match &step {
+                Step::Done => Some(&work.done),
+                Step::Ended(sentence) => Some(sentence),
+                Step::Left { .. } => None,
+            };
+            if let Some(sentence) = result {
                 progress.bar.finish_and_clear();
-                return printer.say(&state, &work.done);
+                return printer.say(&state, sentence);
             }
             progress.show(step);
             if self.no_wait {

@@ -6,13 +6,13 @@ use clap::Args;
 
 use super::progress::Progress;
 use super::selection::Selection;
-use super::source::Reading;
+use super::source::{Reading, cut_short};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::files;
 use crate::interrupt::Interrupt;
-use crate::output::{Output, Printer};
+use crate::output::{Output, Printer, note};
 use crate::record;
 
 /// See the [module](self).
@@ -36,6 +36,7 @@ impl Export {
         let cluster = Cluster::connect(&self.connection)?;
         let partitions = self.selection.partitions(&cluster, &self.topic)?;
         let spans = self.selection.spans(&cluster, &self.topic, &partitions)?;
+        cut_short(&self.connection, &self.topic, &spans).inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;
         let mut printer = match &self.file {
             Some(path) => Printer::to(files::create(path)?),

@@ -97,7 +97,7 @@ pub(super) fn bar(end: u64) -> ProgressBar {
     let bar = ProgressBar::new(end);
     // The bar is only cosmetic, so an invalid template is not an error.
     if let Ok(style) =
-        ProgressStyle::with_template("{bar:30} {percent}%  {pos}/{len} records checked  {eta} left")
+        ProgressStyle::with_template("{bar:30} {percent}%  {pos}/{len} offsets checked  {eta} left")
     {
         bar.set_style(style);
     }

@@ -8,7 +8,7 @@ use super::heartbeat;
 use super::options::Options;
 use super::progress::{self, Progress};
 use super::resume;
-use super::source::{Reading, Span};
+use super::source::{Reading, Span, cut_short};
 use super::target::Target;
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
@@ -58,6 +58,7 @@ impl Run {
         let whole = options
             .selection
             .spans(&cluster, &options.topic, &partitions)?;
+        let trouble = cut_short(&source, &options.topic, &whole).inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;
         if self.dry_run {
             return self.count(&cluster, &whole, &interrupt);
@@ -71,7 +72,8 @@ impl Run {
         let mut target = Target::open(&connection, options, width)?;
         let left = self.left(&mut target, &whole)?;
         let progress = Progress::new(&whole, &left, self.led.then_some(&target));
-        self.copy(&cluster, &target, &left, progress, &interrupt)
+        let delivered = self.copy(&cluster, &target, &left, progress, &interrupt)?;
+        self.report(&target, delivered, trouble)
     }
 
     /// The part of `whole` that earlier processes with the same name have not copied.
@@ -130,7 +132,7 @@ impl Run {
         spans: &[Span],
         progress: Progress<'_>,
         interrupt: &Interrupt,
-    ) -> Result<(), CliError> {
+    ) -> Result<u64, CliError> {
         let reading = self.reading(cluster, spans);
         let copied = reading.each(progress, interrupt, |_, message| {
             target.send(&self.options, message, interrupt)
@@ -139,19 +141,34 @@ impl Run {
         copied?;
         if interrupt.asked() {
             let window = self.options.selection.window();
-            let window = if window.is_empty() { window } else { format!(", with{window}") };
+            let window = if window.is_empty() {
+                window
+            } else {
+                format!(", with{window}")
+            };
             return Err(CliError::Interrupted(format!(
                 "{delivered} records were copied; run the same command to continue{window}"
             )));
         }
+        Ok(delivered)
+    }
+
+    /// Prints the result of a replay of which this process has `delivered` the last copies.
+    fn report(
+        &self,
+        target: &Target,
+        delivered: u64,
+        trouble: Option<String>,
+    ) -> Result<(), CliError> {
         let Options {
             name, topic, to, ..
         } = &self.options;
-        let (mut printer, in_all) = (
+        let (mut printer, mut in_all) = (
             Printer::new(self.connection.output),
             progress::copies(target),
         );
         if self.led {
+            in_all["trouble"] = trouble.into();
             return printer.say(&in_all, "");
         }
         let mut sentence = format!("{delivered} records of {topic} copied to {to}");

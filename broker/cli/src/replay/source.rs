@@ -12,9 +12,11 @@ use super::lineage::Lineage;
 use super::progress::Progress;
 use super::selection::Selection;
 use crate::cluster::{self, Cluster, Watch};
+use crate::connection::Connection;
 use crate::consume::is_lasting;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
+use crate::isolation;
 
 /// Longest wait for a record before checking for an interrupt.
 const TURN: Duration = Duration::from_millis(100);
@@ -25,6 +27,25 @@ pub(super) struct Span {
     pub(super) partition: i32,
     pub(super) from: i64,
     pub(super) to: i64,
+}
+
+/// Says so if one of these ranges ends only because a transaction is open there.
+pub(super) fn cut_short(connection: &Connection, topic: &str, spans: &[Span]) -> Option<String> {
+    let partitions: Vec<_> = spans
+        .iter()
+        .map(|span| (topic.to_owned(), span.partition))
+        .collect();
+    let held = match isolation::held(connection, &partitions) {
+        Ok(held) => held,
+        Err(error) => return Some(format!("cannot check for open transactions: {error}")),
+    };
+    let mut ranges = spans.iter().zip(&partitions);
+    let (span, _) =
+        ranges.find(|(span, one)| held.get(one).is_some_and(|held| held.start == span.to))?;
+    Some(format!(
+        "{topic}-{} has an open transaction at offset {}, and later records were not looked at",
+        span.partition, span.to
+    ))
 }
 
 /// The records to read.

@@ -315,3 +315,20 @@ fn the_audit_log_names_only_settings_that_have_changed() {
     assert!(line.contains("settings of Topic:t: retention.ms"), "{line}");
     assert!(!line.contains("segment.ms"), "{line}");
 }
+
+#[test]
+fn settings_that_a_user_may_not_see_are_not_called_defaults() {
+    let world = World::secured();
+    world.out(&["topic", "create", "t", "-c", "retention.ms=86400000"]);
+    world
+        .feed(&["user", "set", "alice"], b"secret")
+        .refused(0, &[]);
+    world.out(&[
+        "acl", "add", "--user", "alice", "--topic", "t", "--allow", "read",
+    ]);
+    let got = world.run_as("alice", "secret", &["config", "get", "topic", "t"]);
+    got.refused(1, &["describe-configs"]);
+    let described = world.run_as("alice", "secret", &["topic", "describe", "t"]);
+    described.refused(0, &["describe-configs"]);
+    assert!(!described.out.contains("defaults"), "{}", described.out);
+}

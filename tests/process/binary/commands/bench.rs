@@ -54,7 +54,7 @@ fn every_message_is_measured_from_producer_to_consumer() {
     assert!((200.0..=500.5).contains(&rate), "{rate}");
     assert_eq!(
         world.out(&["topic", "list"]),
-        "there are no topics\n",
+        "there are no topics that this client may see\n",
         "the topic was deleted"
     );
     world.broker.assert_no_errors();

@@ -77,7 +77,10 @@ fn several_processes_produce_one_load() {
         &world,
         &["--processes=2", "--producers=1", "--consumers=1"],
     ));
-    assert_eq!(world.out(&["topic", "list"]), "there are no topics\n");
+    assert_eq!(
+        world.out(&["topic", "list"]),
+        "there are no topics that this client may see\n"
+    );
     world.broker.assert_no_errors();
 }
 
@@ -207,7 +210,10 @@ fn a_failing_process_ends_the_others_and_is_named() {
     let dies = format!("--ssh-command={dies}");
     let died = world.run(&["bench", "--seconds=600", "--on=one,two", &dies]);
     died.refused(1, &["two: ended"]);
-    assert_eq!(world.out(&["topic", "list"]), "there are no topics\n");
+    assert_eq!(
+        world.out(&["topic", "list"]),
+        "there are no topics that this client may see\n"
+    );
 }
 
 #[test]
@@ -234,7 +240,10 @@ fn an_interrupt_ends_all_processes_and_prints_the_results_so_far() {
     assert_eq!(result["processes"], 2);
     let consumed = result["messages"]["consumed"].as_u64().expect("a number");
     assert!((90..1_000).contains(&consumed), "{result}");
-    assert_eq!(world.out(&["topic", "list"]), "there are no topics\n");
+    assert_eq!(
+        world.out(&["topic", "list"]),
+        "there are no topics that this client may see\n"
+    );
 }
 
 #[test]
@@ -287,5 +296,8 @@ fn processes_end_when_their_parent_is_killed() {
             std::thread::yield_now();
         }
     }
-    assert_eq!(world.out(&["topic", "list"]), "there are no topics\n");
+    assert_eq!(
+        world.out(&["topic", "list"]),
+        "there are no topics that this client may see\n"
+    );
 }

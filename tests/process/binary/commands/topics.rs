@@ -7,7 +7,10 @@ use super::World;
 #[test]
 fn a_topic_can_be_created_described_extended_and_deleted() {
     let world = World::start();
-    assert_eq!(world.out(&["topic", "list"]), "there are no topics\n");
+    assert_eq!(
+        world.out(&["topic", "list"]),
+        "there are no topics that this client may see\n"
+    );
     assert!(world.json(&["topic", "list"]).is_empty());
     let create = ["topic", "create", "orders", "--partitions", "3"];
     let settings = ["--replication", "1", "-c", "retention.ms=3600000"];
@@ -116,7 +119,7 @@ fn settings_can_be_changed_and_reset_one_by_one() {
     );
     assert_eq!(set[0]["source"], "topic");
     let said = world.out(&["config", "unset", "topic", "t", "max.message.bytes"]);
-    assert_eq!(said, "topic t: max.message.bytes is the default again\n");
+    assert_eq!(said, "topic t: max.message.bytes is no longer set here\n");
     let rest = world.json(&["config", "get", "topic", "t"]);
     assert_eq!(rest.len(), 2, "the others stay: {rest:?}");
     let one = &world.json(&["config", "get", "topic", "t", "max.message.bytes"])[0];

@@ -420,9 +420,9 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "metadata-wait-for-their-commit",
         loses: "brokers act on metadata that the next controller discards",
-        file: "broker/src/controller.rs",
-        guard: "high_watermark();\n        match self.applied.get() < end {",
-        without: "log_end_offset();\n        match self.applied.get() < end {",
+        file: "broker/data-plane/src/shard/metadata_log.rs",
+        guard: "let current = self.metadata.driver().high_watermark();",
+        without: "let current = self.metadata.driver().log_end_offset();",
         noticed_by: Simulation::Whole,
     },
     Guard {

@@ -234,7 +234,7 @@ fn waiting_records_are_archived_after_a_restart() {
     ];
     broker.client().create_topic("orders", &with_table);
     assert_eq!(
-        broker.client().produce("orders", &batch(&[b"waits"])),
+        broker.client().produce("orders", &batch(&[b"{}"])),
         Ok(0)
     );
     broker.stop();

@@ -88,7 +88,7 @@ fn topics_with_two_replicas_are_named_and_one_command_gives_them_a_third() {
     let kept = cluster.run(0, "reassign asked --factor 2");
     assert!(kept.err.contains("two replicas stops"), "{}", kept.err);
     let raised = cluster.out(0, "reassign --from-factor 2 --factor 3");
-    assert!(raised.contains("no partition has 2 replicas"), "{raised}");
+    assert!(raised.contains("the reassignment has ended"), "{raised}");
     let swapped = cluster.run(0, "reassign --from-factor 3 --factor 2");
     assert!(swapped.err.contains("only adds"), "{}", swapped.err);
     let status = cluster.run(0, "cluster status").out;

@@ -165,7 +165,7 @@ fn no_room(cluster: &Cluster<'_>) -> Option<Reason> {
     }
     let bytes: u64 = partitions.iter().map(|one| one.size_bytes).sum();
     let text = format!(
-        "the other brokers have no room for {} MB ({}) below {} % of their disks: add a broker, grow the disks, or raise klamm.balance.disk.percent",
+        "the other brokers have no room for {} MB ({}) below {} % of their disks and within their limits for open files: add a broker, grow the disks, or raise klamm.balance.disk.percent or those limits",
         bytes.div_ceil(1_000_000),
         names(&partitions),
         cluster.rules().disk_percent,

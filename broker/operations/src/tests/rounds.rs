@@ -301,7 +301,11 @@ fn small_idle_partitions_move_in_large_numbers_beside_the_others() {
 fn only_a_repair_exceeds_a_brokers_limit_of_replicas() {
     let mut world = repairing("----", 5);
     world.machine(4).replicas_max = Some(3);
+    let drain = json!({"command": "duty", "broker": 3, "duty": "drains"});
+    world.check_rejected(drain, &[Code::NoRoom], "open files");
+    world.machine(4).replicas_max = None;
     world.set_duty(3, "drains");
+    world.machine(4).replicas_max = Some(3);
     world.settle();
     assert_eq!((world.count_on(4), world.round().moves.waiting), (3, 2));
     world.stop(3);

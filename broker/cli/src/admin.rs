@@ -22,7 +22,7 @@ pub(crate) use self::ports::Typed;
 use self::ports::{Kind, Wanted};
 use crate::clock;
 use crate::connection::Connection;
-use crate::error::CliError;
+use crate::error::{CliError, PARTLY};
 use crate::output::note;
 
 /// Interval for checking whether a job is finished.
@@ -174,8 +174,16 @@ impl Admin {
     }
 
     /// Runs a job for a topic on all brokers, each of which handles the partitions that it leads.
-    /// Returns a row for each partition, and says if some are missing.
-    pub(crate) fn run_on_leaders(&self, path: &str, topic: &str) -> Result<Vec<Value>, CliError> {
+    /// `report` gets a row for each partition.
+    ///
+    /// Missing partitions are an error only with `--bootstrap`, which stands for the whole cluster.
+    /// Scripts that name ports may ask one broker after the other.
+    pub(crate) fn run_on_leaders(
+        &self,
+        path: &str,
+        topic: &str,
+        report: impl FnOnce(Vec<Value>) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
         let begin = format!("{path}?topic={topic}");
         let mut rows = Vec::new();
         for port in &self.ports()? {
@@ -183,12 +191,22 @@ impl Admin {
             rows.extend(report.as_array().into_iter().flatten().cloned());
         }
         rows.sort_by_key(|row| row["partition"].as_i64());
-        if let Some(missing) = missing(&rows) {
+        let missing = missing(&rows);
+        if self.typed.has_only_bootstrap {
+            let missing = missing.or_else(|| rows.is_empty().then(|| "all partitions".to_owned()));
+            report(rows)?;
+            return missing.map_or(Ok(()), |missing| {
+                let why = "no broker that was reached leads and archives them";
+                let line = format!("{missing} of {topic} were left out: {why}");
+                Err(CliError::rejected(PARTLY, line))
+            });
+        }
+        if let Some(missing) = missing {
             note(&format!(
                 "{missing} of {topic} were left out, because other brokers lead them: {ALL_PORTS}"
             ));
         }
-        Ok(rows)
+        report(rows)
     }
 
     /// Starts a job on a broker, and waits for its report.

@@ -44,7 +44,12 @@ const COLUMNS: &[Column] = &[
 impl Archive {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let Action::Verify { topic } = &self.action;
-        let mut rows = self.admin.run_on_leaders("/archive/verification", topic)?;
+        let report = |rows| self.report(topic, rows);
+        self.admin
+            .run_on_leaders("/archive/verification", topic, report)
+    }
+
+    fn report(&self, topic: &str, mut rows: Vec<Value>) -> Result<(), CliError> {
         let damages = |row: &Value| row["damages"].as_array().map_or(0, Vec::len);
         let total: usize = rows.iter().map(damages).sum();
         for row in &mut rows {

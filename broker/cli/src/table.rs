@@ -78,12 +78,10 @@ const COLUMNS: &[Column] = &[
 
 /// Retries the records on each broker, which handles the partitions that it leads.
 fn redrive(admin: &Admin, topic: &str) -> Result<(), CliError> {
-    let rows = admin.run_on_leaders("/tables/redriving", topic)?;
-    Printer::new(admin.options.output).rows(
-        COLUMNS,
-        &rows,
-        "these brokers lead no partition that has a table",
-    )
+    admin.run_on_leaders("/tables/redriving", topic, |rows| {
+        let none = "these brokers lead no partition that has a table";
+        Printer::new(admin.options.output).rows(COLUMNS, &rows, none)
+    })
 }
 
 /// Prints warnings to standard error, too, if standard output is redirected. They are comments

@@ -233,10 +233,7 @@ fn waiting_records_are_archived_after_a_restart() {
         ("klamm.table.flush.ms", "900000"),
     ];
     broker.client().create_topic("orders", &with_table);
-    assert_eq!(
-        broker.client().produce("orders", &batch(&[b"{}"])),
-        Ok(0)
-    );
+    assert_eq!(broker.client().produce("orders", &batch(&[b"{}"])), Ok(0));
     broker.stop();
     let broker = site.start(&never);
     await_archived(&broker, "orders", 0);

@@ -101,7 +101,7 @@ impl Kind {
 /// their fields, because clap forgets an argument when it has filled its field.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Typed {
-    has_only_bootstrap: bool,
+    pub(super) has_only_bootstrap: bool,
 }
 
 impl FromArgMatches for Typed {

@@ -96,6 +96,26 @@ fn a_broker_with_an_empty_disk_joins_the_cluster_that_owns_the_archive() {
     assert_eq!(told.topics[0].error_code, 0);
 }
 
+#[test]
+fn a_verification_of_the_cluster_fails_if_a_partition_is_left_out() {
+    let directory = TempDir::new();
+    let mut cluster = with_archive(&directory);
+    let create = "topic create t --partitions 3 --replication 1";
+    cluster.out(0, &format!("{create} --config remote.storage.enable=true"));
+    cluster.fill("t", 1);
+    let port = cluster.slots[0].client_port;
+    let verify = format!("archive verify t -b 127.0.0.1:{port}");
+    eventually("all partitions are verified", || {
+        (cluster.run(0, &verify).code == 0).then_some(())
+    });
+    cluster.stop(2);
+    let partly = cluster.run(0, &verify);
+    assert_eq!(partly.code, 4, "{}", partly.err);
+    assert!(partly.err.contains("1 of 3 partitions"), "{}", partly.err);
+    // A script may ask one broker after the other.
+    cluster.out(0, "archive verify t");
+}
+
 /// The paused leader may be just about to write an object or to record it in the manifest.
 #[test]
 fn a_leader_that_was_paused_adds_nothing_when_it_resumes() {

@@ -14,6 +14,10 @@ use klamm_storage::log_dir::LogCheckpoint;
 
 /// Writes the checkpoints at this interval, until the runtime ends.
 pub(super) async fn repeat(shard: Rc<Shard>, interval: Duration) {
+    // A broker starts without a controller only if its checkpoint covers its own registration.
+    if shard.config().cluster.is_some() {
+        write(&shard).await;
+    }
     loop {
         tokio::time::sleep(interval).await;
         write(&shard).await;

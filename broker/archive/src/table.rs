@@ -13,6 +13,7 @@ pub(crate) mod earlier;
 mod files;
 mod first_file;
 mod occupied;
+pub mod orphans;
 mod places;
 mod plans;
 mod records;
@@ -76,6 +77,9 @@ pub enum TableError {
     /// The location is not the cluster's archive any more.
     #[error(transparent)]
     Location(#[from] OpenError),
+    /// The table has later files than its group knows, and the archive differs from the disks, too.
+    #[error("the table is newer than the disks: {0}")]
+    Ahead(String),
     /// The store reported an error.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -216,6 +220,9 @@ async fn advance(
     let planned = known.and_then(|state| Some((state, state.table_plan()?)));
     let Some((state, part)) = planned else {
         occupied::check(archive, partition).await?;
+        if !orphans::remove(archiver, archive, partition).await? {
+            return Ok(false);
+        }
         let end = records::end_of_next(archiver, partition).await?;
         let at = records::time_of(archiver, partition, end).await?;
         let schema = columns::latest(archiver, archive, partition)

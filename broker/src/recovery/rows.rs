@@ -10,12 +10,12 @@
 
 use std::sync::Arc;
 
-use klamm_archive::table::{Plans, cut_plans, plans};
+use klamm_archive::table::{Plans, cut_plans, orphans, plans};
 use klamm_metadata::TopicConfig;
 use klamm_model::PartitionIndex;
 use klamm_storage::GroupId;
-use klamm_table::PlanNote;
-use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError, layout};
+use klamm_table::{PlanNote, TableFileName};
+use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -120,19 +120,27 @@ impl Unfinished {
         all
     }
 
+    /// The part that concerns one partition.
+    pub(super) fn of_partition(&self, group: GroupId) -> Self {
+        let is_own = |file: &&ObjectKey| {
+            TableFileName::of(file, group.topic_id)
+                .is_some_and(|name| name.partition == group.partition)
+        };
+        let cut = self.cut.iter().filter(|(of, ..)| *of == group);
+        Self {
+            moved: self.moved.iter().filter(is_own).cloned().collect(),
+            cut: cut.copied().collect(),
+        }
+    }
+
     /// Moves the files, and notes which plans stay incomplete.
     pub(super) async fn settle(self, store: &dyn ObjectStore) -> Result<(), RecoveryError> {
         for (group, plan, files) in &self.cut {
             cut_plans::note(store, *group, plan, *files).await?;
         }
         for file in self.moved {
-            let content = store.get_range(&file, 0..BYTES_MAX).await?;
-            let place = layout::lost_key(&file);
+            let place = orphans::move_to_lost(store, &file).await;
             let place = place.map_err(|error| RecoveryError::Open(error.to_string()))?;
-            match store.put_if_absent(&place, Arc::new(content)).await {
-                Ok(_) | Err(StoreError::ConditionFailed(_)) => store.delete(&file).await?,
-                Err(error) => return Err(error.into()),
-            }
             tracing::warn!(%file, moved_to = %place,
                 "moved a file of an interrupted plan out of its table: archived records become rows \
                  again, but rows of lost records are only in this file");

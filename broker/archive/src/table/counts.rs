@@ -70,6 +70,17 @@ pub(super) async fn load(
     read(archive, partition).await.map(drop)
 }
 
+/// The end of the last plan that the store has counted, if any.
+pub(super) async fn stored_end(
+    archive: &Opened,
+    partition: &ArchivedPartition,
+) -> Result<Option<Offset>, StoreError> {
+    if cached(partition).is_none() {
+        load(archive, partition).await?;
+    }
+    Ok(cached(partition).and_then(|stored| Some(stored.counts?.end)))
+}
+
 /// Changes the counts in the store. `end` is the end of the table before the change.
 pub(super) async fn change(
     archive: &Opened,

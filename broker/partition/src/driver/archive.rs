@@ -50,6 +50,14 @@ impl PartitionDriver {
         self.step(now, Event::Archive(state), outcomes);
     }
 
+    /// Proposes that the table's next plans have numbers above `number`. Drops the current plan. Repeat
+    /// it like [`plan_archive`](Self::plan_archive).
+    pub fn skip_table_plans(&mut self, now: Instant, number: u64, outcomes: &mut Vec<Outcome>) {
+        let state = self.archive_or_new();
+        let state = state.with_rows(state.table_end(), state.table_plan_number().max(number) + 1);
+        self.step(now, Event::Archive(state), outcomes);
+    }
+
     /// Reports that the planned files of the table are written. Like
     /// [`archive_planned`](Self::archive_planned).
     pub fn table_written(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {

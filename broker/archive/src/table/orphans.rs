@@ -1,0 +1,85 @@
+//! Takes files out of a table that its group does not know.
+//!
+//! Disks from a backup and the survivor of an unclean election have forgotten their last plans. The same
+//! offsets become rows again, possibly from other records, so the earlier files move to `lost/`.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_model::archive::ArchiveState;
+use klamm_partition::PartitionDriver;
+use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
+
+use super::plans::plans_of;
+use super::{FILE_BYTES_MAX, TableError, counts, end};
+use crate::agreement::agree;
+use crate::local_state::ArchivedPartition;
+use crate::reconciling::matching_objects;
+use crate::{Archiver, Opened, location};
+
+/// Moves the files beyond the end of the table, while it has no plan. Returns `false` if the caller has to
+/// begin again.
+pub(super) async fn remove(
+    archiver: &Rc<Archiver>,
+    archive: &Opened,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, TableError> {
+    let (epoch, table_end) = (partition.driver().leader_epoch(), end(&partition.driver()));
+    // The counts save a listing of the whole table.
+    if counts::stored_end(archive, partition).await? <= Some(table_end) {
+        return Ok(true);
+    }
+    let mut plans = plans_of(archive, Some(partition)).await?;
+    let mut plans = plans.remove(&partition.id().partition).unwrap_or_default();
+    plans.retain(|plan, _| plan.end() > table_end);
+    let Some(last_number) = plans.keys().map(|plan| plan.plan()).max() else {
+        return Ok(true);
+    };
+    // Nothing changes while an operator may still prefer the archive to these disks.
+    let state = partition.driver().archive();
+    let state = state.unwrap_or(ArchiveState::beginning_at(table_end));
+    let matching = matching_objects(archiver, archive, partition, state).await;
+    if matching
+        .map_err(|error| TableError::Ahead(error.to_string()))?
+        .is_none()
+    {
+        return Ok(false);
+    }
+    // The agreement proves that no later leader has written these files, and keeps their names unused.
+    let is_unchanged =
+        |driver: &PartitionDriver| driver.leader_epoch() == epoch && end(driver) == table_end;
+    let skipping = agree(archiver, partition, |driver, now, outcomes| {
+        if is_unchanged(driver) {
+            driver.skip_table_plans(now, last_number, outcomes);
+        }
+    });
+    if !skipping.await || !is_unchanged(&partition.driver()) {
+        return Ok(false);
+    }
+    location::confirm(archiver, archive).await?;
+    for file in plans.into_values().flat_map(|files| files.into_all()) {
+        let (store, moved) = (archive.store.clone(), file.clone());
+        let place = archive.run(async move { move_to_lost(&*store, &moved).await });
+        let place = place.await?;
+        tracing::warn!(%file, moved_to = %place,
+            "moved a file out of its table, because the disks are older: its offsets become rows again");
+    }
+    Ok(true)
+}
+
+/// Moves a file out of its table, and returns its new key.
+///
+/// # Errors
+/// The store fails, or the new key would be too long.
+pub async fn move_to_lost(
+    store: &dyn ObjectStore,
+    file: &ObjectKey,
+) -> Result<ObjectKey, TableError> {
+    let place = layout::lost_key(file).map_err(|_| TableError::Taken(file.clone()))?;
+    let content = store.get_range(file, 0..FILE_BYTES_MAX).await?;
+    match store.put_if_absent(&place, Arc::new(content)).await {
+        Ok(_) | Err(StoreError::ConditionFailed(_)) => store.delete(file).await?,
+        Err(error) => return Err(error.into()),
+    }
+    Ok(place)
+}

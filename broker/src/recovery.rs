@@ -16,8 +16,8 @@
 //! The topics come last, in one metadata change. Until then the cluster has not begun and clients
 //! have to wait ([`lost_cluster`]), so an interrupted recovery can be repeated.
 //!
-//! If disks and archive both exist but differ, an operator chooses: [`old_disks`] continues from the
-//! archive, [`claim`] lets the archive follow the disks.
+//! If disks and archive both exist but differ, an operator chooses: [`old_disks`] and [`old_replicas`]
+//! continue from the archive, [`claim`] lets the archive follow the disks.
 
 mod acls;
 mod claim;
@@ -26,6 +26,7 @@ mod groups;
 mod history;
 pub(crate) mod lost_cluster;
 pub(crate) mod old_disks;
+pub(crate) mod old_replicas;
 mod report;
 mod restore;
 mod retention;
@@ -104,6 +105,11 @@ const UNDOING_TIME: Duration = Duration::from_secs(5);
 const OPENING_TIME: Duration = Duration::from_secs(30);
 const OPENING_PAUSE: Duration = Duration::from_millis(100);
 
+/// What an operator is told while the archive's list of topics is [newer](claim) than the metadata.
+pub(crate) const NEWER_LIST: &str = "the archive has later topics or settings than this cluster, whose disks \
+    are a backup or a copy: start with empty disks and run `klamm recover`, give a copy \
+    klamm.archive.url=none, or overwrite them with `klamm recover --keep-disks`";
+
 /// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecoveryError {
@@ -116,6 +122,13 @@ pub(super) enum RecoveryError {
     )]
     NotEmpty,
     #[error(
+        "only a new cluster can be recovered, and this one runs with its archive: to go back to what the archive has, \
+         stop all brokers, and start them with empty disks"
+    )]
+    OwnArchive,
+    #[error("broker {0} has not continued from the archive: {1}")]
+    AtBroker(i32, String),
+    #[error(
         "the archive is newer than the disks: first run `klamm recover`, or `klamm recover --keep-disks`"
     )]
     OldDisks,
@@ -123,6 +136,12 @@ pub(super) enum RecoveryError {
         "this cluster is new, so its disks have nothing to keep: use `klamm recover`, or `klamm recover --start-fresh`"
     )]
     NoDisks,
+    #[error(
+        "the archive has records or partitions that the disks lack: --accept-loss gives them up partitions={0}"
+    )]
+    WouldLose(usize),
+    #[error("{NEWER_LIST}")]
+    NewerList,
     #[error("the old log cannot be set aside: {0}")]
     Disk(#[from] DiskError),
     #[error("klamm.archive.url is not set on this broker")]
@@ -165,7 +184,7 @@ pub(crate) enum Order {
     /// Start an empty cluster and ignore the archive's content.
     StartFresh,
     /// Let the archive follow the disks wherever they differ.
-    KeepDisks,
+    KeepDisks { accepts_loss: bool },
     /// List the deleted topics that can be restored, optionally only those with a given name.
     ListDeleted { topic: Option<String> },
     /// Restore a deleted topic.
@@ -189,7 +208,7 @@ pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, NotB
     }
     let is_alone = matches!(
         order,
-        Order::Cluster { .. } | Order::StartFresh | Order::KeepDisks
+        Order::Cluster { .. } | Order::StartFresh | Order::KeepDisks { .. }
     );
     let ordered = recovery.clone();
     let work = async move {
@@ -197,7 +216,7 @@ pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, NotB
             Order::Cluster { is_trial } if old_disks::are_awaited(&ordered) => {
                 old_disks::continue_from_archive(&ordered, is_trial).await
             }
-            Order::KeepDisks => claim::keep_disks(&ordered).await,
+            Order::KeepDisks { accepts_loss } => claim::keep_disks(&ordered, accepts_loss).await,
             Order::Cluster { is_trial } => recover(&ordered, is_trial).await,
             Order::StartFresh => start_fresh(&ordered).await,
             Order::ListDeleted { topic } => list_deleted(&ordered, topic).await,
@@ -223,7 +242,10 @@ pub(crate) fn state(recovery: &Recovery, number: Option<u64>) -> Value {
 
 async fn recover(recovery: &Rc<Recovery>, is_trial: bool) -> Result<Value, RecoveryError> {
     if has_topics(recovery) {
-        return Err(RecoveryError::NotEmpty);
+        return match recovery.archiver.opened() {
+            Some(_) => old_replicas::recover_withheld(recovery, is_trial).await,
+            None => Err(RecoveryError::NotEmpty),
+        };
     }
     let archive = &recovery.archiver;
     let store = store(recovery).await?;

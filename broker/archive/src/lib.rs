@@ -87,8 +87,10 @@ pub struct Archiver {
     is_opening: Cell<bool>,
     /// Notified when the next attempt to open the archive should not wait.
     reopening: Notify,
-    /// Until this time, the archive follows the disks wherever they differ.
-    disks_win_until: Cell<Instant>,
+    /// The last order to let the archive follow the disks.
+    disk_order: Cell<Option<reconciling::DiskOrder>>,
+    /// Whether this broker is the controller, and has found a later list of topics than its own.
+    pub is_list_newer: Cell<bool>,
     /// Why the last attempt to open the archive failed.
     pub trouble: RefCell<Option<String>>,
     /// Local state of the archived partitions that have a replica here.
@@ -144,7 +146,8 @@ impl Archiver {
             opened: RefCell::default(),
             is_opening: Cell::new(false),
             reopening: Notify::new(),
-            disks_win_until: Cell::new(Instant::START),
+            disk_order: Cell::default(),
+            is_list_newer: Cell::new(false),
             trouble: RefCell::default(),
             turns: Semaphore::new(COPIES_MAX),
             table_turns: Semaphore::new(TABLES_MAX),

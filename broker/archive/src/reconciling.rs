@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
 use klamm_model::archive::ArchiveState;
-use klamm_model::{LeaderEpoch, Offset};
+use klamm_model::{Instant, LeaderEpoch, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_tiering::{ArchiveError, PartitionArchive, layout};
 
@@ -21,6 +21,13 @@ use crate::{Archiver, Opened};
 /// How long an order to keep the disks lasts: until every leader has looked at its partitions.
 const ORDER_TIME: Duration = Duration::from_secs(600);
 
+/// An operator's order to let the archive follow the disks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskOrder {
+    until: Instant,
+    accepts_loss: bool,
+}
+
 /// How the archive of a partition differs from what its group has agreed on.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Difference {
@@ -30,9 +37,14 @@ pub(crate) enum Difference {
     )]
     Older(Offset),
     #[error(
+        "the archive lacks records from offset {from} on, and those before {to} are on no disk either: \
+         restore its objects, or give them up with `klamm recover --keep-disks --accept-loss`"
+    )]
+    Lost { from: Offset, to: Offset },
+    #[error(
         "the archive has records up to offset {0} that these disks never had, so the disks are a backup or \
          a copy: start with empty disks and run `klamm recover`, or give up these records with `klamm \
-         recover --keep-disks`"
+         recover --keep-disks --accept-loss`"
     )]
     Newer(Offset),
 }
@@ -53,10 +65,13 @@ impl Archiver {
             || self.opened().is_some() && driver.is_leader() && is_checked()
     }
 
-    /// Carries out an operator's order to let the archive follow the disks.
-    pub fn keep_disks(&self) {
-        self.disks_win_until
-            .set(self.shard.clock.now() + ORDER_TIME);
+    /// Carries out an operator's order to let the archive follow the disks. Partitions that would lose
+    /// records take part only with `accepts_loss`.
+    pub fn keep_disks(&self, accepts_loss: bool) {
+        self.disk_order.set(Some(DiskOrder {
+            until: self.shard.clock.now() + ORDER_TIME,
+            accepts_loss,
+        }));
         for partition in self.partitions.borrow().values() {
             partition.local().unload();
             partition.local().log.retry_now();
@@ -83,17 +98,26 @@ pub(crate) async fn matching_objects(
                 return Ok(Some(objects));
             }
         },
-        Err(ArchiveError::Hole { from, to, .. }) if to >= state.end() => Difference::Older(from),
+        Err(ArchiveError::Hole { from, to, .. }) if to >= state.end() => {
+            match partition.driver().archivable_from().min(state.end()) {
+                on_disk if from < on_disk => Difference::Lost { from, to: on_disk },
+                _ => Difference::Older(from),
+            }
+        }
         Err(error) => return Err(error.into()),
     };
     local.unload();
     local.differs.set(true);
-    if archiver.shard.clock.now() >= archiver.disks_win_until.get() {
+    let is_ordered = archiver.disk_order.get().is_some_and(|order| {
+        archiver.shard.clock.now() < order.until
+            && (order.accepts_loss || matches!(difference, Difference::Older(_)))
+    });
+    if !is_ordered {
         return Err(difference.into());
     }
     tracing::warn!(partition = %partition.id(), ?difference, "the archive follows the disks, as ordered");
     match difference {
-        Difference::Older(end) => {
+        Difference::Older(end) | Difference::Lost { from: end, .. } => {
             agree(archiver, partition, |driver, now, outcomes| {
                 driver.rewind_archive(now, end, outcomes)
             })

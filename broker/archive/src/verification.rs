@@ -23,6 +23,7 @@ use super::table::{Plans, cut_plans};
 use super::{Opened, led_partitions, reading, report_on_led, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
+use crate::reconciling::Difference;
 
 /// Bytes of records to read at once.
 const READ_BYTES: usize = 8 << 20;
@@ -123,7 +124,14 @@ async fn of_partition(
     };
     let mut found = Found::default();
     let pieces = match partition.archived_objects(archive, range.end).await {
-        Ok(objects) => vec![objects],
+        Ok(objects) => {
+            let newer = objects
+                .extended_to()
+                .filter(|_| partition.local().differs.get());
+            let newer = newer.map(|(end, _)| Difference::Newer(end).to_string());
+            found.damages.extend(newer);
+            vec![objects]
+        }
         Err(ArchiveError::Store(error)) => {
             let store = archive.store.clone();
             let damage = archive.run(async move { damage_of(&*store, error.into()).await });

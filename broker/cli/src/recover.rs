@@ -62,10 +62,12 @@ pub struct Recover {
     /// Start with an empty cluster instead, and leave the archive untouched
     #[arg(long, conflicts_with = "dry_run")]
     start_fresh: bool,
-    /// If disks and archive differ, let the archive follow the disks: archive again what it lacks, and
-    /// give up what only it has
+    /// If disks and archive differ, let the archive follow the disks: archive again what it lacks
     #[arg(long, conflicts_with_all = ["dry_run", "start_fresh"])]
     keep_disks: bool,
+    /// With --keep-disks: also give up records that only the archive has, or should have
+    #[arg(long, requires = "keep_disks")]
+    accept_loss: bool,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -105,11 +107,17 @@ impl Recover {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let admin = Admin::at(self.admin.clone(), &self.connection)?;
         if self.keep_disks {
-            let report = order(&admin, "keep_disks=true")?;
+            let query = format!("keep_disks=true&accept_loss={}", self.accept_loss);
+            let report = order(&admin, &query)?;
+            let archive = report["archive"].as_str().unwrap_or("the archive");
             note(&format!(
-                "{} now follows the disks; `klamm tier status` shows the progress",
-                report["archive"].as_str().unwrap_or("the archive")
+                "{archive} now follows the disks; `klamm tier status` shows the progress"
             ));
+            if !self.accept_loss {
+                note(
+                    "partitions that would lose records by that stay as they are, and `klamm cluster status` names them",
+                );
+            }
             return Ok(());
         }
         if self.start_fresh {
@@ -128,6 +136,11 @@ impl Recover {
         printer.rows(COLUMNS, &rows, "the archive has nothing to restore")?;
         if let Some(loss) = loss(report) {
             note(&loss);
+        }
+        if let Some(time) = time_of(&report["written"]).as_str() {
+            note(&format!(
+                "the archive has topics, settings, users and ACLs as of {time}: repeat later changes, such as revocations"
+            ));
         }
         note_moved(report);
         positions(report).iter().for_each(|line| note(line));

@@ -173,6 +173,8 @@ pub enum MetadataRecord {
         generation: u64,
         /// Whether an operator has ordered the archive to follow the disks wherever they differ.
         keeps_disks: bool,
+        /// Whether that order includes partitions that lose records by it.
+        accepts_loss: bool,
     },
     /// A part of the whole image at this position of the log. It changes nothing, but a reader can
     /// begin here. The parts follow each other directly.

@@ -28,8 +28,6 @@ pub struct MetadataCopy {
 pub struct ForcedElection {
     /// The broker whose metadata counts from now on; `None` if the metadata needs no election.
     pub survivor: Option<BrokerId>,
-    /// The partitions that need an unclean election afterwards.
-    pub partitions: Vec<PartitionKey>,
 }
 
 impl ForcedElection {
@@ -57,23 +55,33 @@ impl ForcedElection {
         };
         let survivor = (!best.has_majority).then_some(best.broker);
         let lost = cluster.ids(|broker| survivor.is_some() && !has_answered(broker.id));
-        let is_left = |id: &BrokerId| cluster.brokers.contains_key(id) && !lost.contains(id);
-        let left =
-            |partition: &Partition<'_>| partition.original().into_iter().filter(is_left).count();
-        let stopped = cluster
-            .partitions
-            .iter()
-            .filter(|one| one.leader.is_none() && 2 * left(one) <= one.original().len());
-        let (gone, partitions): (Vec<_>, Vec<_>) = stopped.partition(|one| left(one) == 0);
+        let (gone, partitions) = stopped(cluster, &lost);
         if !accepts_loss && (survivor.is_some() || !partitions.is_empty()) {
             return Err(losses(survivor, &lost, &partitions, &gone));
         }
-        let partitions = partitions.into_iter().map(Partition::key).collect();
-        Ok(Self {
-            survivor,
-            partitions,
-        })
+        Ok(Self { survivor })
     }
+
+    /// The partitions that need an unclean election, once the lost brokers are removed.
+    pub fn partitions(snapshot: &Snapshot) -> Vec<PartitionKey> {
+        let cluster = &Cluster::of(snapshot);
+        let (_, partitions) = stopped(cluster, &[]);
+        partitions.into_iter().map(Partition::key).collect()
+    }
+}
+
+/// The partitions that can never elect a leader without the `lost` brokers: those with no replica left,
+/// and the others.
+fn stopped<'a, 'b>(
+    cluster: &'a Cluster<'b>,
+    lost: &[BrokerId],
+) -> (Vec<&'a Partition<'b>>, Vec<&'a Partition<'b>>) {
+    let is_left = |id: &BrokerId| cluster.brokers.contains_key(id) && !lost.contains(id);
+    let left = |partition: &Partition<'_>| partition.original().into_iter().filter(is_left).count();
+    let stopped = cluster.partitions.iter();
+    let stopped =
+        stopped.filter(|one| one.leader.is_none() && 2 * left(one) <= one.original().len());
+    stopped.partition(|one| left(one) == 0)
 }
 
 fn losses(
@@ -85,7 +93,7 @@ fn losses(
     let mut texts = Vec::new();
     if let Some(survivor) = survivor {
         texts.push(format!(
-            "the cluster would continue with the metadata of broker {}: the last changes of topics, settings, users and ACLs may be missing there",
+            "the cluster would continue with the metadata of broker {}: the last changes of topics, settings, users and ACLs may be missing there, and topics of the last seconds are not listed here",
             survivor.0
         ));
         texts.push(format!(

@@ -45,7 +45,7 @@ pub(super) async fn recover(subject: &Subject, query: &str) -> Answer {
     let Some(order) = order(query) else {
         return text(
             StatusCode::BAD_REQUEST,
-            "use no parameters, ?trial=true, ?fresh=true, ?keep_disks=true, ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
+            "use no parameters, ?trial=true, ?fresh=true, ?keep_disks=true (with &accept_loss=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
              &id=ID or &at=MILLISECONDS for one of several)\n",
         );
     };
@@ -70,8 +70,9 @@ fn order(query: &str) -> Option<Order> {
     };
     let (is_trial, is_fresh, is_list) = (flag("trial")?, flag("fresh")?, flag("deleted")?);
     if flag("keep_disks")? {
+        let accepts_loss = flag("accept_loss")?;
         let is_alone = !is_trial && !is_fresh && !is_list && given.is_empty();
-        return is_alone.then_some(Order::KeepDisks);
+        return is_alone.then_some(Order::KeepDisks { accepts_loss });
     }
     let topic = given.remove("topic").map(str::to_owned);
     let id = given.remove("id");
@@ -240,6 +241,7 @@ mod tests {
             "trial",
             "trial=yes",
             "keep_disks=true&trial=true",
+            "accept_loss=true",
             "trial=true&fresh=true",
             "fresh=true&topic=a",
             "id=q6urq6urq6urq6urq6urqw",

@@ -171,7 +171,9 @@ async fn respond(
         match request {
             Request::Query(query) => broker.operations.answer(query).await,
             Request::ForceElection { accepts_loss } => {
-                let response = forcing::force_election(&broker.operations, accepts_loss).await;
+                let response =
+                    forcing::force_election(&broker.operations, &broker.recovery, accepts_loss)
+                        .await;
                 if response.verdict == Verdict::Done && accepts_loss {
                     client.report_change(&broker, "forced election".to_owned());
                 }

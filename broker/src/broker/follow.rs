@@ -14,7 +14,7 @@ use klamm_model::{BrokerId, Principal, ScramMechanism, TopicId};
 use super::Broker;
 use crate::controller::LoadError;
 use crate::controller::load::Changes;
-use crate::recovery::snapshot;
+use crate::recovery::{old_replicas, snapshot};
 
 /// Applies committed changes without opening partitions. Used during the start, which opens all
 /// partitions at its end. Returns only if a change cannot be read.
@@ -118,8 +118,15 @@ fn notify_features(
                 shard.peers.note_removed(*id);
             }
             MetadataRecord::ArchiveClaim {
-                keeps_disks: true, ..
-            } => broker.archiver.keep_disks(),
+                keeps_disks: true,
+                accepts_loss,
+                ..
+            } => {
+                broker.archiver.keep_disks(*accepts_loss);
+                if *accepts_loss {
+                    old_replicas::release_withheld(shard);
+                }
+            }
             MetadataRecord::Cluster { .. }
             | MetadataRecord::ArchiveClaim { .. }
             | MetadataRecord::Snapshot { .. }

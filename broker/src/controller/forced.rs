@@ -43,6 +43,14 @@ pub(crate) fn is_unfinished(controller: &Controller) -> bool {
     driver.members().unclean_elections > 0 && is_just_forced(driver.log())
 }
 
+/// Whether this broker's image has the results of both steps of this many forced elections.
+pub(crate) fn is_applied(controller: &Controller, elections: u64) -> bool {
+    let driver = controller.partition.driver();
+    driver.members().unclean_elections >= elections
+        && !is_unfinished(controller)
+        && controller.applied_offset() >= driver.log_end_offset()
+}
+
 /// Carries out the second step if it is due. The caller holds the lock for changes.
 pub(super) async fn remove_lost_brokers(
     controller: &Controller,

@@ -144,6 +144,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::FindToken(_)
         | Request::MetadataStart
         | Request::ContinueAlone(_)
+        | Request::SkipToArchiveEnd(_)
         | Request::AwaitKnown { .. } => Ok(Answer::Refused {
             code: ErrorCode::InvalidRequest.code(),
             reason: "the controller does not handle this request".to_owned(),

@@ -74,6 +74,17 @@ fn topic_of(controller: &Controller, group: Group) -> String {
     topic.map_or_else(String::new, |topic| topic.name.to_string())
 }
 
+/// The reachable broker with the most complete log of a partition.
+pub(crate) async fn best_broker(controller: &Rc<Controller>, group: Group) -> Option<BrokerId> {
+    let contenders = contenders(controller, group).await.ok()?.into_iter();
+    let best = contenders.max_by_key(|one| (one.log_end.term, one.log_end.index))?;
+    let image = controller.shard.image();
+    let partition = image
+        .topic_by_id(group.topic_id)?
+        .partition(group.partition)?;
+    partition.broker_of(best.replica)
+}
+
 /// Collects the reports of all reachable replicas.
 async fn contenders(controller: &Rc<Controller>, group: Group) -> Result<Vec<Contender>, Refusal> {
     let image = controller.shard.image();

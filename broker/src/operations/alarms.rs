@@ -7,11 +7,17 @@ use klamm_data_plane::shard::{Shard, lost_cluster};
 use klamm_operations::{Alarm, Code, words};
 
 use super::Operations;
+use crate::recovery::NEWER_LIST;
 
 /// All current alarms of this broker.
 pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
     let shard = &operations.shard;
-    let alarms = [recovery(shard), archive(operations), clock(shard)];
+    let alarms = [
+        recovery(shard),
+        withheld(shard),
+        archive(operations),
+        clock(shard),
+    ];
     let certificates = operations.certificates.borrow();
     let certificates = certificates.iter().map(|one| one.alarm(shard.clock.wall()));
     alarms.into_iter().chain(certificates).flatten().collect()
@@ -31,11 +37,24 @@ fn recovery(shard: &Shard) -> Option<Alarm> {
     Some(problem(Code::Recovery, text))
 }
 
+fn withheld(shard: &Shard) -> Option<Alarm> {
+    let withheld = shard.lost_cluster.withheld.borrow();
+    let text = format!(
+        "the disks are a backup, and the archive has later records of {}: `klamm recover` continues from the \
+         archive, `klamm recover --keep-disks --accept-loss` gives them up",
+        words::list(withheld.iter().map(|partition| partition.id())),
+    );
+    (!withheld.is_empty()).then(|| problem(Code::Recovery, text))
+}
+
 fn archive(operations: &Operations) -> Option<Alarm> {
     let archiver = &operations.archiver;
     if let Some(trouble) = &*archiver.trouble.borrow() {
         let text = format!("the archive cannot be used, so records stay on the disks: {trouble}");
         return Some(problem(Code::Archive, text));
+    }
+    if archiver.is_list_newer.get() {
+        return Some(problem(Code::Archive, NEWER_LIST.to_owned()));
     }
     let failing = status::failing(archiver);
     let text = format!(

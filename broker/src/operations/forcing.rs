@@ -1,48 +1,80 @@
 //! `klamm cluster force-election`: continues a cluster that has lost the majority of its metadata voters,
 //! and the partitions that have lost theirs. Any broker carries it out, and it can be repeated.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::partition::holders::{METADATA_GROUP, broker_of_metadata_replica};
 use klamm_data_plane::peer::{Answer, Group, Request};
+use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_model::BrokerId;
 use klamm_operations::{
     Code, ForcedElection, MetadataCopy, PartitionKey, Query, Rejection, Response,
 };
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::{Operations, reports, snapshot};
-use crate::controller::{forced, holding, requests};
+use crate::controller::{Controller, forced, holding, requests, unclean};
+use crate::recovery::{Recovery, old_replicas};
 
 /// How long a broker may take to describe its metadata log.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the response waits for the elections of partitions. They continue afterwards.
 const ELECTIONS_TIME: Duration = Duration::from_secs(4);
 
+/// How long the elections are tried. Replicas of the newest topics still have to be opened.
+const ATTEMPTS_TIME: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_millis(200);
+
 /// Carries out the command, and returns the status of the cluster.
-pub(crate) async fn force_election(operations: &Rc<Operations>, accepts_loss: bool) -> Response {
-    match carry_out(operations, accepts_loss).await {
+pub(crate) async fn force_election(
+    operations: &Rc<Operations>,
+    recovery: &Rc<Recovery>,
+    accepts_loss: bool,
+) -> Response {
+    match carry_out(operations, recovery, accepts_loss).await {
         Ok(()) => operations.answer(Query::Status).await,
         Err(rejection) => rejection.into(),
     }
 }
 
-async fn carry_out(operations: &Rc<Operations>, accepts_loss: bool) -> Result<(), Rejection> {
+async fn carry_out(
+    operations: &Rc<Operations>,
+    recovery: &Rc<Recovery>,
+    accepts_loss: bool,
+) -> Result<(), Rejection> {
     let copies = copies(operations).await;
     let snapshot = snapshot::take(operations, reports::Reports::new()).await;
     let election = ForcedElection::decide(&snapshot, &copies, accepts_loss)?;
+    if !accepts_loss {
+        return Ok(());
+    }
+    let mut elections = operations
+        .shard
+        .metadata()
+        .driver()
+        .members()
+        .unclean_elections;
     if let Some(survivor) = election.survivor {
         let others = copies
             .iter()
             .map(|copy| copy.broker)
             .filter(|id| *id != survivor);
         order(operations, survivor, others.collect()).await?;
+        elections += 1;
     }
-    let electing = tasks::spawn(elect(operations.clone(), election.partitions));
-    tokio::time::timeout(ELECTIONS_TIME, electing).await.ok();
-    Ok(())
+    let electing = elect_all(operations.clone(), recovery.clone(), elections);
+    let (report, outcome) = oneshot::channel();
+    tasks::spawn(async move { drop(report.send(electing.await)) });
+    match tokio::time::timeout(ELECTIONS_TIME, outcome).await {
+        Ok(Ok(elected)) => elected,
+        _ => Ok(()),
+    }
 }
 
 /// Describes the metadata logs of the brokers that answer.
@@ -106,16 +138,102 @@ async fn order(
     Err(Rejection::new(Code::NoController, text))
 }
 
-async fn elect(operations: Rc<Operations>, partitions: Vec<PartitionKey>) {
+/// Holds the elections of the partitions, once the metadata has had this number of forced ones.
+async fn elect_all(
+    operations: Rc<Operations>,
+    recovery: Rc<Recovery>,
+    elections: u64,
+) -> Result<(), Rejection> {
     let controller = &operations.controller;
+    let deadline = Instant::now() + ATTEMPTS_TIME;
     // Any change waits for the new controller, and for the removal of the lost brokers.
     requests::take_producer_ids(controller).await;
+    // After a crash, a broker knows only now that the end of its metadata log is committed.
+    while !forced::is_applied(controller, elections) && Instant::now() < deadline {
+        tokio::time::sleep(PAUSE).await;
+    }
+    let mut ordered = BTreeSet::new();
+    let mut outcome = Ok(());
+    loop {
+        let snapshot = snapshot::take(&operations, reports::Reports::new()).await;
+        let mut waiting = ForcedElection::partitions(&snapshot);
+        waiting.retain(|key| !ordered.contains(key));
+        if waiting.is_empty() || Instant::now() >= deadline {
+            return outcome;
+        }
+        for (broker, groups) in by_best_broker(controller, waiting).await {
+            let (archived, mut ready): (Vec<_>, Vec<_>) = groups
+                .into_iter()
+                .partition(|group| is_archived(&operations.shard, *group));
+            match skip_to_archive_end(&recovery, broker, &archived).await {
+                Ok(()) => ready.extend(archived),
+                Err(rejection) => {
+                    ordered.extend(archived.iter().map(|one| (one.topic_id, one.partition)));
+                    outcome = Err(rejection);
+                }
+            }
+            for group in ready {
+                // The controller logs refusals, and the status names the partitions without a leader.
+                if requests::ask(controller, Request::ElectUncleanly(group))
+                    .await
+                    .is_ok()
+                {
+                    ordered.insert((group.topic_id, group.partition));
+                }
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Groups partitions by the broker that has most of their records. Leaves out those with a replica that
+/// cannot report yet.
+async fn by_best_broker(
+    controller: &Rc<Controller>,
+    partitions: Vec<PartitionKey>,
+) -> BTreeMap<BrokerId, Vec<Group>> {
+    let mut brokers: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (topic_id, partition) in partitions {
-        let request = Request::ElectUncleanly(Group {
+        let group = Group {
             topic_id,
             partition,
-        });
-        // The controller logs refusals, and the status names the partitions that still have no leader.
-        requests::ask(controller, request).await.ok();
+        };
+        if let Some(broker) = unclean::best_broker(controller, group).await {
+            brokers.entry(broker).or_default().push(group);
+        }
     }
+    brokers
+}
+
+/// Whether the archive may have records for a partition's next leader. After an earlier unclean election,
+/// it may also have those that were given up then.
+fn is_archived(shard: &Shard, group: Group) -> bool {
+    let (config, image) = (shard.config(), shard.image());
+    image.topic_by_id(group.topic_id).is_some_and(|topic| {
+        let partition = topic.partition(group.partition);
+        topic_config(&config, &image, topic.name.as_str())
+            .remote
+            .is_enabled
+            && partition.is_some_and(|one| one.unclean_election.is_none())
+    })
+}
+
+async fn skip_to_archive_end(
+    recovery: &Rc<Recovery>,
+    broker: BrokerId,
+    groups: &[Group],
+) -> Result<(), Rejection> {
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let Err(reason) = old_replicas::order_skip(recovery, broker, groups.to_vec()).await else {
+        return Ok(());
+    };
+    let text = format!(
+        "archived partitions have no leader yet, because broker {} cannot compare them with the archive: \
+         {reason}; repeat the command, or give up archived records with an unclean election",
+        broker.0
+    );
+    tracing::error!("{text}");
+    Err(Rejection::new(Code::DataLoss, text))
 }

@@ -9,6 +9,7 @@ use klamm_protocol::ErrorCode;
 use crate::broker::Broker;
 use crate::controller;
 use crate::operations::{commands, reports};
+use crate::recovery::old_replicas;
 
 /// Answers a request. This can take a while, since some wait for the cluster.
 pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
@@ -43,6 +44,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if let Request::ContinueAlone(followers) = request {
         return controller::forced::continue_alone(controller, &followers).await;
+    }
+    if let Request::SkipToArchiveEnd(groups) = request {
+        return old_replicas::skip_to_archive_end(&broker.recovery, &groups).await;
     }
     if request == Request::Report {
         return Answer::Document(reports::own(&broker.operations).await.encode());

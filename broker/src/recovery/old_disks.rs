@@ -3,7 +3,8 @@
 //! wait for an operator's order.
 //!
 //! Only partitions with one replica are compared. The others catch up from their leaders, and a leader
-//! [stops archiving](klamm_archive::reconciling) if its whole group is behind.
+//! [stops archiving](klamm_archive::reconciling) if its whole group is behind. In a cluster, only the
+//! partitions that are behind have to wait: see [`old_replicas`].
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,19 +14,18 @@ use klamm_archive::location::{self, WrongLocation};
 use klamm_archive::opening::OpenError;
 use klamm_archive::reconciling::is_given_up;
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::shard::hosting;
 use klamm_data_plane::shard::lost_cluster::{Obstacle, obstacle};
 use klamm_metadata::Decision;
+use klamm_model::ProducerId;
 use klamm_model::archive::ArchiveState;
-use klamm_model::{PartitionIndex, ProducerId};
 use klamm_tiering::{ArchiveOwner, ObjectStore, PartitionArchive, Survivor};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::report::report;
 use super::rows::Unfinished;
-use super::survey::{AT_ONCE, FoundTopic, survey};
-use super::{Recovery, RecoveryError, claim, restore, store};
+use super::survey::{AT_ONCE, FoundTopic};
+use super::{Recovery, RecoveryError, claim, old_replicas, restore, store};
 use crate::controller::{self, PRODUCER_IDS_SKIPPED};
 
 /// How long the start waits for the archive's first response. Producers must not depend on the archive.
@@ -59,26 +59,27 @@ pub(crate) async fn check(recovery: &Rc<Recovery>) {
         Err(OpenError::Location(WrongLocation::Newer)) => true,
         Err(_) => return,
     };
-    let mut behind = 0;
+    let mut behind = Vec::new();
     let comparing = async {
         for some in partitions.chunks(AT_ONCE) {
-            behind += count_behind(recovery, &store, &founder, some).await;
+            behind.extend(find_behind(recovery, &store, &founder, some).await);
         }
     };
     tokio::time::timeout(COMPARISON_TIME, comparing).await.ok();
-    if is_newer || behind > 0 {
-        shard
-            .lost_cluster
-            .set_obstacle(Some(Obstacle::NewerArchive(behind)));
+    if !is_newer && !shard.is_only_broker() {
+        old_replicas::withhold(recovery, behind).await;
+    } else if is_newer || !behind.is_empty() {
+        let obstacle = Obstacle::NewerArchive(behind.len());
+        shard.lost_cluster.set_obstacle(Some(obstacle));
     }
 }
 
-async fn count_behind(
+async fn find_behind(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
     founder: &str,
     partitions: &[Rc<Partition>],
-) -> usize {
+) -> Vec<Rc<Partition>> {
     let mut looking = JoinSet::new();
     for partition in partitions {
         let owner = ArchiveOwner {
@@ -91,11 +92,11 @@ async fn count_behind(
         looking.spawn_local(async move {
             let found =
                 archiver.run(async move { PartitionArchive::survivor(&*store, &owner).await });
-            matches!(found.await, Ok(Some(found)) if is_behind(&partition, &found))
+            let found = found.await.ok()??;
+            is_behind(&partition, &found).then_some(partition)
         });
     }
-    let behind = looking.join_all().await.into_iter();
-    behind.filter(|is_behind| *is_behind).count()
+    looking.join_all().await.into_iter().flatten().collect()
 }
 
 /// Objects are planned in the log before they are written, so it knows all that are its own.
@@ -122,42 +123,51 @@ pub(crate) async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle))
 }
 
 /// Lets the partitions that are behind continue at the end of their archive, and restores the topics that
-/// were created later. Groups keep the offsets on the disks, so they skip nothing.
+/// were created later.
 pub(super) async fn continue_from_archive(
     recovery: &Rc<Recovery>,
     is_trial: bool,
 ) -> Result<Value, RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
     let store = store(recovery).await?;
-    let defaults = shard.config().topic_defaults.clone();
-    let mut found = archiver.run(survey(store.clone(), defaults)).await?;
-    found.groups.clear();
-    found.positions.clear();
+    let mut found = old_replicas::survey_topics(recovery, &store).await?;
     let image = shard.image();
     found.topics.retain(|topic| {
-        image.topic_by_id(topic.id).is_none() || !behind(recovery, topic).is_empty()
+        restore::count_known(recovery, topic) < topic.partitions.len()
+            || !behind(recovery, topic).is_empty()
     });
+    // Known topics first, then those to restore, then those whose name an earlier topic has.
+    let rank = |topic: &FoundTopic| match image.topic(topic.name.as_str()) {
+        Some(known) if known.id == topic.id => 0,
+        None => 1,
+        Some(_) => 2,
+    };
+    found.topics.sort_by_key(rank);
+    let (known, rest) = found
+        .topics
+        .split_at(found.topics.partition_point(|one| rank(one) == 0));
+    let (later, blocked) = rest.split_at(rest.partition_point(|one| rank(one) == 1));
+    let blocked = blocked.iter().map(|FoundTopic { name, id, .. }| {
+        let advice = format!(
+            "the disks have an earlier topic of this name: delete it, and run `klamm undelete {name} --id {id}`"
+        );
+        (name.as_str().to_owned(), advice)
+    });
+    let mut refused: Vec<_> = blocked.collect();
     if is_trial {
-        return Ok(report(&found, &[], &[]));
+        return Ok(report(&found, &refused, &[]));
     }
     let (unfinished, settled) = (Unfinished::of(&found.topics), store.clone());
     archiver
         .run(async move { unfinished.settle(&*settled).await })
         .await?;
-    found
-        .topics
-        .sort_by_key(|topic| image.topic_by_id(topic.id).is_none());
-    let (known, later) = found.topics.split_at(
-        found
-            .topics
-            .partition_point(|topic| image.topic_by_id(topic.id).is_some()),
-    );
     for topic in known {
         for partition in behind(recovery, topic) {
-            replace_log(recovery, &store, topic, &partition).await?;
+            old_replicas::replace_log(recovery, &store, topic, &partition).await?;
         }
     }
-    let refused = restore::bring_back(recovery, &store, later, None).await?;
+    restore::add_partitions(recovery, &store, known).await?;
+    refused.extend(restore::bring_back(recovery, &store, later, None).await?);
     claim::catch_up(recovery, &store).await?;
     release(recovery, found.next_producer_id).await?;
     tracing::info!(
@@ -178,35 +188,6 @@ fn behind(recovery: &Recovery, topic: &FoundTopic) -> Vec<Rc<Partition>> {
         is_behind.then(|| partition.clone())
     });
     partitions.collect()
-}
-
-/// The old log is kept under another name: it may have records that the archive lacks.
-async fn replace_log(
-    recovery: &Rc<Recovery>,
-    store: &Arc<dyn ObjectStore>,
-    topic: &FoundTopic,
-    partition: &Rc<Partition>,
-) -> Result<(), RecoveryError> {
-    let (shard, id) = (&recovery.shard, partition.id());
-    let PartitionIndex(index) = id.partition;
-    let found = topic.partitions[index.unsigned_abs() as usize].clone();
-    let manifest = restore::manifest(recovery, store, partition.group(), found).await?;
-    shard.hosting.begin_replacing(id);
-    hosting::retire(shard, partition);
-    partition.at_rest().await;
-    partition.driver_mut().retire();
-    let replace = || {
-        shard.log_dirs.set_aside(id, topic.id)?;
-        Ok(restore::begin_log(
-            &shard.log_dirs.place(id),
-            id,
-            topic.id,
-            &manifest,
-        )?)
-    };
-    let replaced = replace();
-    hosting::reopen(shard, id, topic.id).await;
-    replaced
 }
 
 /// Lets clients in. Their producer ids lie above those that the later run can have assigned.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use klamm_data_plane::tasks::Running;
 use klamm_metadata::NewTopic;
-use klamm_metadata::controller::Reassignment;
+use klamm_metadata::controller::{NewPartitions, Reassignment};
 use klamm_model::archive::ArchiveState;
 use klamm_model::{BrokerId, PartitionIndex, ProducerId, Term, TopicId, TopicName, TopicPartition};
 use klamm_storage::{CopyError, GroupId, LogDir, LogManifest};
@@ -74,7 +74,47 @@ pub(super) async fn bring_back(
     Ok(refused)
 }
 
-/// Creates an empty log for each partition, which starts at the partition's next offset.
+/// Adds the partitions that existing topics have got after the disks were copied, on this broker.
+pub(super) async fn add_partitions(
+    recovery: &Rc<Recovery>,
+    store: &Arc<dyn ObjectStore>,
+    topics: &[FoundTopic],
+) -> Result<(), RecoveryError> {
+    let grown = topics.iter().filter_map(|topic| {
+        let added = topic
+            .partitions
+            .len()
+            .saturating_sub(count_known(recovery, topic));
+        (added > 0).then(|| NewPartitions {
+            topic: topic.name.as_str().to_owned(),
+            count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            assignments: Some(vec![vec![recovery.shard.node_id]; added]),
+        })
+    });
+    let grown: Vec<_> = grown.collect();
+    if grown.is_empty() {
+        return Ok(());
+    }
+    begin_logs(recovery, store, topics).await?;
+    let added = controller::change(&recovery.controller, |decider| {
+        decider.create_partitions(&grown, false)
+    });
+    for (name, outcome) in added.await.map_err(RecoveryError::Metadata)? {
+        outcome?;
+        await_leaders(&recovery.controller, &[name]).await;
+    }
+    Ok(())
+}
+
+/// The number of a topic's partitions that the metadata has already.
+pub(super) fn count_known(recovery: &Recovery, topic: &FoundTopic) -> usize {
+    let image = recovery.shard.image();
+    image
+        .topic_by_id(topic.id)
+        .map_or(0, |known| known.partitions.len())
+}
+
+/// Creates an empty log for each new partition, which starts at the partition's next offset.
 async fn begin_logs(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
@@ -82,9 +122,11 @@ async fn begin_logs(
 ) -> Result<(), RecoveryError> {
     let partitions = topics.iter().flat_map(|topic| {
         let partitions = (0..).map(PartitionIndex).zip(&topic.partitions);
+        let partitions = partitions.skip(count_known(recovery, topic));
         partitions.map(move |(index, found)| (topic, index, found))
     });
-    let groups = partitions.clone().map(|(topic, partition, found)| {
+    let partitions: Vec<_> = partitions.collect();
+    let groups = partitions.iter().map(|&(topic, partition, found)| {
         let topic_id = topic.id;
         let group = GroupId {
             topic_id,
@@ -97,7 +139,7 @@ async fn begin_logs(
         .ended()
         .await?;
     let mut beginning = Vec::new();
-    for ((topic, index, found), state) in partitions.zip(states) {
+    for ((topic, index, found), state) in partitions.into_iter().zip(states) {
         let partition = TopicPartition::new(topic.name.clone(), index);
         let (dir, topic_id) = (recovery.shard.log_dirs.place(&partition), topic.id);
         let manifest = LogManifest::continuing_at(found.next, last_term(found), state);

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
-use klamm_archive::{Opened, worker};
+use klamm_archive::{Archiver, Opened, worker};
 use klamm_coordinator::request::OffsetFetch;
 use klamm_data_plane::tasks;
 use klamm_metadata::{MetadataImage, ResourceKind, TopicImage};
@@ -22,8 +22,8 @@ use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
 use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
-use super::Recovery;
 use super::history::History;
+use super::{Recovery, RecoveryError};
 use super::{claim, deleted, settings};
 use crate::coordinator::topic_ids;
 
@@ -130,10 +130,11 @@ async fn write(recovery: Rc<Recovery>, archive: Rc<Opened>) {
     if is_due(&snapshots.groups_at, recovery.shard.clock.now(), interval) {
         // Progress that is noted after the offsets were read shows when these are safe.
         let (groups, at) = (groups(&recovery), recovery.shard.checked_wall());
-        written = written.and(write_progress(&recovery, &archive).await);
+        let mut noted = write_progress(&recovery, &archive).await;
         if let Some(groups) = groups {
-            written = written.and(write_groups(&recovery, &archive, groups, at).await);
+            noted = noted.and(write_groups(&recovery, &archive, groups, at).await);
         }
+        written = written.and(noted.map_err(RecoveryError::from));
     }
     if let Err(error) = written {
         tracing::warn!(%error, "the list of topics and consumer groups cannot be written to the archive at the moment: a recovery would restore an older state");
@@ -145,7 +146,7 @@ async fn write(recovery: Rc<Recovery>, archive: Rc<Opened>) {
 pub(super) async fn write_topics_now(
     recovery: &Rc<Recovery>,
     archive: &Rc<Opened>,
-) -> Result<(), StoreError> {
+) -> Result<(), RecoveryError> {
     while recovery.shard.is_controller() && recovery.controller.lag() > 0 {
         recovery.controller.advanced().await;
     }
@@ -153,46 +154,22 @@ pub(super) async fn write_topics_now(
 }
 
 /// Writes the topics if this is the controller and its image is up to date.
-async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(), StoreError> {
+async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(), RecoveryError> {
     let snapshots = &recovery.snapshots;
     if !recovery.shard.is_controller() {
         // The new controller writes them.
         snapshots.topics.take();
         snapshots.deleted.take();
+        recovery.archiver.is_list_newer.set(false);
         return Ok(());
     }
     if recovery.controller.lag() > 0 {
         return Ok(());
     }
     let now = recovery.shard.checked_wall();
-    if snapshots.topics.borrow().is_null() {
-        let written = written_before(archive, layout::topics_key()).await?;
-        snapshots
-            .topics
-            .replace(json!({ "topics": written["topics"] }));
+    if *snapshots.topics.borrow() != list(recovery) || !snapshots.deleted.borrow().is_empty() {
+        replace_list(recovery, archive, now).await?;
     }
-    let before = snapshots.topics.borrow()["topics"].clone();
-    let count = snapshots.deleted.borrow().len();
-    let mut known = snapshots.deleted.borrow().clone();
-    known.extend(before.as_array().into_iter().flatten().cloned());
-    deleted::note(recovery, archive, known, now).await?;
-    snapshots.deleted.borrow_mut().drain(..count);
-    let listed = topics(recovery);
-    record_earlier_prefixes(archive, &before, &listed).await?;
-    let image = recovery.shard.image();
-    let topics = json!({
-        "topics": listed,
-        "settings": settings::written(&recovery.shard),
-        "next_producer_id": image.next_producer_id().0,
-    });
-    replace(
-        archive,
-        layout::topics_key(),
-        topics,
-        &snapshots.topics,
-        now,
-    )
-    .await?;
     let interval = recovery
         .shard
         .config()
@@ -200,9 +177,47 @@ async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(
         .deleted_retention
         .min(SWEEP_INTERVAL);
     match is_due(&snapshots.swept_at, recovery.shard.clock.now(), interval) {
-        true => deleted::sweep(recovery, archive, now).await,
+        true => Ok(deleted::sweep(recovery, archive, now).await?),
         false => Ok(()),
     }
+}
+
+/// The content of the list of topics.
+fn list(recovery: &Recovery) -> Value {
+    json!({
+        "topics": topics(recovery),
+        "settings": settings::written(&recovery.shard),
+        "next_producer_id": recovery.shard.image().next_producer_id().0,
+    })
+}
+
+/// Replaces the list of topics, and marks those as deleted that it no longer has.
+async fn replace_list(
+    recovery: &Rc<Recovery>,
+    archive: &Opened,
+    now: Timestamp,
+) -> Result<(), RecoveryError> {
+    let snapshots = &recovery.snapshots;
+    let key = layout::topics_key();
+    let before = written_before(&recovery.archiver, &archive.store, key.clone()).await?;
+    let content = list(recovery);
+    let is_changed = ["topics", "settings"]
+        .iter()
+        .any(|part| before[part] != content[part]);
+    let generation = claim::succeed_list(recovery, archive, &before, is_changed).await?;
+    let count = snapshots.deleted.borrow().len();
+    let mut known = snapshots.deleted.borrow().clone();
+    known.extend(before["topics"].as_array().into_iter().flatten().cloned());
+    deleted::note(recovery, archive, known, now).await?;
+    snapshots.deleted.borrow_mut().drain(..count);
+    let listed = content["topics"].as_array().map_or(&[][..], Vec::as_slice);
+    record_earlier_prefixes(archive, &before["topics"], listed).await?;
+    let mut whole = content.clone();
+    whole["cluster_id"] = recovery.shard.cluster_id().into();
+    whole["generation"] = generation.into();
+    replace(archive, key, whole, &RefCell::default(), now).await?;
+    snapshots.topics.replace(content);
+    Ok(())
 }
 
 /// Records the prefixes that tables had when the topics were last listed, if they have changed. The
@@ -235,9 +250,13 @@ async fn record_earlier_prefixes(
 }
 
 /// Reads an object that an earlier process wrote; null if there is none.
-async fn written_before(archive: &Opened, key: ObjectKey) -> Result<Value, StoreError> {
-    let store = archive.store.clone();
-    let read = archive.run(async move { store.get_range(&key, 0..TOPICS_BYTES_MAX).await });
+pub(super) async fn written_before(
+    archiver: &Archiver,
+    store: &Arc<dyn ObjectStore>,
+    key: ObjectKey,
+) -> Result<Value, StoreError> {
+    let store = store.clone();
+    let read = archiver.run(async move { store.get_range(&key, 0..TOPICS_BYTES_MAX).await });
     match read.await {
         Ok(bytes) => Ok(serde_json::from_slice(&bytes).unwrap_or_default()),
         Err(StoreError::NotFound(_)) => Ok(Value::Null),
@@ -259,7 +278,9 @@ async fn write_groups(
     let key = layout::groups_key(recovery.shard.node_id);
     let mut history = match snapshots.history.take() {
         Some(history) => history,
-        None => History::read(&written_before(archive, key.clone()).await?),
+        None => {
+            History::read(&written_before(&recovery.archiver, &archive.store, key.clone()).await?)
+        }
     };
     history.note(&groups, at.millis());
     let content = json!({ "groups": groups, "history": history.json() });

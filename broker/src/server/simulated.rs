@@ -99,7 +99,7 @@ impl SimulatedBroker {
 
     /// Carries out `klamm cluster force-election --accept-loss`.
     pub async fn force_election(&self) -> Response {
-        forcing::force_election(&self.0.operations, true).await
+        forcing::force_election(&self.0.operations, &self.0.recovery, true).await
     }
 
     /// What this broker knows about the cluster.

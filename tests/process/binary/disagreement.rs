@@ -60,7 +60,7 @@ impl Site {
 }
 
 /// Replaces `to` by a copy of `from`.
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     std::fs::remove_dir_all(to).ok();
     let copied = command("cp").arg("-a").arg(from).arg(to).status();
     assert!(copied.expect("cp runs").success());
@@ -141,6 +141,7 @@ fn a_backup_waits_and_then_continues_behind_its_archive() {
         assert!(status == 503 && why.contains("klamm recover"), "{why}");
         await_problem(&broker, "`klamm recover` continues from the archive");
         klamm(&broker, &["recover", "--start-fresh"]).expect_err("the cluster is not new");
+        klamm(&broker, &["recover", "--keep-disks"]).expect_err("records would be lost");
         klamm(&broker, &["recover"]).expect("it continues");
         assert_eq!(archive(&broker, "orders", "new"), 2);
         assert!(broker.client().producer_id() > producer + 1_000);
@@ -151,6 +152,48 @@ fn a_backup_waits_and_then_continues_behind_its_archive() {
         assert_eq!(client.values("newer", 0), ["first"]);
         assert_eq!(client.values("local", 0), ["kept"]);
     }
+}
+
+#[test]
+fn a_backup_gets_later_partitions_and_says_how_to_get_a_topic_that_was_replaced() {
+    let (site, backup) = (Site::new(), TempDir::new());
+    let broker = site.start(&[]);
+    for topic in ["grown", "replaced"] {
+        broker.client().create_topic(topic, &ARCHIVED);
+    }
+    await_listed(&site, "replaced");
+    broker.stop();
+    copy(&site.dir.data(), &backup.data());
+    let broker = site.start(&[]);
+    let run = |broker: &Broker, line: &str| {
+        klamm(broker, &line.split(' ').collect::<Vec<_>>()).expect(line)
+    };
+    run(&broker, "topic delete replaced");
+    broker.client().create_topic("replaced", &ARCHIVED);
+    archive(&broker, "replaced", "second");
+    run(&broker, "topic partitions grown 2");
+    let line = site.copies.join("line");
+    std::fs::write(&line, "added\n").expect("it can be written");
+    run(
+        &broker,
+        &format!("produce grown --partition 1 --file {}", line.display()),
+    );
+    eventually("the added partition is archived", || {
+        let verified = klamm(&broker, &["archive", "verify", "grown", "--output", "json"]);
+        verified.ok()?.contains("\"end\":1").then_some(())
+    });
+    await_listed(&site, "\"partitions\":2");
+    broker.kill();
+
+    let mut ports = Ports::default();
+    let broker = site.start_waiting(&backup, &mut ports);
+    klamm(&broker, &["recover", "--keep-disks"]).expect_err("partitions would be lost");
+    let report = run(&broker, "recover");
+    assert_eq!(broker.client().values("grown", 1), ["added"]);
+    let (_, advice) = report.split_once("`klamm ").expect(&report);
+    run(&broker, "topic delete replaced");
+    run(&broker, advice.split('`').next().expect("it has an end"));
+    assert_eq!(broker.client().values("replaced", 0), ["second"]);
 }
 
 #[test]
@@ -173,7 +216,7 @@ fn a_copy_beside_its_original_leaves_the_archive_alone() {
     assert_eq!(archive(&original, "orders", "later"), 1);
 
     // Until an operator prefers the copy.
-    klamm(&waiting, &["recover", "--keep-disks"]).expect("it is ordered");
+    klamm(&waiting, &["recover", "--keep-disks", "--accept-loss"]).expect("it is ordered");
     assert_eq!(archive(&waiting, "orders", "of the copy"), 1);
     assert_eq!(
         original
@@ -220,6 +263,73 @@ fn records_stay_on_the_disk_while_the_archive_is_older_or_missing() {
         assert_eq!(broker.client().values("orders", 0), ["old", "later", "new"]);
         klamm(&broker, &["archive", "verify", "orders"]).expect("it is complete");
     }
+}
+
+#[test]
+fn keeping_the_disks_gives_up_records_only_if_the_loss_is_accepted() {
+    let site = Site::new();
+    let (current, unmounted) = (site.copies.join("archive"), site.copies.join("unmounted"));
+    let broker = site.start(&[]);
+    broker.client().create_topic("orders", &ARCHIVED);
+    archive(&broker, "orders", "old");
+    drop_local_records(&broker, "orders", 1);
+    broker.stop();
+    copy(&current, &unmounted);
+    let start_without_archive = || {
+        std::fs::remove_dir_all(&current).expect("it exists");
+        let broker = site.start(&[]);
+        klamm(&broker, &["recover", "--keep-disks"]).expect("it is ordered");
+        await_problem(&broker, "those before 1 are on no disk either");
+        broker
+    };
+
+    start_without_archive().stop();
+    copy(&unmounted, &current);
+    let broker = site.start(&[]);
+    assert_eq!(broker.client().values("orders", 0), ["old"]);
+    broker.stop();
+
+    let broker = start_without_archive();
+    klamm(&broker, &["recover", "--keep-disks", "--accept-loss"]).expect("it is ordered");
+    assert_eq!(archive(&broker, "orders", "new"), 1);
+    klamm(&broker, &["archive", "verify", "orders"]).expect("it is complete");
+}
+
+#[test]
+fn a_backup_from_before_the_last_rows_does_not_write_them_twice() {
+    let (site, backup) = (Site::new(), TempDir::new());
+    let await_row = |broker: &Broker| {
+        let mut client = broker.client();
+        assert_eq!(
+            client.alter(2, "orders", "klamm.table.enable", Some("true")),
+            0
+        );
+        eventually("the record is a row", || {
+            let verified = klamm(broker, &["archive", "verify", "orders"]);
+            verified.ok()?.contains("rows=1 ").then_some(())
+        });
+    };
+    let broker = site.start(&[]);
+    let settings = [ARCHIVED[0], ("klamm.table.flush.ms", "1000")];
+    broker.client().create_topic("orders", &settings);
+    archive(&broker, "orders", "{}");
+    await_listed(&site, "orders");
+    broker.stop();
+    copy(&site.dir.data(), &backup.data());
+    let mark = || std::fs::read(site.copies.join("archive/klamm.json")).expect("it exists");
+    let before = mark();
+    let broker = site.start(&[]);
+    await_row(&broker);
+    eventually("the later run has marked the archive", || {
+        (mark() != before).then_some(())
+    });
+    broker.stop();
+
+    let mut ports = Ports::default();
+    let broker = site.start_waiting(&backup, &mut ports);
+    klamm(&broker, &["recover"]).expect("it continues");
+    await_row(&broker);
+    broker.says("moved a file out of its table");
 }
 
 #[test]

@@ -94,6 +94,9 @@ pub enum Request {
     /// Orders the other broker to continue alone with its metadata log. These brokers follow it, and
     /// all others are removed.
     ContinueAlone(Vec<BrokerId>),
+    /// Orders the other broker to continue these replicas at the end of their archive, if that is later
+    /// than their own. No group has a majority on other brokers.
+    SkipToArchiveEnd(Vec<Group>),
 }
 
 /// The answer to a [`Request`].
@@ -160,6 +163,7 @@ mod kind {
     pub(super) const FIND_TOKEN: u8 = 20;
     pub(super) const METADATA_START: u8 = 21;
     pub(super) const CONTINUE_ALONE: u8 = 22;
+    pub(super) const SKIP_TO_ARCHIVE_END: u8 = 23;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -180,9 +184,11 @@ impl Request {
             Self::Enlist(_) | Self::Mark(_) | Self::Settle(_) => Levels::TRANSACTIONS,
             Self::Report | Self::Operate(_) => Levels::OPERATIONS,
             Self::Admin(_) => Levels::ADMIN_REQUESTS,
-            Self::ReadClock | Self::FindToken(_) | Self::MetadataStart | Self::ContinueAlone(_) => {
-                Levels::CROSS_CHECKS
-            }
+            Self::ReadClock
+            | Self::FindToken(_)
+            | Self::MetadataStart
+            | Self::ContinueAlone(_)
+            | Self::SkipToArchiveEnd(_) => Levels::CROSS_CHECKS,
             _ => Levels::FIRST,
         }
     }
@@ -272,6 +278,10 @@ impl Request {
                     .iter()
                     .for_each(|id| put_broker(&mut out, Some(*id)));
             }
+            Self::SkipToArchiveEnd(groups) => {
+                out.put_u8(kind::SKIP_TO_ARCHIVE_END);
+                groups.iter().for_each(|group| put_group(&mut out, *group));
+            }
         }
         out.freeze()
     }
@@ -338,6 +348,13 @@ impl Request {
                     followers.push(take_broker(bytes)?.ok_or(WireError::Truncated)?);
                 }
                 Self::ContinueAlone(followers)
+            }
+            kind::SKIP_TO_ARCHIVE_END => {
+                let mut groups = Vec::new();
+                while !bytes.is_empty() {
+                    groups.push(take_group(bytes)?);
+                }
+                Self::SkipToArchiveEnd(groups)
             }
             other => return Err(WireError::Kind(other)),
         };
@@ -548,6 +565,7 @@ mod tests {
             Request::FindToken(TopicId::from_bytes([5; 16])),
             Request::MetadataStart,
             Request::ContinueAlone(vec![BrokerId(4), BrokerId(5)]),
+            Request::SkipToArchiveEnd(vec![group, group]),
             Request::Operate(Bytes::from_static(b"{}")),
             Request::Admin(Box::new(AdminRequest {
                 client: ForwardedClient {

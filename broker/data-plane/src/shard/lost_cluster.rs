@@ -15,16 +15,19 @@ use klamm_model::ProducerId;
 
 use super::Shard;
 use crate::health::Phase;
+use crate::partition::Partition;
 
 /// The error text for clients that try to create or change topics in the meantime.
 pub const ADVICE: &str = "the cluster is new, and klamm.archive.url may hold the topics of a lost one: \
     `klamm recover` restores them, `klamm recover --start-fresh` starts without them";
 
 /// What is known about a lost cluster.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct LostCluster {
     obstacle: RefCell<Option<Obstacle>>,
     is_recovering: Cell<bool>,
+    /// Replicas that are closed until an operator decides, because their archive is newer.
+    pub withheld: RefCell<Vec<Rc<Partition>>>,
 }
 
 /// Why clients have to wait.
@@ -61,8 +64,8 @@ impl Obstacle {
             }
             Self::Unknown(_) => "`klamm recover --start-fresh` starts without the archive",
             Self::NewerArchive(_) => {
-                "`klamm recover` continues from the archive, `klamm recover --keep-disks` gives up what only \
-                 the archive has; a copy beside its original needs klamm.archive.url=none"
+                "`klamm recover` continues from the archive, `klamm recover --keep-disks --accept-loss` gives up \
+                 what only the archive has; a copy beside its original needs klamm.archive.url=none"
             }
         }
     }

@@ -103,6 +103,7 @@ impl MetadataImage {
             archive_generation.map(|generation| MetadataRecord::ArchiveClaim {
                 generation,
                 keeps_disks: false,
+                accepts_loss: false,
             }),
         );
         let (next, is_active) = (ProducerId(*next_producer_id), *is_balancing);

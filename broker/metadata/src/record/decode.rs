@@ -90,6 +90,7 @@ impl MetadataRecord {
             format::ARCHIVE_CLAIM => Self::ArchiveClaim {
                 generation: input.long()?,
                 keeps_disks: input.one_of("keeps disks", [false, true])?,
+                accepts_loss: input.one_of("accepts loss", [false, true])?,
             },
             format::SNAPSHOT => Self::Snapshot {
                 part: u32::from_be_bytes(input.array()?),

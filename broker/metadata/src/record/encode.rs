@@ -57,10 +57,12 @@ impl MetadataRecord {
             Self::ArchiveClaim {
                 generation,
                 keeps_disks,
+                accepts_loss,
             } => {
                 output.byte(format::ARCHIVE_CLAIM);
                 output.array(generation.to_be_bytes());
                 output.byte(u8::from(*keeps_disks));
+                output.byte(u8::from(*accepts_loss));
             }
             Self::Snapshot {
                 part,

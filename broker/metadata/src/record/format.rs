@@ -33,7 +33,7 @@
 //!         21 replay         as 15, then user text
 //!         22 broker duty    id i32, duty u8, since i64, reason text
 //!         23 balancing      u8 (0 stops, 1 starts)
-//!         24 archive claim  generation u64, keeps disks u8
+//!         24 archive claim  generation u64, keeps disks u8, accepts loss u8
 //!         25 snapshot       part u32, parts u32, count, count x bytes: records of other kinds
 //! listeners                 count, count x (name text, host text, port u16)
 //! ```

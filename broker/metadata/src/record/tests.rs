@@ -138,6 +138,7 @@ fn examples() -> Vec<MetadataRecord> {
         MetadataRecord::ArchiveClaim {
             generation: 7,
             keeps_disks: true,
+            accepts_loss: false,
         },
         MetadataRecord::Snapshot {
             part: 1,

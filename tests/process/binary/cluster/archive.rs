@@ -6,6 +6,7 @@ use rustix::process::Signal;
 
 use super::{Cluster, Follower, leader_as_told, numbers};
 use crate::binary::archive::{EARLIEST_LOCAL, LATEST_ARCHIVED, offset_of};
+use crate::binary::disagreement::copy;
 use crate::process::{binary, command};
 use crate::requests::batch;
 use crate::support::{TempDir, eventually};
@@ -114,6 +115,123 @@ fn a_verification_of_the_cluster_fails_if_a_partition_is_left_out() {
     assert!(partly.err.contains("1 of 3 partitions"), "{}", partly.err);
     // A script may ask one broker after the other.
     cluster.out(0, "archive verify t");
+}
+
+#[test]
+fn the_survivor_of_a_forced_election_continues_after_the_archived_records() {
+    let directory = TempDir::new();
+    let mut cluster = with_archive(&directory);
+    cluster.create_topic_with("t", 1, &ARCHIVED[..1]);
+    archive_number(&cluster, 0);
+    cluster.await_health(2);
+    cluster.stop(2);
+    archive_number(&cluster, 1);
+    await_listed(&directory, "t");
+    (0..2).for_each(|at| cluster.kill(at));
+
+    cluster.start_without_controller(2);
+    cluster.out(2, "cluster force-election --accept-loss");
+    cluster.out(2, "config set topic t min.insync.replicas=1");
+    archive_number(&cluster, 2);
+    assert_eq!(cluster.values("t", 0), numbers(3));
+    cluster.out(2, "archive verify t");
+}
+
+#[test]
+fn a_cluster_from_backups_leaves_later_topics_in_the_archive() {
+    let directory = TempDir::new();
+    let mut cluster = with_archive(&directory);
+    let create = |cluster: &mut Cluster, topic: &str| {
+        cluster.create_topic_with(topic, 1, ARCHIVED);
+        await_listed(&directory, topic);
+        (0..3).for_each(|at| cluster.kill(at));
+    };
+    create(&mut cluster, "early");
+    let backups = [0, 1, 2].map(|at| {
+        let backup = TempDir::new();
+        copy(&cluster.slots[at].dir.data(), &backup.data());
+        backup
+    });
+    cluster.start_all();
+    create(&mut cluster, "late");
+    for (slot, backup) in cluster.slots.iter_mut().zip(backups) {
+        slot.dir = backup;
+    }
+
+    cluster.start_all();
+    eventually("the status names the cause", || {
+        let status = cluster.run(0, "cluster status").out;
+        status
+            .contains("the archive has later topics")
+            .then_some(())
+    });
+    cluster
+        .run(0, "recover")
+        .refused(1, &["start them with empty disks"]);
+    cluster
+        .run(0, "recover --keep-disks")
+        .refused(1, &["--accept-loss"]);
+    assert!(is_listed(&directory, "late"));
+    cluster.out(0, "recover --keep-disks --accept-loss");
+    eventually("the list follows the disks", || {
+        (!is_listed(&directory, "late")).then_some(())
+    });
+    cluster.await_health(0);
+}
+
+#[test]
+fn a_broker_from_a_backup_withholds_only_the_partitions_that_nobody_else_has() {
+    let directory = TempDir::new();
+    let mut cluster = with_archive(&directory);
+    cluster.create_topic_on("replicated", &[2, 0, 1]);
+    cluster.create_topic_on("t", &[2]);
+    cluster.out(0, "config set topic t remote.storage.enable=true");
+    archive_number(&cluster, 0);
+    cluster.stop(2);
+    let backup = TempDir::new();
+    copy(&cluster.slots[2].dir.data(), &backup.data());
+    cluster.start_one(2);
+    archive_number(&cluster, 1);
+    await_listed(&directory, "t");
+    cluster.stop(2);
+    cluster.slots[2].dir = backup;
+
+    cluster.start_one(2);
+    eventually("the status names the partition", || {
+        let status = cluster.run(0, "cluster status").out;
+        status.contains("later records of t-0").then_some(())
+    });
+    cluster.fill("replicated", 1);
+    eventually("the controller has the archive", || {
+        (cluster.run(0, "recover").code == 0).then_some(())
+    });
+    archive_number(&cluster, 2);
+    assert_eq!(cluster.values("t", 0), numbers(3));
+    cluster.await_health(0);
+}
+
+/// Appends a number to `t` at the same offset, and waits until it is archived.
+fn archive_number(cluster: &Cluster, number: i64) {
+    let leader = || cluster.client(cluster.leader("t", 0));
+    let records = batch(&[number.to_string().as_bytes()]);
+    let offset = eventually("a leader takes the record", || {
+        leader().produce("t", &records).ok()
+    });
+    assert_eq!(offset, number);
+    eventually("the record is archived", || {
+        (offset_of(&mut leader(), "t", LATEST_ARCHIVED) == Ok(number)).then_some(())
+    });
+}
+
+fn is_listed(archive: &TempDir, topic: &str) -> bool {
+    let topics = std::fs::read_to_string(archive.join("cluster/topics.json"));
+    topics.is_ok_and(|topics| topics.contains(&format!("\"name\":\"{topic}\"")))
+}
+
+fn await_listed(archive: &TempDir, topic: &str) {
+    eventually("the archive lists the topic", || {
+        is_listed(archive, topic).then_some(())
+    });
 }
 
 /// The paused leader may be just about to write an object or to record it in the manifest.

@@ -99,9 +99,7 @@ fn one_command_continues_a_cluster_that_has_lost_two_of_three_voters() {
 
     // The survivor serves what it can, also after a restart.
     cluster.stop(2);
-    let process = Process::start(cluster.command(2, &[]));
-    process.says("listening: ");
-    cluster.slots[2].broker = Some(Broker::that_runs(process, cluster.slots[2].client_port));
+    cluster.start_without_controller(2);
     Follower::new(&cluster, "own").produce();
     let status = cluster.out(2, "cluster status");
     assert!(
@@ -132,4 +130,39 @@ fn one_command_continues_a_cluster_that_has_lost_two_of_three_voters() {
     cluster.stop(2);
     cluster.start_one(2);
     assert_eq!(cluster.values("own", 0), numbers(1));
+}
+
+#[test]
+fn a_forced_election_includes_what_the_survivor_has_not_checkpointed() {
+    const RARELY: [(&str, &str); 3] = [
+        ("replica.high.watermark.checkpoint.interval.ms", "3600000"),
+        ("log.flush.offset.checkpoint.interval.ms", "3600000"),
+        ("log.flush.start.offset.checkpoint.interval.ms", "3600000"),
+    ];
+    let mut cluster = Cluster::start_with(&RARELY);
+    let checkpoint = cluster.slots[2]
+        .dir
+        .data()
+        .join("replication-offset-checkpoint");
+    eventually("the registration is in a checkpoint", || {
+        let text = std::fs::read_to_string(&checkpoint).ok()?;
+        text.contains("__cluster_metadata").then_some(())
+    });
+    cluster.create_topic("t", 1);
+    Follower::new(&cluster, "t").produce();
+    cluster.assert_replicas_equal("t", 0);
+    (0..3).rev().for_each(|at| cluster.kill(at));
+
+    cluster.start_without_controller(2);
+    cluster.out(2, "cluster force-election --accept-loss");
+    assert_eq!(cluster.values("t", 0), numbers(1));
+}
+
+impl Cluster {
+    /// Starts a broker that serves without becoming ready.
+    pub(super) fn start_without_controller(&mut self, at: usize) {
+        let process = Process::start(self.command(at, &[]));
+        process.says("listening: ");
+        self.slots[at].broker = Some(Broker::that_runs(process, self.slots[at].client_port));
+    }
 }

@@ -1,0 +1,219 @@
+//! Replicas in a running cluster that are older than their archive, and continue at its end.
+//!
+//! - The only replica of a partition, on a broker that was restored from a backup. It is withheld from
+//!   clients until an operator decides, while the broker serves its other partitions.
+//! - The replica that survives a forced election.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::peer::{Answer, Group, Request};
+use klamm_data_plane::shard::{Shard, hosting};
+use klamm_data_plane::tasks;
+use klamm_model::BrokerId;
+use klamm_protocol::ErrorCode;
+use klamm_tiering::{ArchiveError, ObjectStore, StoreError};
+use serde_json::Value;
+
+use super::report::report;
+use super::survey::{FoundTopic, Survey, survey};
+use super::{Recovery, RecoveryError, restore, store};
+
+/// Takes these partitions out of service: new records would get the offsets of archived ones.
+pub(super) async fn withhold(recovery: &Recovery, partitions: Vec<Rc<Partition>>) {
+    let shard = &recovery.shard;
+    for partition in partitions {
+        tracing::error!(partition = %partition.id(),
+            "the archive has later records than this disk, so the partition waits for `klamm recover`");
+        close(shard, &partition).await;
+        shard.lost_cluster.withheld.borrow_mut().push(partition);
+    }
+}
+
+async fn close(shard: &Rc<Shard>, partition: &Rc<Partition>) {
+    shard.hosting.begin_replacing(partition.id());
+    hosting::retire(shard, partition);
+    partition.at_rest().await;
+    if let Err(error) = partition.driver_mut().close() {
+        tracing::error!(partition = %partition.id(), %error, "log cannot be closed");
+    }
+}
+
+/// Serves the withheld partitions as they are, because an operator has accepted the loss.
+pub(crate) fn release_withheld(shard: &Rc<Shard>) {
+    for partition in shard.lost_cluster.withheld.take() {
+        let shard = shard.clone();
+        tasks::spawn(async move {
+            hosting::reopen(&shard, partition.id(), partition.topic_id()).await;
+        });
+    }
+}
+
+/// `klamm recover` in a running cluster: lets the withheld partitions of all brokers continue.
+pub(super) async fn recover_withheld(
+    recovery: &Rc<Recovery>,
+    is_trial: bool,
+) -> Result<Value, RecoveryError> {
+    let image = recovery.shard.image();
+    let mut found = survey_topics(recovery, &store(recovery).await?).await?;
+    let mut waiting: BTreeMap<BrokerId, Vec<Group>> = BTreeMap::new();
+    let archived = found.topics.iter().filter(|topic| topic.is_archived);
+    for topic in archived.filter_map(|topic| image.topic_by_id(topic.id)) {
+        for (partition, replicas) in topic.partition_indexes().zip(&topic.partitions) {
+            let topic_id = topic.id;
+            let group = Group {
+                topic_id,
+                partition,
+            };
+            if let [broker] = replicas.broker_ids().collect::<Vec<_>>()[..]
+                && is_closed(recovery, broker, group).await
+            {
+                waiting.entry(broker).or_default().push(group);
+            }
+        }
+    }
+    let ids: BTreeSet<_> = waiting.values().flatten().map(|one| one.topic_id).collect();
+    found.topics.retain(|topic| ids.contains(&topic.id));
+    if waiting.is_empty() {
+        return Err(RecoveryError::OwnArchive);
+    }
+    for (broker, groups) in waiting.into_iter().filter(|_| !is_trial) {
+        let skipped = order_skip(recovery, broker, groups).await;
+        skipped.map_err(|reason| RecoveryError::AtBroker(broker.0, reason))?;
+    }
+    Ok(report(&found, &[], &[]))
+}
+
+/// Whether a broker answers that its replica is not in service.
+async fn is_closed(recovery: &Recovery, broker: BrokerId, group: Group) -> bool {
+    let shard = &recovery.shard;
+    if broker == shard.node_id {
+        return shard.hosted(group).is_none();
+    }
+    let answer = shard.peers.ask(broker, &Request::ReportLog(group)).await;
+    matches!(answer, Some(Answer::Refused { .. }))
+}
+
+/// Has a broker carry out [`skip_to_archive_end`]. Fails with its reason.
+pub(crate) async fn order_skip(
+    recovery: &Rc<Recovery>,
+    broker: BrokerId,
+    groups: Vec<Group>,
+) -> Result<(), String> {
+    let shard = &recovery.shard;
+    let answer = match broker == shard.node_id {
+        true => Some(skip_to_archive_end(recovery, &groups).await),
+        false => {
+            shard
+                .peers
+                .ask(broker, &Request::SkipToArchiveEnd(groups))
+                .await
+        }
+    };
+    match answer {
+        Some(Answer::Done) => Ok(()),
+        Some(Answer::Refused { reason, .. }) => Err(reason),
+        _ => Err("it does not answer".to_owned()),
+    }
+}
+
+/// Lets replicas here continue at the end of their archive if it has records that they lack. Only for
+/// groups that have no majority elsewhere, and never will: the new logs would win against it.
+pub(crate) async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group]) -> Answer {
+    match skip_all(recovery, groups).await {
+        // The archive lists no topics yet.
+        Ok(()) | Err(RecoveryError::Archive(ArchiveError::Store(StoreError::NotFound(_)))) => {
+            Answer::Done
+        }
+        Err(error) => Answer::Refused {
+            code: ErrorCode::KafkaStorageError.code(),
+            reason: error.to_string(),
+        },
+    }
+}
+
+async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), RecoveryError> {
+    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let store = store(recovery).await?;
+    let found = survey_topics(recovery, &store).await?;
+    for &group in groups {
+        let Some(topic) = found.topics.iter().find(|one| one.id == group.topic_id) else {
+            continue;
+        };
+        let archived = topic
+            .partitions
+            .get(group.partition.0.unsigned_abs() as usize);
+        let Some(archived) = archived.and_then(|one| one.records.as_ref()) else {
+            continue;
+        };
+        let is_older = |partition: &Rc<Partition>| {
+            let driver = partition.driver();
+            !driver.is_leader() && driver.log_end_offset() < archived.range.end
+        };
+        let withheld = shard.lost_cluster.withheld.borrow().clone();
+        let withheld = withheld.into_iter().find(|one| one.group() == group);
+        let Some(partition) = withheld.or_else(|| shard.hosted(group).filter(is_older)) else {
+            continue;
+        };
+        let (unfinished, settled) = (topic.unfinished.of_partition(group), store.clone());
+        archiver
+            .run(async move { unfinished.settle(&*settled).await })
+            .await?;
+        replace_log(recovery, &store, topic, &partition).await?;
+        tracing::warn!(partition = %partition.id(), offset = %archived.range.end,
+            "the replica continues at the end of the archive, which has records that it lacks");
+    }
+    Ok(())
+}
+
+/// Finds the archive's topics. Groups keep the offsets on the disks, so they skip nothing.
+pub(super) async fn survey_topics(
+    recovery: &Recovery,
+    store: &Arc<dyn ObjectStore>,
+) -> Result<Survey, RecoveryError> {
+    let defaults = recovery.shard.config().topic_defaults.clone();
+    let mut found = recovery
+        .archiver
+        .run(survey(store.clone(), defaults))
+        .await?;
+    found.groups.clear();
+    found.positions.clear();
+    Ok(found)
+}
+
+/// Replaces a log by an empty one at the end of its archive. The old log is kept under another name: it may
+/// have records that the archive lacks.
+pub(super) async fn replace_log(
+    recovery: &Rc<Recovery>,
+    store: &Arc<dyn ObjectStore>,
+    topic: &FoundTopic,
+    partition: &Rc<Partition>,
+) -> Result<(), RecoveryError> {
+    let (shard, id) = (&recovery.shard, partition.id());
+    let found = topic.partitions[id.partition.0.unsigned_abs() as usize].clone();
+    let manifest = restore::manifest(recovery, store, partition.group(), found).await?;
+    // Another order may have been carried out meanwhile.
+    let is_same = |other: &Rc<Partition>| Rc::ptr_eq(other, partition);
+    let withheld = &shard.lost_cluster.withheld;
+    if withheld.borrow().iter().any(is_same) {
+        withheld.borrow_mut().retain(|other| !is_same(other));
+    } else if shard
+        .hosted(partition.group())
+        .as_ref()
+        .is_some_and(is_same)
+    {
+        close(shard, partition).await;
+    } else {
+        return Ok(());
+    }
+    let replace = || {
+        shard.log_dirs.set_aside(id, topic.id)?;
+        let dir = shard.log_dirs.place(id);
+        Ok(restore::begin_log(&dir, id, topic.id, &manifest)?)
+    };
+    let replaced = replace();
+    hosting::reopen(shard, id, topic.id).await;
+    replaced
+}

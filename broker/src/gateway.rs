@@ -155,4 +155,8 @@ impl Schemas for RegistrySchemas {
         let schema = self.registry.schema(subject, id, self.clock.now());
         schema.map_err(|error| error.to_string())
     }
+
+    fn exists(&self) -> bool {
+        self.registry.is_configured()
+    }
 }

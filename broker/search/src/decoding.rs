@@ -46,6 +46,13 @@ impl Decoders {
         }
     }
 
+    pub(crate) fn registry(&self) -> Option<&Registry> {
+        match self {
+            Self::Offsets => None,
+            Self::Registry(registry) => Some(registry),
+        }
+    }
+
     pub(crate) fn decode(&mut self, record: &Record) -> Decoding {
         match self {
             Self::Offsets => Decoding {

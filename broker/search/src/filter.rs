@@ -28,7 +28,8 @@
 //! | `partition`, `offset` | numbers |
 //! | `timestamp` | milliseconds since 1970. A string is a time, such as `"2026-11-25T10:00:00Z"` |
 //!
-//! A missing field is null, and so is every part of a key or value that is not JSON.
+//! A missing field is null, and so is every part of a key or value that is not JSON. The parts of one that
+//! names a schema and cannot be decoded are unknown: neither a test nor its negation is true.
 //!
 //! # Operators
 //!
@@ -37,7 +38,7 @@
 //! | `== null` | the field is null or missing |
 //! | `== true`, `== false` | the field is this value, or this word as text |
 //! | `==`, `<`, `<=`, `>`, `>=` with a number | the field is such a number, or text that is such a number, as in `key == 4711` |
-//! | the same with a string | the field's text compares like this, byte for byte. If the field is a number, the string is read as a number, as in `value.id == "4711"` |
+//! | the same with a string | the field's text compares like this, byte for byte; two times of the form `2026-11-25T10:00:00Z` as times. If the field is a number, the string is read as a number, as in `value.id == "4711"` |
 //! | `!=` | `==` is false. So `value.a != 1` is true if `a` is missing |
 //! | `~` | the regular expression matches somewhere in the field's text. `^` and `$` anchor it, `(?i)` ignores case; there are no backreferences or look-arounds |
 //! | `contains` | an element of a JSON array equals the literal; any other field has the literal in its text |
@@ -154,7 +155,7 @@ impl Filter {
     }
 
     pub(crate) fn matches(&self, subject: &Subject<'_>) -> bool {
-        self.0.is_true(subject)
+        self.0.is_true(subject) == Some(true)
     }
 }
 

@@ -33,6 +33,10 @@ impl KeyDecoder {
         Self((topic != OFFSETS_TOPIC).then(|| Registry::new(format!("{topic}-key"), schemas)))
     }
 
+    pub(crate) fn registry(&self) -> Option<&Registry> {
+        self.0.as_ref()
+    }
+
     pub(crate) fn decode(&mut self, record: &Record) -> DecodedKey {
         let (Some(registry), Some(key)) = (&mut self.0, &record.key) else {
             return DecodedKey::default();

@@ -10,6 +10,7 @@ use klamm_view::record::{Content, Line};
 
 use crate::decoding::{Decoders, Decoding, Format};
 use crate::keys::KeyDecoder;
+use crate::registry::Registry;
 use crate::subject::{self, Subject};
 use crate::{Query, Schemas};
 
@@ -58,6 +59,13 @@ impl Matcher {
         self.undecoded
     }
 
+    /// Whether some of the [undecoded](Self::undecoded) records may be due to a registry that did not
+    /// answer, so that the same search could find more.
+    pub fn has_missed_schemas(&self) -> bool {
+        let registries = [self.decoders.registry(), self.keys.registry()];
+        self.undecoded > 0 && registries.into_iter().flatten().any(Registry::has_failed)
+    }
+
     /// Appends the record's line, with its line break, if the record matches. Returns whether it
     /// does. Blocks while a schema is requested.
     pub fn write_if_matches(
@@ -69,7 +77,7 @@ impl Matcher {
     ) -> bool {
         let decoding = LazyCell::new(|| self.decoders.decode(record));
         let key = LazyCell::new(|| self.keys.decode(record));
-        let (decoded, decoded_key) = (|| &*decoding, || key.json.as_deref());
+        let (decoded, decoded_key) = (|| &*decoding, || &*key);
         let subject = Subject::new(partition, record, &decoded, &decoded_key);
         if !self.query.matches(&subject) {
             let has_failed = LazyCell::get(&decoding).is_some_and(Decoding::has_failed)

@@ -18,6 +18,11 @@ pub trait Schemas: Send + Sync {
     /// # Errors
     /// The registry cannot be asked. The text is shown as the `problem` of records.
     fn schema(&self, subject: &str, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String>;
+
+    /// Whether there is a registry. Without one, every request fails.
+    fn exists(&self) -> bool {
+        true
+    }
 }
 
 /// Parsed schemas that a search keeps.
@@ -53,6 +58,11 @@ impl Registry {
             likely_misses: Vec::new(),
             unlikely_misses: Vec::new(),
         }
+    }
+
+    /// Whether a request to a registry has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.failures.is_empty() && self.schemas.exists()
     }
 
     pub(crate) fn decode(&mut self, value: FramedValue) -> Result<Decoded, String> {

@@ -6,6 +6,7 @@ use klamm_model::record_batch::Record;
 use klamm_schema::RawJson;
 
 use crate::decoding::Decoding;
+use crate::keys::DecodedKey;
 
 /// See the [module](self).
 pub(crate) struct Subject<'a> {
@@ -13,7 +14,7 @@ pub(crate) struct Subject<'a> {
     pub(crate) record: &'a Record,
     /// The caller owns the result, because `value_json` borrows from it.
     decoding: &'a dyn Fn() -> &'a Decoding,
-    decoded_key: &'a dyn Fn() -> Option<&'a str>,
+    decoded_key: &'a dyn Fn() -> &'a DecodedKey,
     key_json: OnceCell<Option<RawJson<'a>>>,
     value_json: OnceCell<Option<RawJson<'a>>>,
 }
@@ -23,7 +24,7 @@ impl<'a> Subject<'a> {
         partition: i32,
         record: &'a Record,
         decoding: &'a dyn Fn() -> &'a Decoding,
-        decoded_key: &'a dyn Fn() -> Option<&'a str>,
+        decoded_key: &'a dyn Fn() -> &'a DecodedKey,
     ) -> Self {
         Self {
             partition,
@@ -42,7 +43,17 @@ impl<'a> Subject<'a> {
 
     /// The key as JSON text, if it could be decoded.
     pub(crate) fn decoded_key(&self) -> Option<&'a str> {
-        (self.decoded_key)()
+        (self.decoded_key)().json.as_deref()
+    }
+
+    /// Whether the key names a schema, and its fields cannot be read.
+    pub(crate) fn is_key_unknown(&self) -> bool {
+        self.key_json().is_none() && (self.decoded_key)().has_failed
+    }
+
+    /// The same for the value.
+    pub(crate) fn is_value_unknown(&self) -> bool {
+        self.value_json().is_none() && (self.decoding)().has_failed()
     }
 
     /// Whether the key has these bytes, or is decoded to this string or this JSON.

@@ -1,6 +1,8 @@
 """A broker that decodes values with a registry, for tables and for searches."""
 
 import json
+import urllib.parse
+import urllib.request
 from decimal import Decimal
 
 from . import records
@@ -8,11 +10,11 @@ from .process import free_port
 
 
 class Decoding:
-    """`settings` are those of the broker."""
+    """`settings` are those of the broker. Each broker of a world needs another `folder` for its archive."""
 
-    def __init__(self, world, **settings):
+    def __init__(self, world, folder="", **settings):
         self._world = world
-        self._store = world.shared_directory()
+        self._store = world.shared_directory(folder)
         self._http = f"127.0.0.1:{free_port()}"
         self.cluster = world.cluster(self._store, klamm_http_listeners=self._http, **settings)
         self._counts = {}
@@ -36,6 +38,12 @@ class Decoding:
         words = ["search", topic, "--http", self._http, "--decode", "--output", "json", *conditions]
         found = [json.loads(line) for line in self.cluster.klamm(*words).split("\n") if line]
         return [exact(one["decoded"]) if one["decoded"] else one["problem"] for one in found]
+
+    def export(self, topic, condition):
+        """Returns the body of an export over HTTP."""
+        query = urllib.parse.urlencode({"filter": condition})
+        with urllib.request.urlopen(f"http://{self._http}/v1/topics/{topic}/records?{query}") as answer:
+            return answer.read()
 
 
 def exact(text):

@@ -49,8 +49,9 @@ class World:
         self._running.append(roles)
         return roles
 
-    def shared_directory(self):
-        return Directory(self.directory)
+    def shared_directory(self, folder=""):
+        (self.directory / folder).mkdir(exist_ok=True)
+        return Directory(self.directory / folder)
 
     def no_store(self):
         return NoStore()

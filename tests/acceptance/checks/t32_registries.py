@@ -1,6 +1,7 @@
 """Brokers find the right schemas in a registry with contexts, deleted subjects and references, and reach one that
 has several URLs, a login and a certificate of its own."""
 
+import http.client
 import json
 import ssl
 import subprocess
@@ -18,6 +19,7 @@ def check(world):
     broker = Decoding(world, klamm_schema_registry_url=registry.url)
     for case in [contexts, deleted_references, json_references]:
         case(broker, registry)
+    outage(broker, registry)
     guarded(world)
     return "contexts, deleted references, references of JSON Schemas, and a guarded registry"
 
@@ -80,6 +82,18 @@ def json_references(broker, registry):
     assert (found := broker.shown("visits")) == [visit], found
 
 
+def outage(broker, registry):
+    broker.create("late", "raw")
+    broker.produce("late", [frame(999, b"\x02")])
+    registry.is_away = True
+    assert (found := broker.shown("late", "--filter", "value.n != 1")) == [], found
+    try:
+        found = broker.export("late", "value.n == 1")
+    except (OSError, http.client.HTTPException):
+        return
+    raise AssertionError(f"an export without the registry looks complete: {found}")
+
+
 def guarded(world):
     key, certificate = world.directory / "key.pem", world.directory / "certificate.pem"
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=registry"
@@ -91,7 +105,8 @@ def guarded(world):
     away.is_away, registry.login = True, "reader:hush,@"
     registry.register("counts-value", record("Count", n="int"))
     urls = f"{away.url},{registry.url}".replace("://", "://reader:hush%2C@@")
-    broker = Decoding(world, klamm_schema_registry_url=urls, klamm_schema_registry_ssl_truststore_location=certificate)
+    trust = {"klamm_schema_registry_ssl_truststore_location": certificate}
+    broker = Decoding(world, "guarded", klamm_schema_registry_url=urls, **trust)
     broker.create("counts", "avro")
     broker.produce("counts", [frame(1, b"\x02")])
     assert (found := broker.rows("counts")) == [(1,)], found

@@ -222,6 +222,11 @@ impl Registry {
         }
     }
 
+    /// Whether `klamm.schema.registry.url` is set.
+    pub fn is_configured(&self) -> bool {
+        self.config.is_some()
+    }
+
     /// Sends a request to the servers in turn, until one of them answers without a failure of its own.
     fn request(&self, path: &str) -> Result<WebAnswer, RegistryError> {
         let config = self.config.as_ref().ok_or(RegistryError::None)?;

@@ -119,6 +119,14 @@ impl Scan {
             }
             round += 1;
         };
+        // Only events can say that matches may be missing.
+        let has_missed_schemas = self
+            .matcher
+            .as_ref()
+            .is_some_and(Matcher::has_missed_schemas);
+        if has_missed_schemas && !self.report.has_events {
+            return Err(Aborted);
+        }
         let mut end = self.progress("end");
         end["reason"] = reason.into();
         self.report.event(&end).await?;

@@ -10,17 +10,40 @@ use super::{Comparison, Condition, Field, Literal, Step, Test};
 use crate::subject::{self, Subject};
 
 impl Condition {
-    pub(super) fn is_true(&self, subject: &Subject<'_>) -> bool {
+    /// `None` if the answer depends on a key or value that could not be decoded.
+    pub(super) fn is_true(&self, subject: &Subject<'_>) -> Option<bool> {
         match self {
-            Self::Any(conditions) => conditions.iter().any(|one| one.is_true(subject)),
-            Self::All(conditions) => conditions.iter().all(|one| one.is_true(subject)),
-            Self::Not(condition) => !condition.is_true(subject),
-            Self::Test(field, test) => field.passes(test, subject),
+            Self::Any(conditions) => combine(conditions, true, subject),
+            Self::All(conditions) => combine(conditions, false, subject),
+            Self::Not(condition) => condition.is_true(subject).map(|is_true| !is_true),
+            Self::Test(field, _) if field.is_unknown(subject) => None,
+            Self::Test(field, test) => Some(field.passes(test, subject)),
         }
     }
 }
 
+/// Returns `decisive` if any of the conditions has this result, and the opposite if none can have it.
+fn combine(conditions: &[Condition], decisive: bool, subject: &Subject<'_>) -> Option<bool> {
+    let mut combined = Some(!decisive);
+    for condition in conditions {
+        match condition.is_true(subject) {
+            Some(result) if result == decisive => return Some(decisive),
+            Some(_) => {}
+            None => combined = None,
+        }
+    }
+    combined
+}
+
 impl Field {
+    fn is_unknown(&self, subject: &Subject<'_>) -> bool {
+        match self {
+            Self::Key(path) => !path.is_empty() && subject.is_key_unknown(),
+            Self::Value(path) => !path.is_empty() && subject.is_value_unknown(),
+            _ => false,
+        }
+    }
+
     fn passes(&self, test: &Test, subject: &Subject<'_>) -> bool {
         let record = subject.record;
         let operand = match self {
@@ -162,7 +185,29 @@ impl<'a> Operand<'a> {
         };
         match matches!(self, Self::Number(_)) || matches!(literal, Literal::Number(_)) {
             true => Some(Number::parse(text)?.compare(&Number::parse(other)?)),
-            false => Some(text.cmp(other)),
+            false => Some(compare_times(text, other).unwrap_or_else(|| text.cmp(other))),
         }
     }
+}
+
+/// Compares two texts such as `2026-11-25T10:00:00.5Z`. Their bytes are not in the order of time if their
+/// fractions or zones differ.
+fn compare_times(one: &[u8], other: &[u8]) -> Option<Ordering> {
+    Some(moment(one)?.cmp(&moment(other)?))
+}
+
+/// The milliseconds since 1970, and the further digits.
+fn moment(text: &[u8]) -> Option<(i64, &str)> {
+    const TO_SECONDS: usize = "2026-11-25T10:00:00".len();
+    if text.len() <= TO_SECONDS || text[10] != b'T' {
+        return None;
+    }
+    let text = std::str::from_utf8(text).ok()?;
+    let fraction = text
+        .get(TO_SECONDS..)?
+        .strip_prefix('.')
+        .unwrap_or_default();
+    let digits = fraction.split(|one: char| !one.is_ascii_digit()).next()?;
+    let further = digits.get(3..).unwrap_or_default().trim_end_matches('0');
+    Some((klamm_view::time::parse(text).ok()?, further))
 }

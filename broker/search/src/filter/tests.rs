@@ -44,6 +44,19 @@ fn fields_are_found_by_their_path() {
 }
 
 #[test]
+fn times_are_compared_as_times() {
+    check(
+        &record("k", r#"{"at": "2026-11-25T10:00:00.5001Z"}"#),
+        r#"+ value.at > "2026-11-25T10:00:00Z"
+        + value.at > "2026-11-25T10:00:00.5Z"
+        + value.at < "2026-11-25T10:00:01Z"
+        + value.at == "2026-11-25T11:00:00.500100+01:00"
+        + value.at > "2026-11-25"
+        - value.at == "2026-11-25T10:00:00.500Z""#,
+    );
+}
+
+#[test]
 fn a_missing_field_is_null() {
     check(
         &record("not JSON", r#"{"a": null, "b": "null", "c": [1]}"#),
@@ -157,7 +170,8 @@ fn filters_apply_to_decoded_values() {
     check(&record("", b"\0\0\0\0\x04\x04hi"), r#"+ value == "hi""#);
     check(
         &record("", b"\0\0\0\0\x09hi"),
-        r#"+ value.id == null && value contains "hi""#,
+        r#"+ value contains "hi"
+        - value.id == null || value.id != null"#,
     );
 }
 

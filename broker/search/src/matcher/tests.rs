@@ -6,7 +6,7 @@ use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::sample::{ORDER, SampleSchemas, matches, record, with_headers};
+use crate::sample::{FAILING_IDS, ORDER, SampleSchemas, matches, record, with_headers};
 
 const DECODED: Presentation = Presentation {
     decodes: true,
@@ -247,6 +247,19 @@ fn records_that_a_query_could_not_read_are_counted() {
     };
     check("value.id == 1", 1);
     check("value.id == 1 || key.id == 1", 2);
-    check("value.id != 1", 0);
+    check("value.id != 1", 1);
+    check("!(value.id == 1 || offset == 0)", 1);
+    check("value.id != 1 || offset == 9", 0);
     check("offset == 0", 0);
+}
+
+#[test]
+fn only_a_registry_that_fails_makes_a_search_incomplete() {
+    for (id, expected) in [(9, false), (FAILING_IDS.start, true)] {
+        let query = Query::new(None, None, Some("value.id != 1")).unwrap();
+        let mut matcher = Matcher::new("t", query, DECODED, Arc::new(SampleSchemas::default()));
+        let record = record("k", [&[0][..], &id.to_be_bytes(), b"x"].concat());
+        assert!(!matcher.write_if_matches(0, &record, false, &mut Vec::new()));
+        assert_eq!(matcher.has_missed_schemas(), expected);
+    }
 }

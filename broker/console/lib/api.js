@@ -46,14 +46,16 @@ export function queryString(params = {}) {
 }
 
 /**
- * The path of a resource. Browsers rewrite the segments `.` and `..`, so such names go into the query.
+ * The path of a resource. Browsers rewrite the segments `.` and `..`, and proxies decode slashes, so such
+ * names go into the query.
  * @param {string} kind
  * @param {string} name
  * @param {string} [rest]
  */
 export function pathOf(kind, name, rest = '') {
-  const inQuery = ['groups', 'users'].includes(kind) && ['', '.', '..', '-'].includes(name);
-  return inQuery ? `/v1/${kind}/-${rest}?name=${name}` : `/v1/${kind}/${encodeURIComponent(name)}${rest}`;
+  const inQuery = ['groups', 'users'].includes(kind) && /^(|\.|\.\.|-)$|[/\\]/.test(name);
+  const encoded = encodeURIComponent(name);
+  return inQuery ? `/v1/${kind}/-${rest}?name=${encoded}` : `/v1/${kind}/${encoded}${rest}`;
 }
 
 /**

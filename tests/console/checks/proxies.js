@@ -50,6 +50,16 @@ test("the proxy's password does no harm if it is passed on", trusting, (given) =
   return browse(given, (example) => example.replace('proxy_set_header Authorization "";', ""));
 });
 
+test("a group with a slash is not taken for another one", trusting, async ({ page, cluster }) => {
+  await cluster.create("billed");
+  await cluster.commit("/billing", "billed", "beginning");
+  const url = await nginxFromManual(cluster);
+  await page.context().setHTTPCredentials(OPERATOR);
+  await openConsole(page, { url }, "/groups/%2Fbilling");
+  await signIn(page, ADMIN);
+  await shows(page.getByRole("main"), /billed/);
+});
+
 test("a password is refused if the client has no TLS to the proxy", trusting, async ({ cluster }) => {
   const url = await plainNginx(cluster, "proxy_set_header X-Forwarded-Proto $scheme;");
   const headers = { ...FROM_AFAR, "Klamm-Console": "1" };

@@ -8,7 +8,7 @@ from bed.process import eventually
 
 def check(world):
     broker = Decoding(world)
-    for case in [columns, errors]:
+    for case in [columns, file_names, errors]:
         case(broker)
     return "columns of new fields, and counts across a restart and a redrive"
 
@@ -33,6 +33,14 @@ def columns(broker):
         "glue": '"Comment": "field \\"userID\\""',
     }.items():
         assert comment in (statement := broker.cluster.klamm("table", "ddl", "sensors", "--engine", engine)), statement
+
+
+def file_names(broker):
+    """DuckDB gets the columns of these folders from a column of its own, `filename` by default."""
+    prefix = "uploads/!{timestamp:yyyy/MM/dd/HH}/"
+    broker.create("uploads", "json-schema", klamm_table_value_schema=schema("fileName"), klamm_table_prefix=prefix)
+    broker.produce("uploads", ['{"fileName": 7}'])
+    assert (found := broker.rows("uploads", "filename, length(dt)")) == [(7, 13)], found
 
 
 def errors(broker):

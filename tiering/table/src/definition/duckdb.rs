@@ -6,7 +6,13 @@ use super::{TableDefinition, comment, text};
 use crate::prefix::{Folder, FolderPart, HIVE_NULL, KeyKind};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
-    let selects: Vec<_> = table.places.iter().map(select).collect();
+    // Naming the column of file names needs DuckDB 1.1, so it keeps its default unless that is taken.
+    let file = match table.columns.iter().any(|column| column.name == "filename") {
+        true => ("'klamm file'", "\"klamm file\""),
+        false => ("true", "filename"),
+    };
+    let selects = table.places.iter().map(|place| select(place, file));
+    let selects: Vec<_> = selects.collect();
     // `COMMENT ON` would fail for a column that no file has yet.
     let comments = table.columns.iter().filter_map(|column| {
         comment::of(column).map(|comment| format!("-- {}: {comment}\n", column.name))
@@ -19,7 +25,8 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
     )
 }
 
-fn select(place: &Place) -> String {
+/// `option` asks for the column of file names, and `file` refers to it.
+fn select(place: &Place, (option, file): (&str, &str)) -> String {
     let files = text(&place.glob());
     // Files of older schemas have fewer columns.
     let read = |keys: &str| format!("read_parquet({files}, {keys}, union_by_name = true)");
@@ -33,16 +40,16 @@ fn select(place: &Place) -> String {
         let keys = format!("hive_partitioning = true, hive_types = {{{types}}}");
         return format!("SELECT * FROM {}", read(&keys));
     }
-    let keys: Vec<_> = from_names(place).collect();
+    let keys: Vec<_> = from_names(place, file).collect();
     format!(
-        "SELECT * EXCLUDE (filename), {} FROM {}",
+        "SELECT * EXCLUDE ({file}), {} FROM {}",
         keys.join(", "),
-        read("hive_partitioning = false, filename = true")
+        read(&format!("hive_partitioning = false, filename = {option}"))
     )
 }
 
 /// The columns of folders that are not all named `name=value`, extracted from file names.
-fn from_names(place: &Place) -> impl Iterator<Item = String> {
+fn from_names(place: &Place, file: &str) -> impl Iterator<Item = String> {
     let folders = place.folders().iter().map(pattern_of);
     let folders: String = folders.map(|folder| format!("/{folder}")).collect();
     let rest = "/[^/]*".repeat(1 + place.levels_without_columns());
@@ -51,7 +58,7 @@ fn from_names(place: &Place) -> impl Iterator<Item = String> {
         .projections()
         .zip(1..)
         .map(move |((name, projection), group)| {
-            let value = format!("regexp_extract(filename, {pattern}, {group})");
+            let value = format!("regexp_extract({file}, {pattern}, {group})");
             let value = match projection {
                 Projection::Injected => format!("nullif(url_decode({value}), {})", text(HIVE_NULL)),
                 _ => value,

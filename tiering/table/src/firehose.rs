@@ -123,7 +123,11 @@ impl FirehoseImport {
         };
         let reader = &conversion["InputFormatConfiguration"]["Deserializer"];
         let open_x = &reader["OpenXJsonSerDe"];
-        let columns = glue::Columns::read(table, open_x).map_err(NotFirehose::Table)?;
+        let mut columns = glue::Columns::read(table, open_x).map_err(NotFirehose::Table)?;
+        let formats = reader["HiveJsonSerDe"]["TimestampFormats"].as_array();
+        if formats.is_some_and(|formats| formats.contains(&"millis".into())) {
+            glue::read_numbers_as_millis(&mut columns.schema);
+        }
         self.set("klamm.table.value.format", "json-schema");
         self.set("klamm.table.value.schema", columns.schema.to_string());
         if !columns.changed.is_empty() {
@@ -132,7 +136,7 @@ impl FirehoseImport {
                 "these columns have another type or name: {changed}"
             ));
         }
-        if let Some(formats) = reader["HiveJsonSerDe"]["TimestampFormats"].as_array() {
+        if let Some(formats) = formats {
             let formats: Vec<_> = formats.iter().filter_map(Value::as_str).collect();
             self.warn(format!(
                 "times must be numbers or have the form 2026-12-18T05:30:00Z; the stream read {}",

@@ -208,7 +208,10 @@ fn mismatch(schema: &JsonType, json: RawJson<'_>) -> DecodeError {
 /// The index of the field with this name.
 fn place_of(fields: &[(String, JsonType)], name: &str, matching: NameMatching) -> Option<usize> {
     let exact = fields.binary_search_by(|(field, _)| field.as_str().cmp(name));
-    let is_same = |(field, _): &(String, JsonType)| field.eq_ignore_ascii_case(name);
+    let is_same = |(field, _): &(String, JsonType)| match name.is_ascii() {
+        true => field.eq_ignore_ascii_case(name),
+        false => field.to_lowercase() == name.to_lowercase(),
+    };
     match exact {
         Ok(place) => Some(place),
         Err(_) if matching.has_dots_as_underscores && name.contains('.') => {

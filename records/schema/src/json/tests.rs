@@ -315,6 +315,13 @@ fn a_schema_can_name_columns_and_read_dots_as_underscores() {
 }
 
 #[test]
+fn case_is_ignored_in_all_scripts() {
+    let schema = r#"{"x-klamm-ignore-case": true, "properties": {"größe": {"type": "string"}}}"#;
+    let found = decode(&type_of(schema, NEWEST), r#"{"GRÖßE": "x"}"#, NEWEST);
+    assert_eq!(found, Ok((Value::Struct(vec![text("x"), Value::Null]), 0)));
+}
+
+#[test]
 fn half_of_a_surrogate_pair_is_found() {
     for whole in [
         r#""\ud83d\uDE00""#,

@@ -60,6 +60,20 @@ impl Columns {
     }
 }
 
+/// Gives all timestamps in a schema the unit of milliseconds.
+pub(super) fn read_numbers_as_millis(schema: &mut Value) {
+    let Value::Object(keywords) = schema else {
+        return;
+    };
+    if keywords
+        .get(COLUMN_TYPE)
+        .is_some_and(|kind| kind == "timestamp")
+    {
+        keywords.insert("x-klamm-unit".to_owned(), "milliseconds".into());
+    }
+    keywords.values_mut().for_each(read_numbers_as_millis);
+}
+
 /// Returns the field of a column and its schema, in which the nested columns have their fields, too.
 fn mapped(column: &str, mut schema: Value, mappings: &Value) -> (String, Value) {
     map_nested(&mut schema, mappings);

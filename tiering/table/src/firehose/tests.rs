@@ -134,6 +134,25 @@ fn comments_say_which_values_do_not_become_the_same_rows() {
 }
 
 #[test]
+fn timestamps_are_milliseconds_if_the_stream_says_so() {
+    let table =
+        r#"{"StorageDescriptor": {"Columns": [{"Name": "ts", "Type": "array<timestamp>"}]}}"#;
+    let stream = r#"{"Destinations": [{"ExtendedS3DestinationDescription": {
+        "DataFormatConversionConfiguration": {"Enabled": true, "InputFormatConfiguration":
+            {"Deserializer": {"HiveJsonSerDe": {"TimestampFormats": ["millis"]}}}}}}]}"#;
+    let settings = FirehoseImport::read(stream, Some(table)).unwrap().settings;
+    let schema = settings
+        .iter()
+        .find(|one| one.0 == "klamm.table.value.schema");
+    let schema = &schema.unwrap().1;
+    assert!(
+        schema.contains(r#""x-klamm-unit":"milliseconds""#),
+        "{schema}"
+    );
+    assert_eq!(crate::JsonSchema::check(schema), Ok(()));
+}
+
+#[test]
 fn columns_are_those_of_the_table_in_glue() {
     let table = r#"{"Table": {"Name": "orders", "StorageDescriptor": {"Columns": [
         {"Name": "id", "Type": "bigint"}, {"Name": "price", "Type": "decimal(10,2)"},

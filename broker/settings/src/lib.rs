@@ -170,6 +170,19 @@ impl BrokerConfig {
                 self.settings.ignored.join(", ")
             ));
         }
+        let super_users = self
+            .authorizer
+            .iter()
+            .flat_map(|one| one.settings.super_users());
+        warnings.extend(
+            super_users
+                .filter(|user| user.name().contains("User:"))
+                .map(|user| {
+                    format!(
+                        "super.users are separated by semicolons, so this is one name user={user}"
+                    )
+                }),
+        );
         let (batch, request) = (
             self.topic_defaults.max_message_bytes as usize,
             self.network.request_max_bytes,

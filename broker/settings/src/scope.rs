@@ -134,13 +134,36 @@ fn after<'a>(name: &'a str, listener: &str) -> Option<&'a str> {
     name.strip_prefix(&name_of_listener(listener, ""))
 }
 
+/// The settings that need an authorizer.
+const OF_AUTHORIZER: [&str; 3] = [
+    "super.users",
+    "allow.everyone.if.no.acl.found",
+    "klamm.authorizer.mode",
+];
+
 /// Kafka only warns that the common `ssl.client.auth` is not for `SASL_SSL`.
 fn without_prefix(config: &BrokerConfig, name: &str) -> Option<Outcome> {
+    if OF_AUTHORIZER.contains(&name) && config.authorizer.is_none() {
+        return Some(Outcome::Unused(
+            "authorizer.class.name is not set, so all clients may do everything",
+        ));
+    }
     let asks = |listener: &crate::Listener| {
         let tls = listener.security.tls.as_ref();
         tls.map(|tls| tls.client_auth != ClientAuth::None)
     };
     let asking: Vec<_> = config.listeners.iter().filter_map(asks).collect();
+    if name == "klamm.ssl.crl.location" && !asking.contains(&true) {
+        let ports = [
+            config.admin.as_ref().and_then(|admin| admin.tls.as_ref()),
+            config.http.tls.as_ref(),
+        ];
+        let is_unused = ports
+            .into_iter()
+            .flatten()
+            .all(|tls| tls.client_auth == ClientAuth::None);
+        return is_unused.then_some(Outcome::Unused("no listener asks for certificates"));
+    }
     let is_unused = name == "ssl.client.auth"
         && asks_for_certificates(config, name)
         && !asking.is_empty()

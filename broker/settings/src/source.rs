@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use klamm_identity::providers;
 use klamm_metadata::Configs;
 
-use super::{BROKER_SETTINGS, SettingsError, UnknownSetting, variables};
+use super::{BROKER_SETTINGS, SettingsError, UnknownSetting, table, variables};
 
 /// The places where settings are given.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +64,7 @@ pub(super) struct Gathered {
     pub(super) given: Configs,
     /// The same with the values as they were written, which may refer to secrets.
     pub(super) written: Configs,
-    /// Variables with the prefix `KLAMM_` that belong to other programs.
+    /// Variables with the prefix `KLAMM_` that belong to other programs, and security settings with `KAFKA_`.
     pub(super) ignored: Vec<String>,
 }
 
@@ -145,6 +145,9 @@ impl Sources {
         }
         for (variable, value) in &self.environment {
             let Some(rest) = variable.strip_prefix(PREFIX) else {
+                merged
+                    .ignored
+                    .extend(is_security_of_kafka(variable).then(|| variable.clone()));
                 continue;
             };
             if OF_THE_CLIENT.contains(&rest) {
@@ -267,6 +270,16 @@ fn is_of_a_service(rest: &str, value: &str) -> bool {
         || rest == "PORT"
         || rest.starts_with("PORT_")
         || rest.starts_with("SERVICE_")
+}
+
+/// Whether a variable is a security setting in Kafka's images, whose prefix was left as it was.
+fn is_security_of_kafka(variable: &str) -> bool {
+    let setting = variable
+        .strip_prefix("KAFKA_")
+        .and_then(|rest| variables::setting_of(rest, &[]).ok());
+    setting
+        .and_then(|name| BROKER_SETTINGS.get(&name))
+        .is_some_and(table::is_security)
 }
 
 fn is_of_an_image(rest: &str) -> bool {

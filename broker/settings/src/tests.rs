@@ -321,6 +321,48 @@ fn each_listener_can_have_connection_limits_of_its_own() {
 }
 
 #[test]
+fn security_settings_that_restrict_nothing_cause_warnings() {
+    let check = |settings: &[(&str, &str)], expected: &str| {
+        let warnings = load(settings).expect(expected).warnings();
+        assert!(
+            warnings.len() == 1 && warnings[0].contains(expected),
+            "{warnings:?}"
+        );
+    };
+    check(
+        &[("super.users", "User:admin")],
+        "authorizer.class.name is not set",
+    );
+    check(
+        &[("allow.everyone.if.no.acl.found", "false")],
+        "authorizer.class.name is not set",
+    );
+    check(
+        &[("klamm.ssl.crl.location", "crl.pem")],
+        "no listener asks for certificates",
+    );
+    let authorizer = (
+        "authorizer.class.name",
+        "kafka.security.authorizer.AclAuthorizer",
+    );
+    check(
+        &[authorizer, ("super.users", "User:a,User:b")],
+        "separated by semicolons",
+    );
+    let variables = ["KAFKA_SSL_CLIENT_AUTH", "KAFKA_HOME"];
+    let sources = Sources {
+        environment: variables
+            .map(|name| (name.to_owned(), "required".to_owned()))
+            .into(),
+        ..Sources::default()
+    };
+    assert_eq!(
+        sources.gather().expect("they are ignored").ignored,
+        variables[..1]
+    );
+}
+
+#[test]
 fn settings_that_do_nothing_for_a_listener_cause_warnings() {
     let check = |name: &str, expected: Option<&str>| {
         let config = load(&[(name, "1")]).expect(name);

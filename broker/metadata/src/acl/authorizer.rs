@@ -86,6 +86,11 @@ impl AuthorizerSettings {
             allows_without_acls,
         })
     }
+
+    /// The principals that may do everything.
+    pub fn super_users(&self) -> impl Iterator<Item = &Principal> {
+        self.super_users.iter()
+    }
 }
 
 impl<'a> Authorizer<'a> {

@@ -102,7 +102,15 @@ impl Cluster {
 
     /// The error of the cluster, or of the client, for the request `what`.
     pub(crate) fn failed(&self, what: impl Into<String>, error: &KafkaError) -> CliError {
-        CliError::of_cluster(what, error, self.timeout.as_secs())
+        let error = CliError::of_cluster(what, error, self.timeout.as_secs());
+        if error.code() == UNREACHABLE {
+            while self.consumer.poll(Duration::ZERO).is_some() {}
+            let watch = self.consumer.client().context();
+            if let Some(why) = watch.why().filter(|_| watch.is_refused()) {
+                note(&format!("TLS or the login has failed at a broker: {why}"));
+            }
+        }
+        error
     }
 
     /// The metadata of a topic.
@@ -319,17 +327,17 @@ fn first_answer(
         while consumer.poll(Duration::ZERO).is_some() {}
         let hopeless = watch.is_refused() || watch.is_down() && second_address.has_passed();
         if hopeless || deadline.has_passed() {
-            let bootstrap = config.get("bootstrap.servers").unwrap_or_default();
-            return Err(unanswered(watch, bootstrap, &error));
+            return Err(unanswered(watch, config, &error));
         }
     }
 }
 
 /// Why there is no first answer.
-fn unanswered(watch: &Watch, bootstrap: &str, error: &KafkaError) -> CliError {
+fn unanswered(watch: &Watch, config: &ClientConfig, error: &KafkaError) -> CliError {
     /// librdkafka takes the first bytes of `HTTP/1.1` for the size of a response.
     const HTTP_AS_SIZE: &str = "Invalid response size 1213486160";
-    let why = watch.why().unwrap_or_else(|| words(error));
+    let bootstrap = config.get("bootstrap.servers").unwrap_or_default();
+    let mut why = watch.why().unwrap_or_else(|| words(error));
     let text = match watch.failed_login() {
         Some(why) => format!("the login at {bootstrap} has failed: {why}"),
         None if watch.is_refused() => format!("TLS with {bootstrap} has failed: {why}"),
@@ -337,6 +345,9 @@ fn unanswered(watch: &Watch, bootstrap: &str, error: &KafkaError) -> CliError {
             "{bootstrap} speaks HTTP, like an admin port: --bootstrap takes the port for Kafka's clients"
         ),
         None => {
+            if config.get("security.protocol").is_none() && !why.contains("refused") {
+                why += "; a port with TLS or logins needs --client-config";
+            }
             let bootstrap = bootstrap.to_owned();
             return CliError::Unreachable { bootstrap, why };
         }

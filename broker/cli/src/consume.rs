@@ -287,7 +287,9 @@ impl<'a> Reading<'a> {
         let watch = self.consumer.client().context();
         match error {
             KafkaError::MessageConsumption(_) if !watch.is_refused() => {
-                if is_lasting(error) {
+                // librdkafka also looks for the coordinator of a group that it does not join.
+                let denied = Some(rdkafka::error::RDKafkaErrorCode::GroupAuthorizationFailed);
+                if is_lasting(error) || self.group && error.rdkafka_error_code() == denied {
                     let what = format!("topic {}", consume.topic);
                     return Err(self.cluster.failed(what, error));
                 }
@@ -326,7 +328,6 @@ pub(crate) fn is_lasting(error: &KafkaError) -> bool {
                 | Code::UnknownTopic
                 | Code::UnknownPartition
                 | Code::TopicAuthorizationFailed
-                | Code::GroupAuthorizationFailed
                 | Code::InvalidGroupId
         )
     )

@@ -8,10 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{Args, Subcommand};
 use klamm_view::assignment;
 use klamm_view::lag::Total;
-use rdkafka::TopicPartitionList;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::groups::{GroupInfo, GroupList, GroupMemberInfo};
-use rdkafka::topic_partition_list::Offset;
 use serde_json::{Value, json};
 
 use self::reset::Reset;
@@ -134,7 +132,7 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     });
     let rows: Vec<_> = rows.collect();
     match without_coordinator(cluster) {
-        0 => printer.rows(LIST, &rows, "there are no groups"),
+        0 => printer.rows(LIST, &rows, "there are no groups that this client may see"),
         missing => {
             printer.rows(LIST, &rows, "no groups are known")?;
             Err(CliError::Silent {
@@ -203,11 +201,7 @@ fn fetch(cluster: &Cluster, group: Option<&str>) -> Result<GroupList, CliError> 
 /// # Errors
 /// The coordinator does not respond.
 fn ask_coordinator(cluster: &Cluster, group: &str) -> Result<(), CliError> {
-    let consumer = consumer_of(cluster, group)?;
-    // Any partition will do: only the coordinator can answer this request.
-    let any = (OFFSETS.to_owned(), 0);
-    let answered = committed(cluster, &consumer, &[any]);
-    answered
+    offsets::committed(cluster, group)
         .map(|_| ())
         .map_err(|error| silent(format!("the coordinator of group {group}"), error))
 }
@@ -447,31 +441,6 @@ pub(crate) fn consumer_of(cluster: &Cluster, group: &str) -> Result<BaseConsumer
     config.set("group.id", group);
     config.set("enable.auto.commit", "false");
     cluster::client(&config)
-}
-
-fn committed(
-    cluster: &Cluster,
-    consumer: &BaseConsumer<Watch>,
-    partitions: &[Partition],
-) -> Result<BTreeMap<Partition, i64>, CliError> {
-    if partitions.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let mut asked = TopicPartitionList::with_capacity(partitions.len());
-    for (topic, partition) in partitions {
-        asked.add_partition(topic, *partition);
-    }
-    let answered = consumer
-        .committed_offsets(asked, cluster.timeout())
-        .map_err(|error| cluster.failed("committed offsets", &error))?;
-    let known = answered.elements().into_iter().filter_map(|element| {
-        let partition = (element.topic().to_owned(), element.partition());
-        match element.offset() {
-            Offset::Offset(offset) => Some((partition, offset)),
-            _ => None,
-        }
-    });
-    Ok(known.collect())
 }
 
 fn delete(cluster: &Cluster, groups: &[String], printer: &mut Printer) -> Result<(), CliError> {

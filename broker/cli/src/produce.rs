@@ -18,7 +18,7 @@ use serde_json::json;
 use crate::clock::Deadline;
 use crate::cluster::{self, Cluster};
 use crate::connection::{Connection, pair};
-use crate::error::{CliError, words};
+use crate::error::{CliError, reason, words};
 use crate::interrupt::Interrupt;
 use crate::lines::{Lines, Next};
 use crate::output::{Printer, note};
@@ -199,6 +199,10 @@ impl Produce {
 
     fn producer(&self, cluster: &Cluster) -> Result<BaseProducer<Deliveries>, CliError> {
         let mut config = cluster.config();
+        if config.get("transactional.id").is_some() {
+            let text = "this command writes no transactions: remove transactional.id";
+            return Err(CliError::Usage(text.to_owned()));
+        }
         for (key, value) in [
             ("acks", self.acks.name()),
             ("compression.type", self.compression.name()),
@@ -247,6 +251,10 @@ impl Produce {
                         ));
                     }
                     return self.look_at_partition(count);
+                }
+                Err(why) if why == reason(RDKafkaErrorCode::TopicAuthorizationFailed) => {
+                    let what = format!("topic {}", self.topic);
+                    return Err(CliError::Refused { what, why });
                 }
                 Err(error) if deadline.has_passed() => {
                     return Err(CliError::Refused {
@@ -384,7 +392,7 @@ fn partitions(metadata: &Metadata) -> Result<usize, String> {
         .first()
         .ok_or("the cluster does not know it")?;
     match topic.error() {
-        Some(error) => Err(crate::error::reason(error.into())),
+        Some(error) => Err(reason(error.into())),
         None if topic.partitions().is_empty() => Err("it has no partitions".to_owned()),
         None => Ok(topic.partitions().len()),
     }

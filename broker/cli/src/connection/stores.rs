@@ -21,7 +21,18 @@ const LINE_LENGTH: usize = 64;
 const HOST_CHECK: &str = "ssl.endpoint.identification.algorithm";
 
 pub(super) fn is_of_store(key: &str) -> bool {
-    key.starts_with("ssl.truststore.") || key.starts_with("ssl.keystore.")
+    const PARTS: [&str; 6] = [
+        "location",
+        "password",
+        "type",
+        "key",
+        "certificates",
+        "certificate.chain",
+    ];
+    let part = key
+        .strip_prefix("ssl.truststore.")
+        .or(key.strip_prefix("ssl.keystore."));
+    part.is_some_and(|part| PARTS.contains(&part))
 }
 
 /// Reads a file that a property names.

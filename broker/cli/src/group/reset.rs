@@ -8,9 +8,10 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
 
-use super::{committed, consumer_of, fetch};
+use super::{consumer_of, fetch};
 use crate::cluster::{Cluster, Partition, Watch};
 use crate::error::CliError;
+use crate::native::offsets;
 use crate::output::{Column, Printer};
 use crate::position::Position;
 
@@ -58,7 +59,7 @@ impl Reset {
         self.refuse_if_it_has_members(cluster)?;
         let partitions = self.partitions(cluster)?;
         let consumer = consumer_of(cluster, &self.group)?;
-        let before = committed(cluster, &consumer, &partitions)?;
+        let before = offsets::committed(cluster, &self.group)?;
         let to = match (self.to_earliest, self.to_latest) {
             (true, _) => &Position::Beginning,
             (_, true) => &Position::End,

@@ -14,7 +14,10 @@ fn a_group_can_be_listed_described_reset_and_deleted() {
     world
         .feed(&["produce", "t"], b"1\n2\n3\n4\n")
         .refused(0, &[]);
-    assert_eq!(world.out(&["group", "list"]), "there are no groups\n");
+    assert_eq!(
+        world.out(&["group", "list"]),
+        "there are no groups that this client may see\n"
+    );
     let read = |words: &[&str]| world.out(&[&["consume", "t", "--group", "g"], words].concat());
     assert_eq!(read(&["--count", "1"]), "1\n");
     assert_eq!(world.json(&["group", "list"])[0]["group"], "g");

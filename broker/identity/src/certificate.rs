@@ -3,7 +3,9 @@
 mod name;
 
 use klamm_model::Timestamp;
-use rustls::pki_types::CertificateDer;
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
 pub(crate) use self::name::rfc2253;
@@ -65,6 +67,18 @@ impl Certificate {
             _ => Ok(()),
         }
     }
+}
+
+/// Whether clients accept a certificate for this host name or address, if they trust its issuer.
+pub fn is_for_host(der: &CertificateDer<'_>, host: &str) -> bool {
+    let parsed = ParsedCertificate::try_from(der).ok();
+    let both = parsed.zip(ServerName::try_from(host).ok());
+    both.is_some_and(|(parsed, name)| verify_server_name(&parsed, &name).is_ok())
+}
+
+/// The subject of a certificate's issuer, in the form of [`Certificate::subject`].
+pub fn issuer_of(der: &CertificateDer<'_>) -> Result<String, CertificateError> {
+    Ok(rfc2253(parse(der)?.issuer()))
 }
 
 pub(crate) fn parse<'a>(

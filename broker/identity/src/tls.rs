@@ -106,8 +106,11 @@ pub enum TlsError {
     /// Client certificates cannot be verified without a truststore.
     #[error("client certificates need a truststore: set ssl.truststore.location")]
     NoTruststore,
-    /// A revocation list is damaged.
-    #[error("a revocation list is damaged: download it again")]
+    /// A revocation list is damaged, or of a kind that is not supported.
+    #[error(
+        "a revocation list is damaged, indirect, a delta, or of version 1; for version 2, give `openssl ca` \
+         a crlnumber file"
+    )]
     DamagedRevocationList,
 }
 

@@ -1,6 +1,6 @@
 //! Who can still log in and create users, so that the last of them is not deleted.
 //!
-//! The answer is for the listeners of this broker. If certificates or tokens may stand for an
+//! The answer is for the listeners of this broker. If tokens or mapped certificates may stand for an
 //! administrator, it is assumed that they do.
 
 use std::collections::BTreeSet;
@@ -40,14 +40,23 @@ pub(crate) fn last_among(
         })
     };
     let is_named = |name: &str| is_administrator(&Principal::user(name));
+    // Without mapping rules, a certificate's principal is its subject, such as `CN=alice`.
+    let has_subject = || {
+        let super_users = restrictions
+            .into_iter()
+            .flat_map(|one| one.settings.super_users());
+        let mut named = super_users.chain(image.acls().iter().map(|acl| &acl.principal));
+        named.any(|principal| principal.name().contains('=') && is_administrator(principal))
+    };
     let mut usable = BTreeSet::new();
     for security in config.listeners.iter().map(|listener| &listener.security) {
         let Some(sasl) = &security.sasl else {
-            let has_certificates = security
-                .tls
-                .as_ref()
-                .is_some_and(|tls| tls.client_auth != ClientAuth::None);
-            match has_certificates || is_administrator(&Principal::anonymous()) {
+            let asking = security.tls.as_ref();
+            let asking = asking.filter(|tls| tls.client_auth != ClientAuth::None);
+            let has_certificate = asking.is_some_and(|tls| {
+                !["", "DEFAULT"].contains(&tls.mapping_rules.as_str()) || has_subject()
+            });
+            match has_certificate || is_administrator(&Principal::anonymous()) {
                 true => return BTreeSet::new(),
                 false => continue,
             }

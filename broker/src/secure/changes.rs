@@ -9,10 +9,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Args;
 use klamm_data_plane::clock::Clock;
 use klamm_identity::authority::Authority;
-use klamm_identity::certificate::Certificate;
+use klamm_identity::certificate::{Certificate, issuer_of};
 use klamm_identity::keystore::read_trusted;
 use klamm_identity::secret::Secret;
 use klamm_model::Timestamp;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 
 use super::members::{Member, Members};
 use super::{KEYSTORE, NewFile, SETTINGS, SecureError, add, failed, texts, write};
@@ -94,8 +96,14 @@ impl Add {
             NewFile::keystore(&name, &authority.issue(&self.broker.names(), now)?),
         ];
         add(&self.dir, &files)?;
+        let further = match first.addresses()?.len() {
+            1 => "",
+            _ => {
+                " It has only the first listener: add the others to its listeners and advertised.listeners."
+            }
+        };
         Ok(format!(
-            "Created {name}, with the settings of {}. Copy the directory to its machine, and start it:\n\n  \
+            "Created {name}, with the settings of {}.{further} Copy the directory to its machine, and start it:\n\n  \
              cd {}\n  klamm serve --config {name}/{SETTINGS}\n",
             first.name,
             self.dir.display(),
@@ -127,6 +135,7 @@ impl Renew {
             }
             files.push(NewFile::keystore(name, &authority.issue(&hosts, now)?));
             let keystore = format!("{name}/{KEYSTORE}");
+            check_issuer(&self.dir.join(&keystore), &ca)?;
             let _ = writeln!(text, "  {keystore}");
             match broker.get("ssl.keystore.location") {
                 Some(location) if location.ends_with(KEYSTORE) => {}
@@ -185,6 +194,18 @@ impl Renew {
         }
         files.push(NewFile::public("ca.pem", certificate));
         Ok(files)
+    }
+}
+
+/// Fails if a keystore is from another CA: its key may exist nowhere else.
+fn check_issuer(keystore: &Path, ca: &Certificate) -> Result<(), SecureError> {
+    let first = CertificateDer::from_pem_file(keystore).ok();
+    match first.and_then(|first| issuer_of(&first).ok()) {
+        Some(issuer) if issuer != ca.subject => Err(unusable(
+            keystore,
+            format!("another CA has issued it: move the file away to replace it issuer={issuer}"),
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -41,6 +41,11 @@ pub enum CertificateError {
     /// A new certificate has expired, or is not valid yet.
     #[error(transparent)]
     Dates(#[from] certificate::CertificateError),
+    /// Clients that accept the certificate in use would refuse the new one.
+    #[error(
+        "unlike the one in use, the certificate is not for the advertised host: restart the broker if that is intended host={0}"
+    )]
+    Host(String),
     /// The stores for the identity provider cannot be used.
     #[error("{0} in=oauthbearer.sasl.jaas.config")]
     OfProvider(#[from] ClientTlsError),
@@ -56,6 +61,8 @@ struct Watched {
     stamps: Vec<Stamp>,
     /// The certificates in use.
     own: Vec<Certificate>,
+    /// The advertised host, if the certificate in use is for it.
+    host: Option<String>,
     /// When to read the files again, because their certificate is not valid yet.
     retry_at: Option<Timestamp>,
 }
@@ -81,8 +88,8 @@ impl Certificates {
             })?;
         }
         let mut watched = Vec::new();
-        let mut open = |name: &str, tls: Option<&TlsConfig>, has_logins| {
-            let opened = tls.map(|tls| Watched::open(name, tls.clone(), has_logins));
+        let mut open = |name: &str, host: Option<&str>, tls: Option<&TlsConfig>, has_logins| {
+            let opened = tls.map(|tls| Watched::open(name, host, tls.clone(), has_logins));
             let opened = opened.transpose();
             let opened = opened.map_err(|error| ServeError::Certificate {
                 listener: name.to_owned(),
@@ -92,16 +99,25 @@ impl Certificates {
             watched.extend(opened);
             Ok::<_, ServeError>(listener)
         };
-        let of_clients = config
-            .listeners
-            .iter()
-            .map(|Listener { name, security, .. }| {
-                open(name, security.tls.as_ref(), security.sasl.is_some())
-            });
+        let of_clients = config.listeners.iter().map(
+            |Listener {
+                 name,
+                 advertised_host,
+                 security,
+                 ..
+             }| {
+                open(
+                    name,
+                    Some(advertised_host),
+                    security.tls.as_ref(),
+                    security.sasl.is_some(),
+                )
+            },
+        );
         let of_clients = of_clients.collect::<Result<_, _>>()?;
         let admin = config.admin.as_ref().and_then(|admin| admin.tls.as_ref());
-        let admin = open(ADMIN_LISTENER, admin, false)?;
-        let http = open(HTTP_LISTENER, config.http.tls.as_ref(), false)?;
+        let admin = open(ADMIN_LISTENER, None, admin, false)?;
+        let http = open(HTTP_LISTENER, None, config.http.tls.as_ref(), false)?;
         Ok((
             Self(watched),
             TlsListeners {
@@ -156,9 +172,18 @@ impl Certificates {
 
 impl Watched {
     /// `has_logins` says that clients get their name when they log in, and not from a certificate.
-    fn open(listener: &str, config: TlsConfig, has_logins: bool) -> Result<Self, CertificateError> {
+    fn open(
+        listener: &str,
+        host: Option<&str>,
+        config: TlsConfig,
+        has_logins: bool,
+    ) -> Result<Self, CertificateError> {
         let stamps = stamps(&config);
-        let (tls, own) = build(listener, &config)?;
+        let Built {
+            tls,
+            own,
+            is_for_host,
+        } = build(listener, host, &config)?;
         let identify: Identify = match has_logins {
             true => Box::new(|_| Ok(Principal::anonymous())),
             false => {
@@ -173,6 +198,7 @@ impl Watched {
             listener: Arc::new(TlsListener::new(tls, identify)),
             stamps,
             own,
+            host: host.filter(|_| is_for_host).map(str::to_owned),
             retry_at: None,
         })
     }
@@ -198,7 +224,14 @@ impl Watched {
     }
 
     fn replace(&mut self, now: Timestamp) -> Result<(), CertificateError> {
-        let (tls, own) = build(&self.state.listener, &self.config)?;
+        let Built {
+            tls,
+            own,
+            is_for_host,
+        } = build(&self.state.listener, self.host.as_deref(), &self.config)?;
+        if let Some(host) = self.host.clone().filter(|_| !is_for_host) {
+            return Err(CertificateError::Host(host));
+        }
         // A certificate that has expired while in use must not keep out a new truststore.
         for new in own.iter().filter(|one| !self.own.contains(one)) {
             self.retry_at = Some(new.not_before).filter(|at| now < *at);
@@ -218,12 +251,22 @@ fn state_of(listener: &str, own: &[Certificate]) -> CertificateState {
     CertificateState::new(listener, first)
 }
 
-/// Reads all files and builds the TLS configuration. Also returns the certificates of the keys and of
-/// their issuers. Those further up do not count: chains often end with an old one for old clients.
+/// A listener's TLS configuration, and facts about its keystore.
+struct Built {
+    tls: Arc<ServerConfig>,
+    /// The certificates of the keys and of their issuers. Those further up do not count: chains often end
+    /// with an old one for old clients.
+    own: Vec<Certificate>,
+    /// Whether a key has a certificate for the given host.
+    is_for_host: bool,
+}
+
+/// Reads all files and builds the TLS configuration.
 fn build(
     listener: &str,
+    host: Option<&str>,
     config: &TlsConfig,
-) -> Result<(Arc<ServerConfig>, Vec<Certificate>), CertificateError> {
+) -> Result<Built, CertificateError> {
     let server = ServerTls {
         keys: config
             .keystore
@@ -257,10 +300,12 @@ fn build(
         .keys
         .iter()
         .flat_map(|entry| entry.chain.iter().take(2));
-    Ok((
+    let mut first = server.keys.iter().filter_map(|entry| entry.chain.first());
+    Ok(Built {
         tls,
-        own.filter_map(|one| Certificate::parse(one).ok()).collect(),
-    ))
+        own: own.filter_map(|one| Certificate::parse(one).ok()).collect(),
+        is_for_host: host.is_some_and(|host| first.any(|one| certificate::is_for_host(one, host))),
+    })
 }
 
 /// Checks how the keys of a listener's identity provider are fetched.

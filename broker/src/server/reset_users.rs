@@ -14,6 +14,7 @@ use klamm_identity::initial_users;
 use klamm_identity::scram::credential;
 use klamm_identity::secret::Secret;
 use klamm_metadata::MetadataRecord;
+use klamm_model::ScramMechanism;
 
 use crate::broker::Broker;
 use crate::controller::requests;
@@ -59,10 +60,28 @@ pub(super) async fn watch(broker: Rc<Broker>) {
 
 async fn apply(broker: &Broker, file: &Path) -> Result<(), String> {
     let (background, path) = (&broker.shard.background, file.to_owned());
-    for (user, record) in background.run(move || read(&path)).await? {
-        let asked = requests::ask(&broker.controller, Request::Register(record)).await;
+    let passwords = background.run(move || read(&path)).await?;
+    for (user, mechanism, record) in &passwords {
+        let asked = requests::ask(&broker.controller, Request::Register(record.clone())).await;
         asked.map_err(|refused| refused.reason)?;
-        tracing::warn!(user, file = %file.display(), "a password was reset");
+        tracing::warn!(user, mechanism = mechanism.name(), file = %file.display(), "a password was reset");
+        for other in ScramMechanism::ALL {
+            let is_reset = passwords.iter().any(|one| one.0 == *user && one.1 == other);
+            if !is_reset
+                && broker
+                    .shard
+                    .image()
+                    .users()
+                    .credential(user, other)
+                    .is_some()
+            {
+                tracing::warn!(
+                    user,
+                    mechanism = other.name(),
+                    "the user's other password is still valid, also for PLAIN"
+                );
+            }
+        }
     }
     let path = file.to_owned();
     let removed = background.run(move || remove(path)).await;
@@ -70,13 +89,16 @@ async fn apply(broker: &Broker, file: &Path) -> Result<(), String> {
         .map_err(|error| format!("the passwords are set, but the file cannot be deleted: {error}"))
 }
 
-/// Returns the records for the lines of the file, each with its user.
-fn read(file: &Path) -> Result<Vec<(String, MetadataRecord)>, String> {
+/// Returns the records for the lines of the file, each with its user and mechanism.
+fn read(file: &Path) -> Result<Vec<(String, ScramMechanism, MetadataRecord)>, String> {
     let text = klamm_settings::read_text(file).map_err(|error| error.to_string())?;
     let users =
         initial_users::parse(Secret::new(text).expose()).map_err(|error| error.to_string())?;
     if users.is_empty() {
         return Err("it contains no user".to_owned());
+    }
+    if users.iter().any(|user| user.name.starts_with("User:")) {
+        return Err("write the names without `User:`".to_owned());
     }
     let records = users.into_iter().map(|user| {
         let record = MetadataRecord::ScramCredential {
@@ -84,7 +106,7 @@ fn read(file: &Path) -> Result<Vec<(String, MetadataRecord)>, String> {
             user: user.name.clone(),
             mechanism: user.mechanism,
         };
-        (user.name, record)
+        (user.name, user.mechanism, record)
     });
     Ok(records.collect())
 }

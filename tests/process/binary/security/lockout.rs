@@ -104,5 +104,10 @@ fn a_file_in_the_log_directory_resets_passwords_once_it_is_valid() {
         .expect("the directory is writable");
     eventually("the file is deleted", || (!file.exists()).then_some(()));
     assert_eq!(log_in_as("admin", &mut broker.client(), "new").0, 0);
+    assert!(
+        broker
+            .says("other password is still valid")
+            .contains("SCRAM-SHA-256")
+    );
     broker.kill();
 }

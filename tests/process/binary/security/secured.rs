@@ -100,6 +100,19 @@ fn a_secured_cluster_serves_users_with_a_password_and_permissions() {
     let produced = with(&produce, &[]);
     assert_eq!(produced.code, 0, "{}", produced.err);
 
+    // Alice may read the topic, but has no group.
+    with(
+        &[
+            "acl", "add", "--user", "alice", "--topic", "orders", "--allow", "read",
+        ],
+        &[],
+    )
+    .refused(0, &[]);
+    eventually("Alice can read", || {
+        (with(&["consume", "orders", "--exit-at-end"], &alice).out == "hello\n").then_some(())
+    });
+    with(&["group", "describe", "g"], &alice).refused(1, &["authorization failed"]);
+
     for broker in cluster {
         broker.stop();
     }
@@ -205,6 +218,41 @@ fn a_running_cluster_gets_another_broker_new_certificates_and_a_lost_password() 
 }
 
 #[test]
+fn a_certificate_for_another_host_is_not_used_and_none_stands_for_the_last_administrator() {
+    let dir = TempDir::new();
+    let mut ports = Ports::default();
+    let (port, other) = (ports.add_with(&DISTANCES), ports.add());
+    let created = init(&dir, &format!("localhost:{port}"), &[]);
+    let settings = dir.join("localhost/server.properties");
+    let mut settings = OpenOptions::new()
+        .append(true)
+        .open(settings)
+        .expect("it exists");
+    let listeners = format!("SASL_SSL://localhost:{port},SSL://localhost:{other}");
+    let more = format!(
+        "listeners={listeners}\nadvertised.listeners={listeners}\n\
+         listener.name.ssl.ssl.client.auth=required\nssl.truststore.location=ca.pem"
+    );
+    writeln!(settings, "{more}").expect("it can be written");
+    let brokers = start(&dir, &created.out);
+    let delete = [
+        "user",
+        "delete",
+        "admin",
+        "--client-config",
+        "admin.librdkafka",
+    ];
+    run(&dir, &delete).refused(1, &["no other administrator"]);
+
+    let before = certificate(&dir, port);
+    let wrong = rcgen::generate_simple_self_signed(["kafka9".to_owned()]).expect("it is valid");
+    let keystore = wrong.signing_key.serialize_pem() + &wrong.cert.pem();
+    fs::write(dir.join("localhost/keystore.pem"), keystore).expect("it is writable");
+    brokers[0].says("not for the advertised host");
+    assert_eq!(certificate(&dir, port), before);
+}
+
+#[test]
 fn a_renewal_moves_a_key_from_the_settings_to_a_file_and_needs_the_right_ca() {
     let (dir, other) = (TempDir::new(), TempDir::new());
     init(&dir, "kafka1", &[]).refused(0, &[]);
@@ -225,6 +273,10 @@ fn a_renewal_moves_a_key_from_the_settings_to_a_file_and_needs_the_right_ca() {
 
     run(&dir, &["secure", "renew", "kafka2", "--dir", "."]).refused(1, &["no such broker"]);
     run(&dir, &["secure", "add", "kafka2", "--dir", "."]).refused(1, &["single broker"]);
+    let keystore = dir.join("kafka1/keystore.pem");
+    let foreign = rcgen::generate_simple_self_signed(["kafka1".to_owned()]).expect("it is valid");
+    fs::write(&keystore, foreign.cert.pem()).expect("it is writable");
+    run(&dir, &["secure", "renew", "--dir", "."]).refused(1, &["another CA has issued it"]);
     init(&other, "kafka1", &[]).refused(0, &[]);
     fs::copy(other.join("ca-key.pem"), dir.join("ca-key.pem")).expect("it is writable");
     run(&dir, &["secure", "renew", "--dir", "."]).refused(1, &["not from the same"]);

@@ -87,6 +87,8 @@ def write(world, name):
     store = world.shared_directory()
     schemas = world.registry()
     settings = {"offsets_topic_num_partitions": 50, "log_cleaner_backoff_ms": 200}
+    # The single broker's metadata begins with a snapshot, and that of the three has every change.
+    settings["klamm_metadata_snapshot_bytes"] = 4096
     one = world.cluster(store, klamm_schema_registry_url=schemas.url, **settings, **WITH_PERMISSIONS)
     fill(one)
     fill_typed_tables(one, schemas)

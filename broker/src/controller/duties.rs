@@ -177,6 +177,7 @@ fn wanted_members(
         .filter(|replica| !voters.contains(replica))
         .collect();
     let wanted = Members::of_voters(voters).with_learners(learners);
+    let wanted = wanted.after_unclean_elections(current.unclean_elections);
     (wanted != *current).then_some(wanted)
 }
 
@@ -317,6 +318,15 @@ mod tests {
             is_gone: true,
             ..standing(number, false, false)
         }
+    }
+
+    #[test]
+    fn the_survivor_of_a_forced_election_needs_no_change() {
+        let current = members(&[1], &[]).after_unclean_elections(1);
+        assert_eq!(
+            wanted_members(&current, &[standing(1, true, true)], 3),
+            None
+        );
     }
 
     #[test]

@@ -48,8 +48,9 @@ async fn carry_out(
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
 ) -> Result<(), Rejection> {
-    let copies = copies(operations).await;
+    // In this order, a broker that restarts while it is asked counts as silent, and not as lost.
     let snapshot = snapshot::take(operations, reports::Reports::new()).await;
+    let copies = copies(operations).await;
     let election = ForcedElection::decide(&snapshot, &copies, accepts_loss)?;
     if !accepts_loss {
         return Ok(());

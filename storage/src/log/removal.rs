@@ -7,7 +7,7 @@ use bytes::Bytes;
 use klamm_model::raft::MetaEntry;
 use klamm_model::{LogIndex, Offset, Term, Timestamp};
 
-use super::{AppendError, Log, Place, ReadError, is_noop};
+use super::{AppendError, Log, Place, ReadError, Synced, is_noop};
 use crate::EpochEntry;
 use crate::disk::DiskError;
 use crate::journal::{Anchor, Compacted};
@@ -71,6 +71,12 @@ impl Log {
         offset: Offset,
         index: LogIndex,
     ) -> Result<(), DiskError> {
+        // Before anything can fail: a later checkpoint would otherwise cover records that are gone, and the
+        // next start would take them for damaged ones.
+        self.durable.truncate(Synced {
+            offset,
+            index: LogIndex(index.0 - 1),
+        });
         let place = self.place.clone();
         while self.segments.len() > at + 1 {
             let mut segment = self.segments.pop().expect("more than one segment");
@@ -91,7 +97,6 @@ impl Log {
             active.assign_generation(&place.mappings);
             self.reindex_end()?;
         }
-        self.durable.truncate(self.end());
         let beyond: Vec<Offset> = self.snapshots.range(offset..).copied().collect();
         for snapshot in beyond.into_iter().filter(|snapshot| *snapshot > offset) {
             self.remove_snapshot(snapshot)?;

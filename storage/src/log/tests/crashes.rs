@@ -262,6 +262,29 @@ fn a_kill_while_a_refused_append_is_undone_damages_nothing() {
     }
 }
 
+/// The recovery point of an offline log is still checkpointed.
+#[test]
+fn a_truncation_that_fails_leaves_no_removed_record_below_the_recovery_point() {
+    let mut world = World::new(small_config());
+    append_many(&mut world.log, 5);
+    world.log.sync().unwrap();
+    let (disk, last) = (world.disk.fork(), world.log.last_index());
+    let before = world.disk.operations();
+    world.log.truncate_from(last).unwrap();
+    for failed in 1..=world.disk.operations() - before {
+        let disk = disk.fork();
+        disk.restart(Crash::Kill);
+        let mut world = World::open(disk, small_config());
+        world.log.sync().unwrap();
+        let now = world.disk.operations();
+        world.disk.fail_at(now + failed, Fault::Io);
+        drop(world.log.truncate_from(last));
+        let point = world.log.recovery_point();
+        let world = world.reopen_after(Crash::Kill);
+        assert!(point <= world.log.log_end_offset(), "operation {failed}");
+    }
+}
+
 /// The kernel can write anything at any time, even bytes that are undone a moment later. The next
 /// batch at that position then begins just before the end of a sector, with the fields that its
 /// checksum does not cover: offset, length and epoch.

@@ -95,6 +95,8 @@ pub struct Partition {
     starts_told: RefCell<BTreeMap<BrokerId, Offset>>,
     /// Whether the partition waits for the next fsync of the journal.
     awaits_journal: Cell<bool>,
+    /// Whether a running fsync of the journal will report to the driver.
+    is_in_journal_sync: Cell<bool>,
     outcomes: RefCell<Vec<Outcome>>,
 }
 
@@ -152,6 +154,7 @@ impl Partition {
             copy_wanted: Cell::default(),
             starts_told: RefCell::default(),
             awaits_journal: Cell::new(false),
+            is_in_journal_sync: Cell::new(false),
             outcomes: RefCell::default(),
         }
     }
@@ -310,7 +313,13 @@ impl Partition {
     /// Called when an fsync of the journal starts. Returns what the fsync will make durable.
     pub(crate) fn journal_sync_begins(&self) -> Option<JournalTicket> {
         self.awaits_journal.set(false);
+        self.is_in_journal_sync.set(true);
         self.driver.borrow_mut().journal_sync_begins()
+    }
+
+    /// Called when the driver has been told the result of that fsync.
+    pub(crate) fn journal_sync_ended(&self) {
+        self.is_in_journal_sync.set(false);
     }
 
     /// Stages one batch for the next turn.
@@ -518,7 +527,8 @@ impl Partition {
     /// Whether no other thread works for the partition at the moment.
     pub(crate) fn is_quiet(&self) -> bool {
         let driver = self.driver();
-        self.works.get() == 0 && !driver.is_writing() && !driver.awaits_journal()
+        let needs_journal = driver.awaits_journal() || self.is_in_journal_sync.get();
+        self.works.get() == 0 && !driver.is_writing() && !needs_journal
     }
 
     /// Waits until nothing uses the files of a closed partition.

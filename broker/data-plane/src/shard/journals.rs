@@ -66,6 +66,7 @@ impl Shard {
                 partition.drive(|driver, outcomes| {
                     driver.journal_sync_ended(now, ticket, &result, outcomes);
                 });
+                partition.journal_sync_ended();
                 self.handle_pending(partition);
             }
             self.peers.flush();

@@ -179,7 +179,12 @@ fn unread(planned: &PlannedPartition) -> FetchablePartition {
 
 /// The response with the partition's offsets, but no records, for a consumer at `position`.
 fn with_watermarks(index: i32, position: i64, driver: &PartitionDriver) -> FetchablePartition {
-    let is_behind = driver.is_leader() && driver.is_high_watermark_behind();
+    let is_behind = if driver.is_leader() {
+        driver.is_high_watermark_behind()
+    } else {
+        // A power loss may have taken records that this replica has shown as the leader.
+        driver.is_recovering()
+    };
     let high_watermark = driver.high_watermark();
     let is_known = is_told(high_watermark, position, is_behind);
     let told = |offset: Offset| if is_known { offset.get() } else { -1 };

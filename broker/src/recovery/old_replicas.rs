@@ -14,7 +14,7 @@ use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
-use klamm_tiering::{ArchiveError, ObjectStore, StoreError};
+use klamm_tiering::{ArchiveError, ObjectStore, StoreError, layout};
 use serde_json::Value;
 
 use super::report::report;
@@ -123,8 +123,11 @@ pub(crate) async fn order_skip(
 /// groups that have no majority elsewhere, and never will: the new logs would win against it.
 pub(crate) async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group]) -> Answer {
     match skip_all(recovery, groups).await {
+        Ok(()) => Answer::Done,
         // The archive lists no topics yet.
-        Ok(()) | Err(RecoveryError::Archive(ArchiveError::Store(StoreError::NotFound(_)))) => {
+        Err(RecoveryError::Archive(ArchiveError::Store(StoreError::NotFound(key))))
+            if key == layout::topics_key() =>
+        {
             Answer::Done
         }
         Err(error) => Answer::Refused {

@@ -130,7 +130,14 @@ fn the_survivor_of_a_forced_election_continues_after_the_archived_records() {
     (0..2).for_each(|at| cluster.kill(at));
 
     cluster.start_without_controller(2);
-    cluster.out(2, "cluster force-election --accept-loss");
+    let force = "cluster force-election --accept-loss";
+    // An object that cannot be found does not mean that nothing is archived.
+    let (logs, away) = (directory.join("log"), directory.join("away"));
+    std::fs::rename(&logs, &away).expect("it can be moved");
+    let refused = cluster.run(2, force);
+    refused.refused(1, &["cannot compare them with the archive"]);
+    std::fs::rename(&away, &logs).expect("it can be moved");
+    cluster.out(2, force);
     cluster.out(2, "config set topic t min.insync.replicas=1");
     archive_number(&cluster, 2);
     assert_eq!(cluster.values("t", 0), numbers(3));

@@ -27,17 +27,8 @@ pub(super) async fn withhold(recovery: &Recovery, partitions: Vec<Rc<Partition>>
     for partition in partitions {
         tracing::error!(partition = %partition.id(),
             "the archive has later records than this disk, so the partition waits for `klamm recover`");
-        close(shard, &partition).await;
+        hosting::close(shard, &partition).await;
         shard.lost_cluster.withheld.borrow_mut().push(partition);
-    }
-}
-
-async fn close(shard: &Rc<Shard>, partition: &Rc<Partition>) {
-    shard.hosting.begin_replacing(partition.id());
-    hosting::retire(shard, partition);
-    partition.at_rest().await;
-    if let Err(error) = partition.driver_mut().close() {
-        tracing::error!(partition = %partition.id(), %error, "log cannot be closed");
     }
 }
 
@@ -155,8 +146,10 @@ async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), Recov
             let driver = partition.driver();
             !driver.is_leader() && driver.log_end_offset() < archived.range.end
         };
-        let withheld = shard.lost_cluster.withheld.borrow().clone();
-        let withheld = withheld.into_iter().find(|one| one.group() == group);
+        let withheld = {
+            let all = shard.lost_cluster.withheld.borrow();
+            all.iter().find(|one| one.group() == group).cloned()
+        };
         let Some(partition) = withheld.or_else(|| shard.hosted(group).filter(is_older)) else {
             continue;
         };
@@ -207,7 +200,7 @@ pub(super) async fn replace_log(
         .as_ref()
         .is_some_and(is_same)
     {
-        close(shard, partition).await;
+        hosting::close(shard, partition).await;
     } else {
         return Ok(());
     }

@@ -235,16 +235,24 @@ fn is_up_to_date(held: &Partition, replica: u64, wanted: &PartitionImage) -> boo
 /// metadata.
 fn replace(shard: &Rc<Shard>, held: Rc<Partition>) {
     tracing::warn!(partition = %held.id(), "reopening the replica: its assignment has changed in the metadata");
-    shard.hosting.begin_replacing(held.id());
-    retire(shard, &held);
-    let shard = shard.clone();
+    let (closed, shard) = (close(shard, &held), shard.clone());
     tasks::spawn(async move {
-        held.at_rest().await;
-        if let Err(error) = held.driver_mut().close() {
-            tracing::error!(partition = %held.id(), %error, "log cannot be closed");
-        }
+        closed.await;
         reopen(&shard, held.id(), held.topic_id()).await;
     });
+}
+
+/// Takes a partition out of service at once, until [`reopen`] is called. The future closes its log.
+pub fn close(shard: &Rc<Shard>, partition: &Rc<Partition>) -> impl Future<Output = ()> + use<> {
+    shard.hosting.begin_replacing(partition.id());
+    retire(shard, partition);
+    let partition = partition.clone();
+    async move {
+        partition.at_rest().await;
+        if let Err(error) = partition.driver_mut().close() {
+            tracing::error!(partition = %partition.id(), %error, "log cannot be closed");
+        }
+    }
 }
 
 /// Takes a partition out of service. Waiting requests are answered with an error that sends clients

@@ -77,7 +77,7 @@ fn topic_of(controller: &Controller, group: Group) -> String {
 /// The reachable broker with the most complete log of a partition.
 pub(crate) async fn best_broker(controller: &Rc<Controller>, group: Group) -> Option<BrokerId> {
     let contenders = contenders(controller, group).await.ok()?.into_iter();
-    let best = contenders.max_by_key(|one| (one.log_end.term, one.log_end.index))?;
+    let best = contenders.max_by_key(Contender::rank)?;
     let image = controller.shard.image();
     let partition = image
         .topic_by_id(group.topic_id)?

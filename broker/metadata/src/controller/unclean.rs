@@ -34,6 +34,17 @@ pub struct Contender {
     pub voters: Vec<Vec<u64>>,
 }
 
+impl Contender {
+    /// Orders replicas by how complete their logs are. A log that ends in a later term contains
+    /// everything that was committed before. If two logs end in the same term, the longer one
+    /// contains the shorter one. Among equal logs, the lowest replica id wins.
+    #[must_use]
+    pub fn rank(&self) -> impl Ord + use<> {
+        let LogEnd { term, index, .. } = self.log_end;
+        (term, index, std::cmp::Reverse(self.replica))
+    }
+}
+
 /// The result of an unclean election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UncleanOutcome {
@@ -74,7 +85,7 @@ impl Controller<'_> {
         if can_elect(&contenders) || goes_on_already(partition, &contenders) {
             return Err(Refusal::CleanElectionPossible);
         }
-        let best = contenders.iter().max_by_key(|one| rank(one));
+        let best = contenders.iter().max_by_key(|one| one.rank());
         let best = best.ok_or(Refusal::NoReplicaReached)?;
         let survivor = partition.broker_of(best.replica);
         let survivor = survivor.ok_or(Refusal::NoReplicaReached)?;
@@ -129,12 +140,4 @@ fn can_elect(contenders: &[&Contender]) -> bool {
     });
     let are_all_here = sets().flatten().all(|voter| find(voter).is_some());
     !latest.voters.is_empty() && (have_majority || are_all_here)
-}
-
-/// Orders replicas by how complete their logs are. A log that ends in a later term contains
-/// everything that was committed before. If two logs end in the same term, the longer one contains
-/// the shorter one. Among equal logs, the lowest replica id wins.
-fn rank(one: &Contender) -> (Term, LogIndex, std::cmp::Reverse<u64>) {
-    let LogEnd { term, index, .. } = one.log_end;
-    (term, index, std::cmp::Reverse(one.replica))
 }

@@ -110,6 +110,11 @@ pub enum TableError {
     /// writes there, and always the same bytes for a key.
     #[error("the table has an unexpected file key={0}")]
     Taken(ObjectKey),
+    /// A file that has to leave its table would get a key that the store does not accept.
+    #[error(
+        "a file cannot be moved to lost/, because its key would be too long: move it by hand key={0}"
+    )]
+    Immovable(ObjectKey),
 }
 
 fn duty(partition: &ArchivedPartition) -> &TaskStatus {

@@ -75,7 +75,7 @@ pub async fn move_to_lost(
     store: &dyn ObjectStore,
     file: &ObjectKey,
 ) -> Result<ObjectKey, TableError> {
-    let place = layout::lost_key(file).map_err(|_| TableError::Taken(file.clone()))?;
+    let place = layout::lost_key(file).map_err(|_| TableError::Immovable(file.clone()))?;
     let content = store.get_range(file, 0..FILE_BYTES_MAX).await?;
     match store.put_if_absent(&place, Arc::new(content)).await {
         Ok(_) | Err(StoreError::ConditionFailed(_)) => store.delete(file).await?,

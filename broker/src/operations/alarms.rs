@@ -39,12 +39,15 @@ fn recovery(shard: &Shard) -> Option<Alarm> {
 
 fn withheld(shard: &Shard) -> Option<Alarm> {
     let withheld = shard.lost_cluster.withheld.borrow();
+    if withheld.is_empty() {
+        return None;
+    }
     let text = format!(
         "the disks are a backup, and the archive has later records of {}: `klamm recover` continues from the \
          archive, `klamm recover --keep-disks --accept-loss` gives them up",
         words::list(withheld.iter().map(|partition| partition.id())),
     );
-    (!withheld.is_empty()).then(|| problem(Code::Recovery, text))
+    Some(problem(Code::Recovery, text))
 }
 
 fn archive(operations: &Operations) -> Option<Alarm> {

@@ -32,7 +32,7 @@ pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &Opened) {
     }
     let renewing = async {
         location::check_mark(shard, recovery.archiver.read_mark(&archive.store).await?)?;
-        raise(recovery, &archive.store, 0, None).await
+        raise(recovery, &archive.store, 0, Disks::Unconfirmed).await
     };
     match renewing.await {
         Ok(()) => recovery.has_claimed.set(true),
@@ -64,7 +64,7 @@ pub(super) async fn succeed_list(
         return Err(RecoveryError::NewerList);
     }
     if let Some(known) = known().filter(|_| is_changed) {
-        raise(recovery, &archive.store, known + 1, None).await?;
+        raise(recovery, &archive.store, known + 1, Disks::Unconfirmed).await?;
     }
     Ok(known())
 }
@@ -93,17 +93,24 @@ pub(super) async fn catch_up(
     store: &Arc<dyn ObjectStore>,
 ) -> Result<(), RecoveryError> {
     match recovery.shard.image().level() >= SNAPSHOTS_LEVEL {
-        true => raise(recovery, store, 0, None).await,
+        true => raise(recovery, store, 0, Disks::Unconfirmed).await,
         false => Ok(()),
     }
 }
 
-/// Claims a generation of `least` or more. `order` is an order to keep the disks, with whether it accepts a loss.
+/// Whether an operator has ordered that the archive follows the disks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Disks {
+    Unconfirmed,
+    Kept { accepts_loss: bool },
+}
+
+/// Claims a generation of `least` or more.
 async fn raise(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
     least: u64,
-    order: Option<bool>,
+    disks: Disks,
 ) -> Result<(), RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
     let mark = archiver.read_mark(store).await?;
@@ -114,8 +121,8 @@ async fn raise(
     let claimed = controller::change(&recovery.controller, |_| Decision {
         records: vec![MetadataRecord::ArchiveClaim {
             generation,
-            keeps_disks: order.is_some(),
-            accepts_loss: order == Some(true),
+            keeps_disks: disks != Disks::Unconfirmed,
+            accepts_loss: disks == Disks::Kept { accepts_loss: true },
         }],
         reply: (),
     });
@@ -158,7 +165,7 @@ pub(super) async fn keep_disks(
         return Err(RecoveryError::WouldLose(unknown));
     }
     match level {
-        Ok(()) => raise(recovery, &store, listed, Some(accepts_loss)).await?,
+        Ok(()) => raise(recovery, &store, listed, Disks::Kept { accepts_loss }).await?,
         Err(_) => archiver.keep_disks(accepts_loss),
     }
     if old_disks::are_awaited(recovery) {

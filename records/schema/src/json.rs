@@ -77,7 +77,7 @@ const REST: &str = "_rest";
 /// The keyword for the type of a column.
 pub const COLUMN_TYPE: &str = "x-klamm-type";
 /// The keyword for the unit of a timestamp's numbers.
-const TIME_UNIT: &str = "x-klamm-unit";
+pub const TIME_UNIT: &str = "x-klamm-unit";
 /// The keyword for the name of a column.
 pub const COLUMN_NAME: &str = "x-klamm-column";
 /// The keyword that lets a dot in a value's name match an underscore in the schema.

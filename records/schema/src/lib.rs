@@ -29,7 +29,8 @@ pub use earlier::{EarlierColumns, earlier_name, is_variant_of};
 pub use error::NotDecoded;
 pub use frame::{Frame, SchemaId};
 pub use json::{
-    COLUMN_NAME, COLUMN_TYPE, DOTS_AS_UNDERSCORES, IGNORE_CASE, RawJson, RawKind, check_json,
+    COLUMN_NAME, COLUMN_TYPE, DOTS_AS_UNDERSCORES, IGNORE_CASE, RawJson, RawKind, TIME_UNIT,
+    check_json,
 };
 pub use rules::{Edition, RowRules};
 pub use scalar::SHOWN_MICROS;

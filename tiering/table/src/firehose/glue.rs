@@ -3,6 +3,7 @@
 
 use klamm_schema::{
     COLUMN_NAME, COLUMN_TYPE, DOTS_AS_UNDERSCORES, Edition, IGNORE_CASE, JsonSchema, RowRules,
+    TIME_UNIT,
 };
 use serde_json::{Map, Value, json};
 
@@ -69,7 +70,7 @@ pub(super) fn read_numbers_as_millis(schema: &mut Value) {
         .get(COLUMN_TYPE)
         .is_some_and(|kind| kind == "timestamp")
     {
-        keywords.insert("x-klamm-unit".to_owned(), "milliseconds".into());
+        keywords.insert(TIME_UNIT.to_owned(), "milliseconds".into());
     }
     keywords.values_mut().for_each(read_numbers_as_millis);
 }

@@ -15,6 +15,7 @@ use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
 use klamm_archive::{Archiver, Opened, worker};
 use klamm_coordinator::request::OffsetFetch;
+use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::tasks;
 use klamm_metadata::{MetadataImage, ResourceKind, TopicImage};
 use klamm_model::{Instant, Timestamp, TopicId};
@@ -91,10 +92,8 @@ fn needs_archive(recovery: &Recovery) -> bool {
 }
 
 fn is_archived(recovery: &Recovery, image: &MetadataImage, topic: &TopicImage) -> bool {
-    let configs = image.configs(ResourceKind::Topic, topic.name.as_str());
-    let defaults = &recovery.shard.config().topic_defaults;
-    let is_enabled = configs.get("remote.storage.enable");
-    is_enabled.map_or(defaults.remote.is_enabled, |value| value == "true")
+    let config = topic_config(&recovery.shard.config(), image, topic.name.as_str());
+    config.remote.is_enabled
 }
 
 fn write_when_due(recovery: &Rc<Recovery>, archive: &Rc<Opened>) {

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use rustix::process::Signal;
 
+use super::draining::controller;
 use super::{Cluster, Follower, leader_as_told, numbers};
 use crate::binary::archive::{EARLIEST_LOCAL, LATEST_ARCHIVED, offset_of};
 use crate::binary::disagreement::copy;
@@ -215,6 +216,17 @@ fn a_broker_from_a_backup_withholds_only_the_partitions_that_nobody_else_has() {
     archive_number(&cluster, 2);
     assert_eq!(cluster.values("t", 0), numbers(3));
     cluster.await_health(0);
+}
+
+#[test]
+fn a_controller_without_a_replica_lists_an_archived_topic() {
+    let directory = TempDir::new();
+    let cluster = with_archive(&directory);
+    let other = (controller(&cluster, 0) + 1) % 3;
+    cluster.create_topic_on("t", &[other]);
+    // Python writes booleans with a capital.
+    cluster.out(0, "config set topic t remote.storage.enable=True");
+    await_listed(&directory, "t");
 }
 
 /// Appends a number to `t` at the same offset, and waits until it is archived.

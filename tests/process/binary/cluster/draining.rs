@@ -23,7 +23,7 @@ fn four_with(settings: &'static [(&'static str, &'static str)], partitions: i32)
     cluster
 }
 
-fn controller(cluster: &Cluster, asked: usize) -> usize {
+pub(super) fn controller(cluster: &Cluster, asked: usize) -> usize {
     let id = eventually("there is a controller", || {
         cluster.json(asked, "cluster status")["controller"].as_i64()
     });

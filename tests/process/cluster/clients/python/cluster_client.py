@@ -72,8 +72,8 @@ def produce(log):
     def ended(number):
         def report(error, message):
             if error is None:
-                offset = message.offset()
-                log.add("acked", producer=NUMBER, number=number, offset=offset if offset >= 0 else None)
+                # The offset is None if librdkafka knows only that the record was written.
+                log.add("acked", producer=NUMBER, number=number, offset=message.offset())
             else:
                 log.add("error", client=client, text=str(error))
                 log.add("unknown", producer=NUMBER, number=number)

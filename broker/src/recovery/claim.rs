@@ -98,7 +98,7 @@ pub(super) async fn catch_up(
     }
 }
 
-/// Whether an operator has ordered that the archive follows the disks.
+/// The state of the disks in a claim: `Kept` after `klamm recover --keep-disks`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Disks {
     Unconfirmed,

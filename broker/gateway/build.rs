@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-const CONSOLE: &str = "../console";
+const CONSOLE: &str = "../../console";
 
 /// The files that are served, by their extension. Others, such as type definitions, are for tools.
 const CONTENT_TYPES: [(&str, &str); 4] = [

@@ -188,7 +188,7 @@ pub(crate) const STEPS: &[Step] = &[
 /// `--all-targets` would leave out the targets with `test = false`. `--benches` includes the unit
 /// tests of libraries and binaries.
 const CLIPPY: &str = "cargo clippy --lib --bins --examples --benches --test * -- -D warnings";
-const CLIPPY_OF_OPENSSL: &str = "cargo clippy --manifest-path broker/cli/openssl/Cargo.toml \
+const CLIPPY_OF_OPENSSL: &str = "cargo clippy --manifest-path cli/openssl/Cargo.toml \
     --target-dir target/ci/openssl -- -D warnings";
 
 /// Fills Maven's cache, from which the conformance tests copy.
@@ -240,7 +240,7 @@ const fn conformance(name: &'static str, arguments: &'static str) -> Step {
 
 fn format(job: &Job) -> Outcome {
     let mut outcome = Outcome::default();
-    for packages in ["--all", "--manifest-path broker/cli/openssl/Cargo.toml"] {
+    for packages in ["--all", "--manifest-path cli/openssl/Cargo.toml"] {
         let line = format!("cargo fmt {packages} -- --check --color never");
         outcome += Outcome::of_check(job.run(words(&line)));
     }

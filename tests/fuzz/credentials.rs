@@ -91,7 +91,7 @@ fn damaged_headers_neither_panic_nor_log_in() {
 
 #[expect(clippy::disallowed_methods, reason = "files of the tests")]
 fn stores() -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../broker/identity/testdata/stores");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../identity/testdata/stores");
     let files = fs::read_dir(folder).expect("the folder exists");
     let mut paths: Vec<_> = files
         .map(|file| file.expect("the folder can be read").path())

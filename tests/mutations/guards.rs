@@ -44,7 +44,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "vote-bar",
         loses: "a replica votes although it may have lost entries that it acknowledged",
-        file: "broker/replication/src/replica/recovering.rs",
+        file: "cluster/replication/src/replica/recovering.rs",
         guard: "self.recovery.is_none() || self.chosen() == Some(envelope.from)",
         without: "true",
         noticed_by: Simulation::Replicas,
@@ -52,7 +52,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "vote-bar-candidate",
         loses: "a replica becomes a candidate although it may have lost entries that it acknowledged",
-        file: "broker/replication/src/replica/recovering.rs",
+        file: "cluster/replication/src/replica/recovering.rs",
         guard: "self.recovery.is_none() || self.chosen() == Some(self.id)",
         without: "true",
         noticed_by: Simulation::Replicas,
@@ -60,7 +60,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "vote-bar-longest-log",
         loses: "after a common power loss, the first voter wins instead of the one with the longest log",
-        file: "broker/replication/src/recovery.rs",
+        file: "cluster/replication/src/recovery.rs",
         guard: "best.max(Some((last.term, last.index, voter)))",
         without: "Some(best.unwrap_or((last.term, last.index, voter)))",
         noticed_by: Simulation::Replicas,
@@ -68,7 +68,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "vote-bar-target",
         loses: "a recovering replica may vote before it has caught up",
-        file: "broker/replication/src/recovery.rs",
+        file: "cluster/replication/src/recovery.rs",
         guard: "of == term && agreed >= through",
         without: "of == term && agreed <= agreed.max(through)",
         noticed_by: Simulation::Replicas,
@@ -76,7 +76,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "vote-waits-for-journal",
         loses: "a vote is sent before it is durable, so a restarted replica can vote twice in a term",
-        file: "broker/replication/src/outbox.rs",
+        file: "cluster/replication/src/outbox.rs",
         guard: "\n                    || !persistence.has_journaled(oldest.journal);\n",
         without: ";\n",
         noticed_by: Simulation::Replicas,
@@ -84,7 +84,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "entries-wait-to-be-given",
         loses: "a message is sent without the batches it refers to, because these still wait for the journal",
-        file: "broker/replication/src/outbox.rs",
+        file: "cluster/replication/src/outbox.rs",
         guard: "                    || oldest.released_through > released\n",
         without: "",
         noticed_by: Simulation::Replicas,
@@ -92,7 +92,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "candidate-syncs-tail",
         loses: "a candidate wins with entries that it can still lose",
-        file: "broker/replication/src/outbox.rs",
+        file: "cluster/replication/src/outbox.rs",
         guard: "(&mut self.vote_requests, last, persistence.vote())",
         without: "(&mut self.vote_requests, LogIndex::ZERO.min(last), persistence.vote())",
         noticed_by: Simulation::Replicas,
@@ -100,7 +100,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "accepted-waits-for-fsync",
         loses: "a written entry counts as durable before its fsync",
-        file: "broker/replication/src/outbox.rs",
+        file: "cluster/replication/src/outbox.rs",
         guard: "own.release(written, persistence.durable(), effects)",
         without: "own.release(written, written.max(persistence.durable()), effects)",
         noticed_by: Simulation::Replicas,
@@ -108,7 +108,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "written-waits-for-write",
         loses: "an entry is acknowledged before it can be read back",
-        file: "broker/replication/src/outbox.rs",
+        file: "cluster/replication/src/outbox.rs",
         guard: "let written = written.min(self.through);",
         without: "let written = written.max(self.through);",
         noticed_by: Simulation::Replicas,
@@ -116,7 +116,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "meta-before-data",
         loses: "a batch reaches the disk before the no-op entry of its term",
-        file: "broker/replication/src/write_queue.rs",
+        file: "cluster/replication/src/write_queue.rs",
         guard: "        if self.in_journal.is_some() {\n            return;\n        }\n        let batches",
         without: "        let batches",
         noticed_by: Simulation::Scripts,
@@ -124,7 +124,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "commit-clamped-at-start",
         loses: "a stored commit index beyond the end of the log stops the replica (P1)",
-        file: "broker/replication/src/consensus.rs",
+        file: "cluster/replication/src/consensus.rs",
         guard: "setup.hard_state.commit.0.clamp(before_first, last)",
         without: "setup.hard_state.commit.0.max(before_first)",
         noticed_by: Simulation::Replicas,
@@ -132,7 +132,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "written-frees-window",
         loses: "a leader stops sending when its window is full of entries that wait for an fsync (P3)",
-        file: "broker/replication/src/consensus.rs",
+        file: "cluster/replication/src/consensus.rs",
         guard: "        progress.ins.free_to(through.0);\n",
         without: "",
         noticed_by: Simulation::Replicas,
@@ -140,7 +140,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "restarted-peer-is-probed",
         loses: "the leader assumes that a restarted follower still has the entries it lost (P4)",
-        file: "broker/replication/src/consensus.rs",
+        file: "cluster/replication/src/consensus.rs",
         guard: "            progress.become_probe();\n            progress.matched = 0;\n            progress.next_idx = next;\n",
         without: "            let _ = (progress, next);\n",
         noticed_by: Simulation::Replicas,
@@ -148,7 +148,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "restarted-peer-wrote-nothing",
         loses: "entries that a follower lost in a power failure count towards the majority",
-        file: "broker/replication/src/replica/peers.rs",
+        file: "cluster/replication/src/replica/peers.rs",
         guard: "            peer.written = LogIndex::ZERO;\n",
         without: "",
         noticed_by: Simulation::Replicas,
@@ -156,7 +156,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "majority",
         loses: "a leader acknowledges entries that no other replica has",
-        file: "broker/replication/src/replica/leading.rs",
+        file: "cluster/replication/src/replica/leading.rs",
         guard: "self.peers.by_majority(members, self.written.reached())",
         without: "self.peers.by_majority(members, self.written.reached()).max(self.written.reached())",
         noticed_by: Simulation::Replicas,
@@ -164,7 +164,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "majority-of-own-term",
         loses: "an entry of an older term becomes visible, and a later leader replaces it (Raft 5.4.2)",
-        file: "broker/replication/src/replica/leading.rs",
+        file: "cluster/replication/src/replica/leading.rs",
         guard: "match self.consensus.term_at(by_majority) == Some(self.consensus.term()) {",
         without: "match by_majority > LogIndex::ZERO {",
         noticed_by: Simulation::Scripts,
@@ -172,7 +172,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "majority-of-both-sets",
         loses: "in a joint configuration, the new voters decide alone",
-        file: "broker/replication/src/replica/peers.rs",
+        file: "cluster/replication/src/replica/peers.rs",
         guard: "true => by_voters.min(self.by_majority_of(&members.outgoing, own)),",
         without: "true => by_voters,",
         noticed_by: Simulation::Replicas,
@@ -180,7 +180,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "follower-shows-what-agrees",
         loses: "a follower shows entries that the leader does not have",
-        file: "broker/replication/src/replica/following.rs",
+        file: "cluster/replication/src/replica/following.rs",
         guard: "visible.min(self.outbox.agreed(term))",
         without: "visible",
         noticed_by: Simulation::Replicas,
@@ -188,7 +188,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "shows-what-is-written",
         loses: "a replica shows entries that it cannot read back",
-        file: "broker/replication/src/replica.rs",
+        file: "cluster/replication/src/replica.rs",
         guard: "let here = watermark.min(self.written.reached());",
         without: "let here = watermark.min(self.last().index);",
         noticed_by: Simulation::Replicas,
@@ -196,7 +196,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "reports-name-the-entry",
         loses: "the fsync of a truncated entry counts for the entry that replaced it",
-        file: "broker/replication/src/replica.rs",
+        file: "cluster/replication/src/replica.rs",
         guard: "    fn note_synced(&mut self, through: EntryId) {\n        if self.consensus.has(through) {",
         without: "    fn note_synced(&mut self, through: EntryId) {\n        if through.index <= self.last().index {",
         noticed_by: Simulation::Replicas,
@@ -204,7 +204,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "cut-forgets-durable",
         loses: "an entry counts as durable because the truncated entry before it was",
-        file: "broker/replication/src/replica/following.rs",
+        file: "cluster/replication/src/replica/following.rs",
         guard: "        self.persistence.truncate(end.index);\n",
         without: "",
         noticed_by: Simulation::Replicas,
@@ -212,7 +212,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "one-change-of-members",
         loses: "members change again before the last change is committed",
-        file: "broker/replication/src/replica/changing.rs",
+        file: "cluster/replication/src/replica/changing.rs",
         guard: "            && !self.configurations.is_changing()\n",
         without: "",
         noticed_by: Simulation::Replicas,
@@ -220,7 +220,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "unclean-longer-logs",
         loses: "a replica keeps entries that the survivor of an unclean election never had",
-        file: "broker/replication/src/unclean.rs",
+        file: "cluster/replication/src/unclean.rs",
         guard: "rank(log.last_entry()) <= rank(self.last)",
         without: "true",
         noticed_by: Simulation::Replicas,
@@ -228,7 +228,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "unclean-missed-elections",
         loses: "a replica that missed an unclean election keeps the entries discarded by it",
-        file: "broker/replication/src/unclean.rs",
+        file: "cluster/replication/src/unclean.rs",
         guard: "elections_in_log + 1 == self.number",
         without: "true",
         noticed_by: Simulation::Replicas,
@@ -236,7 +236,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "unclean-in-force-at-once",
         loses: "the survivor of an unclean election waits for the replicas that were given up",
-        file: "broker/replication/src/configurations.rs",
+        file: "cluster/replication/src/configurations.rs",
         guard: "next.unclean_elections > self.in_force.unclean_elections",
         without: "false && next.unclean_elections > self.in_force.unclean_elections",
         noticed_by: Simulation::Replicas,
@@ -244,7 +244,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "members-by-way-of-joint",
         loses: "two majorities without a common member decide independently",
-        file: "broker/replication/src/replica/changing.rs",
+        file: "cluster/replication/src/replica/changing.rs",
         guard: "            wanted.outgoing = self.members().voters.clone();\n",
         without: "",
         noticed_by: Simulation::Replicas,
@@ -252,7 +252,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "members-in-force-when-committed",
         loses: "new members decide although only a minority knows about them",
-        file: "broker/replication/src/configurations.rs",
+        file: "cluster/replication/src/configurations.rs",
         guard: "        next.is_some_and(|(index, _)| *index <= committed)\n",
         without: "        next.is_some_and(|(index, _)| committed >= LogIndex::ZERO || *index <= committed)\n",
         noticed_by: Simulation::Replicas,
@@ -260,7 +260,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "members-fall-back-by-one",
         loses: "after a restart, voters that were already replaced decide again",
-        file: "broker/replication/src/configurations.rs",
+        file: "cluster/replication/src/configurations.rs",
         guard: "        while configurations.uncommitted.len() > 1\n            || configurations",
         without: "        while configurations",
         noticed_by: Simulation::Replicas,
@@ -268,7 +268,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "sleep-by-all",
         loses: "a leader goes to sleep while a follower still waits for it",
-        file: "broker/replication/src/replica/sleeping.rs",
+        file: "cluster/replication/src/replica/sleeping.rs",
         guard: "self.sleep.is_offering() && self.all_accepted_the_offer()",
         without: "self.sleep.is_offering()",
         noticed_by: Simulation::Replicas,
@@ -396,7 +396,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "first-batch-is-enlisted",
         loses: "a partition has an open transaction that its coordinator does not know",
-        file: "broker/partition/src/driver/staging.rs",
+        file: "cluster/partition/src/driver/staging.rs",
         guard: ") => Err(StageError::NotEnlisted),",
         without: ") => Ok(None),",
         noticed_by: Simulation::Whole,
@@ -428,7 +428,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "enlist-waits-for-markers",
         loses: "records of the next transaction are accepted before the marker of the last one",
-        file: "broker/coordinator/src/transactions/enlist.rs",
+        file: "cluster/coordinator/src/transactions/enlist.rs",
         guard: "transaction.result().is_some()",
         without: "false",
         noticed_by: Simulation::Whole,
@@ -436,7 +436,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "enlist-checks-epoch",
         loses: "a replaced producer writes to the transaction of its successor",
-        file: "broker/coordinator/src/transactions/enlist.rs",
+        file: "cluster/coordinator/src/transactions/enlist.rs",
         guard: "        transaction.check(enlist.producer)?;\n",
         without: "",
         noticed_by: Simulation::Whole,
@@ -444,7 +444,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "end-checks-epoch",
         loses: "a replaced producer ends the transaction of its successor",
-        file: "broker/coordinator/src/transactions/end.rs",
+        file: "cluster/coordinator/src/transactions/end.rs",
         guard: "    transaction.check(end.producer)?;\n",
         without: "",
         noticed_by: Simulation::Whole,
@@ -452,7 +452,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "end-waits-for-record",
         loses: "a producer is told that its transaction is committed, and then it is aborted",
-        file: "broker/coordinator/src/transactions/end.rs",
+        file: "cluster/coordinator/src/transactions/end.rs",
         guard: "Some((append_id, reply)) => Answer::After(append_id, reply),",
         without: "Some((_, reply)) => Answer::Now(reply),",
         noticed_by: Simulation::Whole,
@@ -460,7 +460,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "end-waits-for-fsync",
         loses: "a power failure aborts a transaction that some partitions have marked as committed",
-        file: "broker/coordinator/src/transactions/end.rs",
+        file: "cluster/coordinator/src/transactions/end.rs",
         guard: "self.decide(turn, id, Some(ending), Durability::Synced)",
         without: "self.decide(turn, id, Some(ending), Durability::Visible)",
         noticed_by: Simulation::Coordinator,
@@ -468,7 +468,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "init-waits-for-record",
         loses: "a producer gets an epoch that is lost, so another one gets it, too",
-        file: "broker/coordinator/src/transactions/init.rs",
+        file: "cluster/coordinator/src/transactions/init.rs",
         guard: "        Answer::After(append_id, reply)\n",
         without: "        Answer::Now(reply)\n",
         noticed_by: Simulation::Whole,
@@ -476,7 +476,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "init-waits-for-fsync",
         loses: "after a power failure, two producers have the same epoch",
-        file: "broker/coordinator/src/transactions/init.rs",
+        file: "cluster/coordinator/src/transactions/init.rs",
         guard: "self.decide(turn, id, Some(next), Durability::Synced)",
         without: "self.decide(turn, id, Some(next), Durability::Visible)",
         noticed_by: Simulation::Coordinator,
@@ -484,7 +484,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "older-enlist-waits-for-fsync",
         loses: "after a power failure, unfinished transactions of the older protocol are committed",
-        file: "broker/coordinator/src/transactions/enlist.rs",
+        file: "cluster/coordinator/src/transactions/enlist.rs",
         guard: "TransactionVersion::V1 => Durability::Synced",
         without: "TransactionVersion::V1 => Durability::Visible",
         noticed_by: Simulation::Coordinator,
@@ -492,7 +492,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "all-partitions-marked",
         loses: "a transaction counts as complete although some partitions have no marker",
-        file: "broker/coordinator/src/transactions/markers.rs",
+        file: "cluster/coordinator/src/transactions/markers.rs",
         guard: "if unmarked.is_empty() {",
         without: "if unmarked.len() < usize::MAX {",
         noticed_by: Simulation::Coordinator,
@@ -500,7 +500,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "markers-after-failover",
         loses: "a transaction that was ending when its coordinator failed never ends",
-        file: "broker/coordinator/src/transactions/expiry.rs",
+        file: "cluster/coordinator/src/transactions/expiry.rs",
         guard: "is_stuck.then_some(AT_ONCE)",
         without: "is_stuck.then_some(AT_ONCE).filter(|_| false)",
         noticed_by: Simulation::Whole,
@@ -508,7 +508,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "held-offsets-are-dropped",
         loses: "an aborted transaction puts its offsets into effect",
-        file: "broker/coordinator/src/offsets/slot.rs",
+        file: "cluster/coordinator/src/offsets/slot.rs",
         guard: "commits && committed_at",
         without: "committed_at",
         noticed_by: Simulation::Whole,
@@ -516,7 +516,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "held-offsets-by-position",
         loses: "a transaction that began earlier replaces an offset that was committed later",
-        file: "broker/coordinator/src/offsets/slot.rs",
+        file: "cluster/coordinator/src/offsets/slot.rs",
         guard: "committed_at.is_none_or(|committed_at| committed_at < held.logged_at)",
         without: "committed_at.is_none_or(|_| true)",
         noticed_by: Simulation::Coordinator,
@@ -524,7 +524,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "held-offsets-do-not-expire",
         loses: "the offsets of an open transaction expire before it is committed",
-        file: "broker/coordinator/src/coordinator/clean_up.rs",
+        file: "cluster/coordinator/src/coordinator/clean_up.rs",
         guard: "if slot.will_be_held() {",
         without: "if false && slot.will_be_held() {",
         noticed_by: Simulation::Coordinator,
@@ -540,7 +540,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "moves-in-progress-count",
         loses: "the planner moves more replicas to correct what is being corrected already",
-        file: "broker/operations/src/plan/layout.rs",
+        file: "cluster/operations/src/plan/layout.rs",
         guard: ".map(Partition::target)",
         without: ".map(Partition::original)",
         noticed_by: Simulation::Operated,
@@ -548,7 +548,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "removal-keeps-majorities",
         loses: "a broker is removed although a partition has no majority without it",
-        file: "broker/metadata/src/controller/brokers.rs",
+        file: "cluster/metadata/src/controller/brokers.rs",
         guard: "if !needed.is_empty() {",
         without: "if false && !needed.is_empty() {",
         noticed_by: Simulation::Operated,

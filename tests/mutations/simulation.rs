@@ -9,7 +9,7 @@ use crate::tree::Tree;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Simulation {
     /// Groups of replicas with simulated disks and a simulated network:
-    /// `broker/replication/tests/replica`.
+    /// `cluster/replication/tests/replica`.
     Replicas,
     /// One partition on several brokers, with the product's drivers and logs:
     /// `tests/simulation/cluster`.
@@ -26,14 +26,14 @@ pub(crate) enum Simulation {
     /// simulation hardly ever has them.
     Cuts,
     /// No simulation: scripts of the messages that one replica receives and sends
-    /// (`broker/replication/testdata`).
+    /// (`cluster/replication/testdata`).
     Scripts,
     /// No simulation: batches and markers of one producer, in the orders that a partition must refuse
     /// (`storage/src/producer_state/tests`). A late marker has to arrive in the middle of the next
     /// transaction to do harm.
     Markers,
     /// No simulation of brokers: scripts of requests to a coordinator, and a log that is written,
-    /// synced and lost at random times (`broker/coordinator/tests`).
+    /// synced and lost at random times (`cluster/coordinator/tests`).
     Coordinator,
 }
 

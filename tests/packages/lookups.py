@@ -7,7 +7,7 @@ from tools import BINARY, ROOT, Skipped, attempt, run, scratch
 
 # The static build takes half an hour, so a small program is built with its flags and its file for lookups.
 PROGRAM = f"""
-#[path = "{ROOT}/broker/cli/src/native/name_service.rs"]
+#[path = "{ROOT}/cli/src/native/name_service.rs"]
 mod name_service;
 
 fn main() {{

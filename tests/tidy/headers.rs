@@ -7,17 +7,17 @@ use crate::workspace::members;
 const UNSAFE_FOLDER: &str = "storage/src/";
 /// The only other module with unsafe code; it calls librdkafka. The root of its crate can therefore
 /// not forbid unsafe code; the workspace's lints deny it there.
-const UNSAFE_MODULE: &str = "broker/cli/src/native";
-const UNSAFE_MODULE_ROOT: &str = "broker/cli/src/lib.rs";
+const UNSAFE_MODULE: &str = "cli/src/native";
+const UNSAFE_MODULE_ROOT: &str = "cli/src/lib.rs";
 /// Folders of the pure crates, which may not contain edge files.
 const PURE_FOLDERS: &[&str] = &[
     "protocol/",
-    "broker/replication/",
-    "broker/coordinator/",
-    "broker/metadata/",
-    "broker/operations/",
-    "broker/search/",
-    "broker/view/",
+    "cluster/replication/",
+    "cluster/coordinator/",
+    "cluster/metadata/",
+    "cluster/operations/",
+    "records/search/",
+    "records/view/",
     "tiering/table/",
     "records/schema/",
 ];

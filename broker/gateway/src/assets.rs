@@ -13,7 +13,7 @@ use hyper::{HeaderMap, StatusCode};
 
 use crate::http::response::{self, Response};
 
-/// The name, content type and content of each file in `broker/console`.
+/// The name, content type and content of each file in `console/`.
 const FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// The compressed files. Each is made when it is first needed, so that starts stay quick.

@@ -22,7 +22,7 @@ def check(world):
     port = cluster.brokers[0].admin_port
     _, document = send(port, "GET", "/openapi.json")
     openapi_spec_validator.validate(document)
-    codes = re.findall(r'\w+ = "(\w+)",', (ROOT / "broker/operations/src/reason.rs").read_text())
+    codes = re.findall(r'\w+ = "(\w+)",', (ROOT / "cluster/operations/src/reason.rs").read_text())
     assert document["components"]["schemas"]["Reason"]["properties"]["code"]["enum"] == codes
     described = {
         (method.upper(), re.sub(r"{\w+}", "*", path)) for path, one in document["paths"].items() for method in one

@@ -9,7 +9,7 @@ const USAGE = `usage: node tests/console/run.js [OPTION…] [PART OF A TEST'S NA
   --readme    write docs/images/console.png, and run no test
 
   KLAMM_BINARY=FILE             the broker; by default target/release/klamm
-  CONSOLE_PAGES=sources         serve the pages from broker/console instead of the binary
+  CONSOLE_PAGES=sources         serve the pages from console/ instead of the binary
   CONSOLE_PATIENCE_SECONDS=N    how long to wait for a condition (60)`;
 
 export const { values: options, positionals: names } = parse();

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 export const TESTS = fileURLToPath(new URL("..", import.meta.url));
 export const ROOT = path.resolve(TESTS, "../..");
-export const PAGES = path.join(ROOT, "broker/console");
+export const PAGES = path.join(ROOT, "console");
 export const PACKAGES = path.join(ROOT, "target/ci/console");
 export const S3_SERVER = path.join(ROOT, "target/ci/go/bin/versitygw");
 /** Pictures and logs of failed tests. */

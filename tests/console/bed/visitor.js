@@ -66,7 +66,7 @@ function isPage({ pathname }) {
 
 const TYPES = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml" };
 
-/** Responds with the file in `broker/console`, under the headers of the broker's response. */
+/** Responds with the file in `console/`, under the headers of the broker's response. */
 async function fromSources(route) {
   const name = new URL(route.request().url()).pathname.replace(/^(\/kafka)?\/(console\/)?/, "") || "index.html";
   const headers = (await route.fetch()).headers();

@@ -79,7 +79,7 @@ fn javas_stores_are_used() {
 /// The broker's certificate is an X.509 v1 certificate for no host, as in many guides to Kafka.
 #[test]
 fn one_file_works_on_all_ports() {
-    let stores = root().join("broker/identity/testdata/stores");
+    let stores = root().join("identity/testdata/stores");
     let path = |name: &str| stores.join(name).display().to_string();
     let (keystore, jks) = (path("v1.pem"), path("java.jks"));
     let world = World::with(&[

@@ -45,7 +45,7 @@ const HTTP_LOGINS: [(&str, u16); 2] = [
 const BROKER: i8 = 4;
 
 fn start(dir: &TempDir) -> Broker {
-    let keystore = crate::support::root().join("broker/identity/testdata/stores/java17.p12");
+    let keystore = crate::support::root().join("identity/testdata/stores/java17.p12");
     let settings = SETTINGS.replace("KEYSTORE", keystore.to_str().expect("the path is text"));
     let data = dir.data();
     let settings = format!("{settings}\nlog.dirs={}\n", data.display());

@@ -63,7 +63,7 @@ jobs:
       - run: |
           tar --extract --file target/packages/klamm-*.tar.gz --strip-components 1 --directory "$RUNNER_TEMP"
           sudo env "KLAMM_BINARY=$RUNNER_TEMP/klamm" "PATH=$(rustc --print sysroot)/bin:$PATH" \
-              python3 tests/packages static_binary_loads
+              python3 tests/deploy/packages static_binary_loads
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: packages

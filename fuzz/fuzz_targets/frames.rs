@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../tests/fuzz/targets.rs"]
+#[path = "../../tests/robustness/fuzz/targets.rs"]
 #[expect(dead_code, reason = "each target uses a part of it")]
 mod targets;
 

@@ -6,7 +6,7 @@ use std::cell::OnceCell;
 
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../tests/fuzz/targets.rs"]
+#[path = "../../tests/robustness/fuzz/targets.rs"]
 #[expect(dead_code, reason = "each target uses a part of it")]
 mod targets;
 

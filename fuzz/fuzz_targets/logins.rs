@@ -6,7 +6,7 @@ use std::cell::OnceCell;
 
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../tests/fuzz/identity.rs"]
+#[path = "../../tests/robustness/fuzz/identity.rs"]
 #[expect(dead_code, reason = "each target uses a part of it")]
 mod identity;
 

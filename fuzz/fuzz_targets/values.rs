@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../tests/fuzz/search.rs"]
+#[path = "../../tests/robustness/fuzz/search.rs"]
 #[expect(dead_code, reason = "each target uses a part of it")]
 mod search;
 

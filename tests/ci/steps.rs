@@ -98,11 +98,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .uses(&[UTIL_LINUX, IP, STRACE, CURL]),
     // Short cases of the suites below.
-    step("acceptance-short", Short, Side, Tests("python3 tests/acceptance T2 T22 T24 T25"))
+    step("archive-short", Short, Side, Tests("python3 tests/archive T2 T22 T24 T25"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX])
-        .download("python3 tests/acceptance --list"),
+        .download("python3 tests/archive --list"),
     step("tables-short", Short, Side, Target("process", ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
         .after(BUILD)
@@ -116,12 +116,12 @@ pub(crate) const STEPS: &[Step] = &[
         .what("the script for packages checks its arguments; alerts and their documents agree")
         .after(BUILD)
         .needs(&[PYTHON])
-        .download("python3 tests/packages --list"),
-    step("deploy-short", Short, Side, Tests("python3 tests/deploy shellcheck form_one_cluster"))
+        .download("python3 tests/deploy/packages --list"),
+    step("deploy-short", Short, Side, Tests("python3 tests/deploy/aws shellcheck form_one_cluster"))
         .what("the scripts for AWS form a cluster with a fake of its services")
         .after(BUILD)
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
-        .download("python3 tests/deploy --list"),
+        .download("python3 tests/deploy/aws --list"),
     // Whole suites.
     step("bucket", Full, Main, Target("bucket", ""))
         .what("an S3 bucket fulfils the contract of an object store")
@@ -138,11 +138,11 @@ pub(crate) const STEPS: &[Step] = &[
         .what("DuckDB reads tables as the binary writes them")
         .after(BUILD_AND_S3)
         .needs(&[PYTHON]),
-    step("acceptance", Full, Main, Tests(ACCEPTANCE))
+    step("archive", Full, Main, Tests(ARCHIVE))
         .what("the promises of an archive, checked with programs of others")
         .after(BUILD_AND_S3)
         .needs(JAVA_AND_PYTHON)
-        .download("python3 tests/acceptance --list"),
+        .download("python3 tests/archive --list"),
     step("console", Full, Main, Tests("node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
         .after(BUILD_AND_S3)
@@ -157,17 +157,17 @@ pub(crate) const STEPS: &[Step] = &[
     conformance("conformance-plain", WITHOUT_TLS).what("real clients that log in without TLS"),
     Step { has_exclusions: true, ..conformance("upstream", "--jobs 2 sarama-suite franz-go-suite flink") }
         .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers"),
-    step("packages", Full, Main, Tests("python3 tests/packages"))
+    step("packages", Full, Main, Tests("python3 tests/deploy/packages"))
         .what("the packages install and run; the alerts fire when they should")
         .after(BUILD)
         .needs(&[PYTHON, GO, GIT])
         .uses(&[SYSTEMD, CURL, RPM, PROMTOOL])
-        .download("python3 tests/packages --list"),
-    step("deploy", Full, Main, Tests("python3 tests/deploy"))
+        .download("python3 tests/deploy/packages --list"),
+    step("deploy", Full, Main, Tests("python3 tests/deploy/aws"))
         .what("the templates for AWS pass their linters; the scripts work with a fake of its services")
         .after(BUILD)
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
-        .download("python3 tests/deploy --list"),
+        .download("python3 tests/deploy/aws --list"),
     step("cluster", Full, Alone, Target("process", "cluster --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")
         .after(&["clients"])
@@ -200,11 +200,11 @@ const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broke
 
 /// Building packages needs nfpm, which takes two minutes to compile.
 const PACKAGES_WITHOUT_TOOLS: &str =
-    "python3 tests/packages wrong_arguments documented cloudwatch_has";
+    "python3 tests/deploy/packages wrong_arguments documented cloudwatch_has";
 
 /// The guarantees of the archive, in short versions that take seconds. The simulations run with the
 /// other tests.
-const ACCEPTANCE: &str = "python3 tests/acceptance --jobs 4 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T30 T31 T32 T33";
+const ARCHIVE: &str = "python3 tests/archive --jobs 4 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T30 T31 T32 T33";
 
 const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
 

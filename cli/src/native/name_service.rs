@@ -4,7 +4,7 @@
 //! process, beside ours. That one is not initialised, and a lookup crashes in it. `files` and `dns`
 //! are part of the binary.
 //!
-//! `tests/packages/lookups.py` compiles this file by itself, so it uses only the standard library.
+//! `tests/deploy/packages/lookups.py` compiles this file by itself, so it uses only the standard library.
 #![expect(unsafe_code, reason = "glibc's function has no safe form")]
 
 use std::ffi::{c_char, c_int};

@@ -13,7 +13,7 @@ const COUNT: u32 = 10_000;
 pub struct Ports {
     /// The UDP ports with the same numbers. They tell the tests of all processes that the TCP ports
     /// are taken, and the kernel releases them when this process ends. `bed/process.py` in
-    /// `tests/acceptance` does the same.
+    /// `tests/archive` does the same.
     reservations: Vec<UdpSocket>,
 }
 

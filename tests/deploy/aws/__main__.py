@@ -1,7 +1,7 @@
 """Tests of `deploy`: linters, and the real scripts with real brokers against a fake of AWS on loopback.
 
-    python3 tests/deploy                all checks
-    python3 tests/deploy lint roll      those whose name or file contains one of these words
+    python3 tests/deploy/aws                all checks
+    python3 tests/deploy/aws lint roll      those whose name or file contains one of these words
 
 Brokers come from `target/release/klamm` (or `KLAMM_BINARY`). The scripts need bash, curl and jq. `fake` contains the
 services and machines, `checks` the checks.
@@ -23,7 +23,7 @@ import install
 
 def main():
     arguments = argparse.ArgumentParser(
-        prog="python3 tests/deploy", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="python3 tests/deploy/aws", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     arguments.add_argument("names", nargs="*", metavar="NAME", help="a part of the name of a check or of its file")
     arguments.add_argument("--jobs", type=int, default=2, metavar="N", help="run this many checks at a time")

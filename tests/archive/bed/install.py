@@ -1,4 +1,4 @@
-"""Programs and packages that the checks need, installed once into `target/acceptance`."""
+"""Programs and packages that the checks need, installed once into `target/archive-tests`."""
 
 import fcntl
 import hashlib
@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-HOME = ROOT / "target" / "acceptance"
+HOME = ROOT / "target" / "archive-tests"
 TOOLS = ROOT / "tests/conformance/clients/maven/tools"
 GO_CLIENTS = ROOT / "tests/conformance/clients/go"
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import IO
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 HOME = ROOT / "target/packages-tests"
 BINARY = Path(os.environ.get("KLAMM_BINARY", ROOT / "target/release/klamm")).resolve()
 

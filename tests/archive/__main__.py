@@ -1,8 +1,8 @@
 """Acceptance tests of the archive, from outside.
 
-    python3 tests/acceptance                  all checks in their short form: some minutes
-    python3 tests/acceptance --full T4 T6     two of them in their full length and size
-    python3 tests/acceptance --store minio T1
+    python3 tests/archive                  all checks in their short form: some minutes
+    python3 tests/archive --full T4 T6     two of them in their full length and size
+    python3 tests/archive --store minio T1
 
 Each check starts brokers from `target/release/klamm` (or `KLAMM_BINARY`), and uses only programs of others to examine
 them: Kafka's console tools, librdkafka, DuckDB, Trino. `bed` contains the common test environment, `checks` has one
@@ -25,7 +25,7 @@ def main():
     checks = sorted(path.stem for path in pathlib.Path(__file__).parent.glob("checks/t*.py"))
     names = {check.split("_")[0].replace("t0", "t").upper(): check for check in checks}
     arguments = argparse.ArgumentParser(
-        prog="python3 tests/acceptance", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="python3 tests/archive", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     arguments.add_argument("checks", nargs="*", metavar="CHECK", help=" ".join(names))
     arguments.add_argument("--full", action="store_true", help="run the checks in their full length and size")

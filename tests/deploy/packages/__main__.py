@@ -1,7 +1,7 @@
 """Tests of the packages and the alert rules, from outside.
 
-    python3 tests/packages              all tests
-    python3 tests/packages deb rules    those whose names contain one of these words
+    python3 tests/deploy/packages              all tests
+    python3 tests/deploy/packages deb rules    those whose names contain one of these words
 
 The packages are built from `target/release/klamm` (or `KLAMM_BINARY`), and installed on a copy of this machine that
 runs its own systemd. That needs root. The first run builds nfpm, which takes about two minutes.
@@ -23,7 +23,7 @@ MODULES = ["contents", "lookups", "service", "alarms"]
 
 def main() -> None:
     arguments = argparse.ArgumentParser(
-        prog="python3 tests/packages", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="python3 tests/deploy/packages", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     arguments.add_argument("names", nargs="*", metavar="NAME", help="a part of the names of tests")
     arguments.add_argument("--list", action="store_true", help="list the tests")

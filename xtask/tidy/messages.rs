@@ -8,7 +8,7 @@ const PAGE: &str = "docs/troubleshooting.md";
 fn quoted_messages_exist() {
     let sources: Vec<_> = files(&[".rs"])
         .into_iter()
-        .filter(|file| !file.path.starts_with("tests/"))
+        .filter(|file| !file.path.starts_with("tests/") && !file.path.starts_with("xtask/"))
         .map(|file| joined(&file.text))
         .collect();
     let page = files(&[PAGE]).pop().expect("the page exists");

@@ -139,7 +139,7 @@ fn exceptions(text: &str) -> Vec<(usize, String)> {
 }
 
 fn is_this_folder(file: &SourceFile) -> bool {
-    file.path.starts_with("tests/tidy/")
+    file.path.starts_with("xtask/tidy/")
 }
 
 #[test]

@@ -52,7 +52,7 @@ const REGISTRY_HOSTS: &[&[&str]] = &[
 ];
 
 /// Files that must contain the banned words.
-const NAME_WHAT_IS_BANNED: &[&str] = &["tests/tidy/words.rs", "docs/glossary.md"];
+const NAME_WHAT_IS_BANNED: &[&str] = &["xtask/tidy/words.rs", "docs/glossary.md"];
 
 const TEXTS: &[&str] = &[
     ".rs",

@@ -51,7 +51,7 @@ pub(crate) fn root() -> PathBuf {
     let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
     manifest_dir
         .parent()
-        .expect("tests/ lies inside the workspace")
+        .expect("xtask/ lies inside the workspace")
         .to_owned()
 }
 

@@ -135,6 +135,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-tiering",
         ],
     ),
+    ("klamm-xtask", &["klamm-broker", "klamm-settings"]),
     ("klamm-test-attribute", &[]),
     ("klamm-test-support", &[]),
     (

@@ -15,7 +15,7 @@ use crate::cli::Cli;
 
 /// Threads of lower priority must not hold locks that the data plane needs. With this allocator
 /// they hardly ever do, because each thread has its own heap, and freed memory stays mapped
-/// (docs/design/threads.md).
+/// (docs/development/design/threads.md).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

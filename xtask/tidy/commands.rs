@@ -1,4 +1,4 @@
-//! The commands in documents exist, and the folder map in `docs/architecture.md` is correct.
+//! The commands in documents exist, and the folder map in `docs/development/architecture.md` is correct.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ fn commands_in_documents_exist() {
 
 #[test]
 fn the_folder_map_is_correct() {
-    let architecture = document("docs/architecture.md");
+    let architecture = document("docs/development/architecture.md");
     let map = architecture
         .text
         .split_once("Cargo.toml  ")

@@ -4,7 +4,7 @@
 //!
 //! THINK TWICE before you extend this table, because each new line removes a boundary: a pure crate
 //! that links tokio can no longer run in the simulation, and a crate that uses another pure crate
-//! can no longer be understood alone. A new dependency needs its reason in `docs/design/`.
+//! can no longer be understood alone. A new dependency needs its reason in `docs/development/design/`.
 
 use std::collections::BTreeSet;
 

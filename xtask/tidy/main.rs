@@ -2,7 +2,7 @@
 //! lint does.
 //!
 //! Every rule needs a check. A new rule gets a test here, a lint in `Cargo.toml`, or a type that
-//! enforces it. `docs/style.md` explains the rules and their reasons.
+//! enforces it. `docs/development/style.md` explains the rules and their reasons.
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,

@@ -1,6 +1,6 @@
 //! One word per concept, preferably Kafka's; and no unwanted words.
 //!
-//! The vocabulary is in `docs/glossary.md`. This test only bans words that are always wrong, so
+//! The vocabulary is in `docs/development/glossary.md`. This test only bans words that are always wrong, so
 //! that the list needs no exceptions.
 
 use crate::tree::{SourceFile, assert_none, files};
@@ -52,7 +52,7 @@ const REGISTRY_HOSTS: &[&[&str]] = &[
 ];
 
 /// Files that must contain the banned words.
-const NAME_WHAT_IS_BANNED: &[&str] = &["xtask/tidy/words.rs", "docs/glossary.md"];
+const NAME_WHAT_IS_BANNED: &[&str] = &["xtask/tidy/words.rs", "docs/development/glossary.md"];
 
 const TEXTS: &[&str] = &[
     ".rs",

@@ -1,9 +1,7 @@
 //! The command line.
 //!
-//! `klamm` alone runs a broker with default settings, `klamm serve` accepts settings, `klamm
-//! settings` prints the table of all settings, `klamm secure` prepares a secured cluster, and `klamm
-//! dump` inspects files. The crate
-//! `klamm-cli` contains the commands for working *with* a cluster.
+//! `klamm` alone runs a broker with default settings, `klamm serve` accepts settings, and `klamm
+//! settings` prints the table of all settings. The crate `klamm-cli` contains all other commands.
 //!
 //! Part of the binary, because the library does not depend on librdkafka.
 
@@ -19,8 +17,6 @@ use klamm_settings::{BrokerConfig, SettingsError, Sources, process_environment, 
 use klamm_table::FirehoseImport;
 use rustix::process::Signal;
 
-use crate::dump::Dump;
-use crate::secure::{Secure, SecureError};
 use crate::{bucket, https};
 
 /// The parsed command line of the process.
@@ -48,11 +44,6 @@ enum Command {
     /// Runs the broker until SIGTERM or Ctrl-C.
     #[command(after_help = EXAMPLES)]
     Serve(Serve),
-    /// Shows the contents of a log directory's files, and checks them for damage.
-    Dump(Dump),
-    /// Creates the files of a cluster with encryption, users and permissions.
-    #[command(subcommand)]
-    Secure(Secure),
     /// Prints all settings with their defaults, ranges and descriptions, in Markdown.
     Settings,
     #[command(flatten)]
@@ -94,9 +85,6 @@ pub(crate) enum CliError {
     /// The broker could not start, or was not stopped cleanly.
     #[error(transparent)]
     Serve(#[from] ServeError),
-    /// The files of a secured cluster were not created.
-    #[error(transparent)]
-    Secure(#[from] SecureError),
     /// The output could not be written.
     #[error("cannot write to standard output: {0}")]
     Output(std::io::Error),
@@ -118,11 +106,6 @@ impl Cli {
             None => serve(self.serve),
             Some(Command::Serve(arguments)) => serve(arguments),
             Some(Command::Settings) => print(&settings_page()),
-            Some(Command::Secure(secure)) => {
-                let done = secure.run().map_err(CliError::Secure);
-                done.and_then(|next_steps| print(&next_steps))
-            }
-            Some(Command::Dump(dump)) => return dump.run(),
             Some(Command::Client(command)) => {
                 return command.run(klamm_cli::Outside {
                     command_line: Self::command(),

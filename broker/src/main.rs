@@ -3,9 +3,7 @@
 
 mod bucket;
 mod cli;
-mod dump;
 mod https;
-mod secure;
 
 use std::process::ExitCode;
 

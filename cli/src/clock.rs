@@ -6,6 +6,8 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use klamm_model::Timestamp;
+
 /// The monotonic clock.
 pub(crate) fn now() -> Instant {
     Instant::now()
@@ -14,6 +16,11 @@ pub(crate) fn now() -> Instant {
 /// Milliseconds since 1970.
 pub(crate) fn unix_ms() -> u64 {
     unix_us() / 1_000
+}
+
+/// The time of day, as certificates and records count it.
+pub(crate) fn timestamp() -> Timestamp {
+    Timestamp(i64::try_from(unix_ms()).unwrap_or(i64::MAX))
 }
 
 /// Microseconds since 1970, used to compare the clocks of different machines.

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 
+use crate::secure::SecureError;
+
 /// The reason why a command fails or is only partly done.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -45,6 +47,9 @@ pub(crate) enum CliError {
         path: PathBuf,
         error: std::io::Error,
     },
+    /// The files of a secured cluster were not created. Exit code 1.
+    #[error(transparent)]
+    Secure(#[from] SecureError),
     /// Standard output or input failed. Exit code 1, or 0 if the reader of the output has closed
     /// it.
     #[error("standard output or input: {0}")]
@@ -113,7 +118,7 @@ impl CliError {
         match self {
             Self::Part { code, .. } | Self::Rejected { code, .. } => *code,
             Self::Stream(_) if self.is_closed_pipe() => 0,
-            Self::Refused { .. } | Self::File { .. } | Self::Stream(_) => FAILED,
+            Self::Refused { .. } | Self::File { .. } | Self::Secure(_) | Self::Stream(_) => FAILED,
             Self::Usage(_) => USAGE,
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::Silent { .. } => UNREACHABLE,
             Self::Partly { .. } => PARTLY,

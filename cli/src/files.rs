@@ -17,6 +17,11 @@ pub(crate) fn read_text(path: &Path) -> Result<String, CliError> {
     text.map_err(|error| failed(path, error))
 }
 
+/// The whole text of a broker's file, decoded as the broker decodes it.
+pub(crate) fn read_broker_text(path: &Path) -> io::Result<String> {
+    Ok(klamm_properties::decode(&std::fs::read(path)?))
+}
+
 /// Up to `max` bytes of a text file, without its byte-order mark.
 pub(crate) fn read_bytes(path: &Path, max: u64) -> Result<Vec<u8>, CliError> {
     let mut bytes = Vec::new();

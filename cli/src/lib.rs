@@ -4,7 +4,7 @@
 //!
 //! It is an ordinary client built on librdkafka and knows nothing of Klamm's internals: everything
 //! it shows comes over the wire protocol, or over HTTP from Klamm's brokers (`admin`, `search`).
-//! Only `demo` knows how to start brokers. The `klamm` binary offers these [`Command`]s beside its
+//! Only `demo` knows how to start brokers, and only `dump` and `secure` know their files. The `klamm` binary offers these [`Command`]s beside its
 //! own, and passes in the functions of other crates that they need ([`Outside`]).
 //!
 //! Start with [`Command::run`]. Each command has a module. `cluster` is a cluster that has
@@ -28,11 +28,13 @@ mod config;
 mod connection;
 mod consume;
 mod demo;
+mod dump;
 mod error;
 mod files;
 mod group;
 mod interrupt;
 mod isolation;
+mod jobs;
 mod lines;
 #[cfg(test)]
 mod mock;
@@ -45,8 +47,8 @@ mod properties;
 mod reassign;
 mod record;
 mod recover;
-mod replay;
 mod search;
+mod secure;
 mod table;
 mod text;
 mod tier;
@@ -59,11 +61,12 @@ use clap::Subcommand;
 use clap_complete::Shell;
 
 use crate::error::CliError;
+use crate::jobs::replay;
+pub use crate::jobs::replay::replay_arguments;
 #[cfg(target_env = "gnu")]
 pub use crate::native::name_service::use_builtin_name_services;
-pub use crate::replay::replay_arguments;
 
-/// The commands that work on a cluster.
+/// All commands except those that run a broker or list its settings.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Lists, describes, creates and deletes topics, and adds partitions to them.
@@ -103,6 +106,11 @@ pub enum Command {
     Bench(Box<bench::Bench>),
     /// Starts three brokers on this machine, kills one under load, and shows what clients notice.
     Demo(demo::Demo),
+    /// Shows the contents of a log directory's files, and checks them for damage.
+    Dump(dump::Dump),
+    /// Creates the files of a cluster with encryption, users and permissions.
+    #[command(subcommand)]
+    Secure(secure::Secure),
     /// Prints a completion script for a shell.
     #[command(after_help = COMPLETIONS)]
     Completions {
@@ -153,6 +161,8 @@ impl Command {
             Self::Tier(tier) => tier.run(),
             Self::Bench(bench) => bench.run(),
             Self::Demo(demo) => demo.run(),
+            Self::Dump(dump) => return dump.run(),
+            Self::Secure(secure) => secure.run(),
             Self::Completions { shell } => completions(shell, outside.command_line),
         };
         match done {
@@ -170,7 +180,5 @@ impl Command {
 fn completions(shell: Shell, mut whole: clap::Command) -> Result<(), CliError> {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut whole, "klamm", &mut text);
-    let mut printer = output::Printer::new(output::Output::Table);
-    printer.raw(&text)?;
-    printer.flush()
+    output::print(&text)
 }

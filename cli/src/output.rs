@@ -110,6 +110,13 @@ impl Printer {
     }
 }
 
+/// Writes finished text to standard output.
+pub(crate) fn print(text: &[u8]) -> Result<(), CliError> {
+    let mut printer = Printer::new(Output::Table);
+    printer.raw(text)?;
+    printer.flush()
+}
+
 /// Prints a message to standard error: a progress note, warning or error, as opposed to a result.
 pub(crate) fn note(text: &str) {
     // If standard error is closed, nobody wants to read the message.

@@ -110,7 +110,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     // A normal Kafka client, independent of the broker. Both read Java's files with the same code.
     (
         "klamm-cli",
-        &["klamm-identity", "klamm-properties", "klamm-view"],
+        &[
+            "klamm-coordinator",
+            "klamm-identity",
+            "klamm-model",
+            "klamm-properties",
+            "klamm-protocol",
+            "klamm-storage",
+            "klamm-view",
+        ],
     ),
     (
         "klamm-broker",
@@ -125,7 +133,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-model",
             "klamm-operations",
             "klamm-partition",
-            "klamm-properties",
             "klamm-protocol",
             "klamm-replication",
             "klamm-s3",
@@ -332,14 +339,7 @@ fn pure_crates_link_nothing_that_performs_io() {
 #[test]
 fn the_broker_library_does_not_use_the_command_line() {
     // `Cargo.toml` cannot restrict a dependency to the binary.
-    const BINARY: [&str; 6] = [
-        "broker/src/main.rs",
-        "broker/src/cli.rs",
-        "broker/src/dump.rs",
-        "broker/src/secure.rs",
-        "broker/src/secure/changes.rs",
-        "broker/src/secure/kafka_users.rs",
-    ];
+    const BINARY: [&str; 2] = ["broker/src/main.rs", "broker/src/cli.rs"];
     let findings: Vec<_> = files(&[".rs"])
         .iter()
         .filter(|file| file.path.starts_with("broker/src/"))

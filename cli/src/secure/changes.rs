@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use klamm_data_plane::clock::Clock;
 use klamm_identity::authority::Authority;
 use klamm_identity::certificate::{Certificate, issuer_of};
 use klamm_identity::keystore::read_trusted;
@@ -18,10 +17,11 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::members::{Member, Members};
 use super::{KEYSTORE, NewFile, SETTINGS, SecureError, add, failed, texts, write};
+use crate::{clock, files};
 
 /// `klamm secure add`.
 #[derive(Debug, Args)]
-pub(crate) struct Add {
+pub struct Add {
     /// Host name of the new broker. With HOST:PORT, it can share a host with others
     #[arg(value_name = "HOST[:PORT]")]
     broker: Member,
@@ -32,7 +32,7 @@ pub(crate) struct Add {
 
 /// `klamm secure renew`.
 #[derive(Debug, Args)]
-pub(crate) struct Renew {
+pub struct Renew {
     /// Only these brokers, by the names of their directories
     #[arg(value_name = "BROKER")]
     brokers: Vec<String>,
@@ -68,7 +68,7 @@ const PERSONAL: [&str; 5] = [
 impl Add {
     /// Creates the files, and returns what to do next.
     pub(super) fn run(self) -> Result<String, SecureError> {
-        let now = Clock::start().wall();
+        let now = clock::timestamp();
         let (authority, _) = open_authority(&self.dir, now)?;
         let brokers = Broker::all(&self.dir)?;
         let first = &brokers[0];
@@ -114,7 +114,7 @@ impl Add {
 impl Renew {
     /// Replaces the files, and returns what to do next.
     pub(super) fn run(self) -> Result<String, SecureError> {
-        let now = Clock::start().wall();
+        let now = clock::timestamp();
         let (authority, ca) = open_authority(&self.dir, now)?;
         let mut brokers = Broker::all(&self.dir)?;
         let is_unknown = |name: &&String| brokers.iter().all(|broker| broker.name != **name);
@@ -306,8 +306,7 @@ impl Broker {
 }
 
 fn read(path: &Path) -> Result<String, SecureError> {
-    let text = klamm_settings::read_text(path);
-    text.map_err(|error| {
+    files::read_broker_text(path).map_err(|error| {
         unusable(
             path,
             format!("cannot read the file of `klamm secure init`, check --dir: {error}"),

@@ -19,7 +19,7 @@ use crate::dump::Batches;
 
 /// `klamm secure users`.
 #[derive(Debug, Args)]
-pub(crate) struct KafkaUsers {
+pub struct KafkaUsers {
     /// The metadata of a Kafka broker or controller: its `metadata.log.dir` or `log.dirs`
     #[arg(long, value_name = "DIR")]
     kafka_metadata: PathBuf,

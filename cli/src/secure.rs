@@ -2,7 +2,7 @@
 //! brokers, and an administrator. Later, it adds brokers and renews certificates.
 //!
 //! All paths in the files are relative to their directory, so that it can be moved and copied.
-//! Everything runs in it. This module belongs to the binary, not to the library.
+//! Everything runs in it.
 
 mod changes;
 mod compose;
@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use clap::{Args, Subcommand};
-use klamm_data_plane::clock::Clock;
-use klamm_data_plane::entropy;
 use klamm_identity::authority::{Authority, InvalidName, IssuedKey};
 
+use crate::error::CliError;
+use crate::{clock, output};
 use changes::{Add, Renew};
 use kafka_users::{KafkaUsers, KafkaUsersError};
 use members::{InvalidMembers, Member, Members};
@@ -29,7 +29,7 @@ use texts::Secrets;
 
 /// `klamm secure`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Secure {
+pub enum Secure {
     /// Creates certificates, settings and an administrator for a new cluster
     #[command(after_help = EXAMPLES)]
     Init(Init),
@@ -46,7 +46,7 @@ pub(crate) enum Secure {
 
 /// `klamm secure init`.
 #[derive(Debug, Args)]
-pub(crate) struct Init {
+pub struct Init {
     /// Host names of the brokers, separated by commas. With HOST:PORT, several can share a host
     #[arg(
         long,
@@ -114,14 +114,14 @@ struct NewFile {
 }
 
 impl Secure {
-    /// Runs the command, and returns what to print.
-    pub(crate) fn run(self) -> Result<String, SecureError> {
-        match self {
-            Self::Init(init) => init.run(),
-            Self::Add(add) => add.run(),
-            Self::Renew(renew) => renew.run(),
-            Self::Users(users) => Ok(users.lines()?),
-        }
+    pub(crate) fn run(self) -> Result<(), CliError> {
+        let text = match self {
+            Self::Init(init) => init.run()?,
+            Self::Add(add) => add.run()?,
+            Self::Renew(renew) => renew.run()?,
+            Self::Users(users) => users.lines().map_err(SecureError::from)?,
+        };
+        output::print(text.as_bytes())
     }
 }
 
@@ -140,12 +140,12 @@ impl Init {
 
 /// All files but the one for Docker.
 fn files(members: &Members) -> Result<Vec<NewFile>, SecureError> {
-    let now = Clock::start().wall();
+    let now = clock::timestamp();
     let authority = Authority::new(now);
     let ca = authority.own();
     let secrets = Secrets {
-        cluster: STANDARD.encode(entropy::random_bytes::<32>()),
-        password: URL_SAFE_NO_PAD.encode(entropy::random_bytes::<18>()),
+        cluster: STANDARD.encode(random_bytes::<32>()),
+        password: URL_SAFE_NO_PAD.encode(random_bytes::<18>()),
     };
     let truststore = authority.truststore(texts::TRUSTSTORE_PASSWORD);
     let mut files = vec![
@@ -170,6 +170,13 @@ fn files(members: &Members) -> Result<Vec<NewFile>, SecureError> {
         files.push(NewFile::keystore(&name, &key));
     }
     Ok(files)
+}
+
+fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
+    assert_eq!(filled, Ok(N), "the kernel fills small requests completely");
+    bytes
 }
 
 impl NewFile {

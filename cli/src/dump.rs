@@ -1,7 +1,7 @@
 //! `klamm dump`: prints the files of a log directory in the format of Kafka's `kafka-dump-log`.
 //!
 //! It only reads, and needs no running broker. If a broker is writing meanwhile, the end of an
-//! active segment may be incomplete. This module belongs to the binary, not to the library.
+//! active segment may be incomplete.
 
 mod files;
 mod indexes;
@@ -22,7 +22,7 @@ pub(crate) use records::Batches;
 /// `klamm dump`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct Dump {
+pub struct Dump {
     /// Files to show. For a directory, all broker files in it and below.
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::Measured;
+use crate::MeasurementResult;
 use crate::world::{World, root, run};
 use klamm_test_support::s3_server::{ACCESS_KEY, SECRET_KEY};
 
@@ -23,7 +23,7 @@ while time.time() < end:
 print(f'{max(ages):.1f} s at most, {statistics.median(ages):.1f} in the middle, of {len(ages)} queries')
 ";
 
-pub(crate) fn measure() -> Measured {
+pub(crate) fn measure() -> MeasurementResult {
     let python = python()?;
     for flush in ["1000", "5000"] {
         let world = World::start(10)?;

@@ -1,13 +1,13 @@
 //! Produce latency of a topic that is archived and written to a table, compared with a normal
 //! topic.
 
-use crate::Measured;
+use crate::MeasurementResult;
 use crate::world::{World, acknowledged};
 
 /// The topics are measured alternately, because the machine's speed changes.
 const ROUNDS: usize = 2;
 
-pub(crate) fn measure() -> Measured {
+pub(crate) fn measure() -> MeasurementResult {
     let world = World::start(10)?;
     let create = |topic: &str, settings: &[&str]| {
         let mut words = vec!["topic", "create", topic, "--partitions", "6"];

@@ -28,10 +28,10 @@ mod world;
 use std::process::ExitCode;
 
 /// The result of a measurement, which prints its numbers itself; the error is a message.
-type Measured = Result<(), String>;
+type MeasurementResult = Result<(), String>;
 
 /// The name and function of a measurement.
-type Part = (&'static str, fn() -> Measured);
+type Part = (&'static str, fn() -> MeasurementResult);
 
 const PARTS: [Part; 5] = [
     ("latency", latency::measure),

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use crate::Measured;
+use crate::MeasurementResult;
 use crate::world::{World, acknowledged, parse};
 
 const OUTAGE: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ const LOAD: [&str; 11] = [
     "--seconds",
 ];
 
-pub(crate) fn measure() -> Measured {
+pub(crate) fn measure() -> MeasurementResult {
     let mut world = World::start(5)?;
     world.klamm(&[
         "topic",

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 
-use crate::Measured;
+use crate::MeasurementResult;
 use crate::world::{World, root, run};
 use klamm_test_support::s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY};
 
 /// Number of records of one kilobyte.
 const COUNT: i64 = 1_000_000;
 
-pub(crate) fn measure() -> Measured {
+pub(crate) fn measure() -> MeasurementResult {
     let world = World::start(5)?;
     let settings = [
         "remote.storage.enable=true",

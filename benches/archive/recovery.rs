@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
-use crate::Measured;
+use crate::MeasurementResult;
 use crate::world::World;
 
 const TOPICS: usize = 10;
 
-pub(crate) fn measure() -> Measured {
+pub(crate) fn measure() -> MeasurementResult {
     let mut world = World::start(1)?;
     let names: Vec<_> = (0..TOPICS).map(|number| format!("t{number}")).collect();
     for name in &names {

@@ -7,7 +7,7 @@ use klamm_model::record_batch::Compression;
 use klamm_model::{Instant, RecordBatch};
 use klamm_replication::{
     Effect, EntryId, Envelope, Event, Members, PeerMessage, Replica, ReplicaId, ReplicaSettings,
-    Restored, VisibleWhen,
+    RestoredState, VisibleWhen,
 };
 
 use crate::samples::batch;
@@ -18,7 +18,7 @@ const TURNS: [usize; 3] = [1, 8, 64];
 pub(crate) fn propose(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("replicate");
     for batches in TURNS {
-        let mut three = Three::elected();
+        let mut three = ReplicaGroup::elected();
         let batch = batch(0, 1, Compression::None);
         group.throughput(Throughput::Elements(batches as u64));
         group.bench_function(format!("{batches} batches"), |bencher| {
@@ -32,7 +32,7 @@ pub(crate) fn propose(criterion: &mut Criterion) {
 }
 
 /// Three replicas that exchange their messages directly. The first one leads.
-struct Three {
+struct ReplicaGroup {
     replicas: Vec<Replica>,
     /// The recent entries of each replica, from which messages to the others take their content.
     recent: Vec<Vec<LogEntry>>,
@@ -41,7 +41,7 @@ struct Three {
     effects: Vec<Effect>,
 }
 
-impl Three {
+impl ReplicaGroup {
     /// Number of entries after which all replicas sync, like a periodic flush.
     const SYNC_EVERY: usize = 1_024;
 
@@ -57,9 +57,9 @@ impl Three {
                 preferred: false,
                 visible_when: VisibleWhen::Written,
             };
-            let past = Restored {
+            let past = RestoredState {
                 members: Members::of_voters(voters.clone()),
-                ..Restored::empty()
+                ..RestoredState::empty()
             };
             Replica::new(settings, &past).expect("no past")
         };

@@ -32,7 +32,7 @@ const LIVE_VIEW: &str = "/v1/topics/load/records?from=end&follow=true&text=absen
 const SEARCH: &str = "/v1/topics/old/records?text=absent&events=true";
 
 /// What users of the console do.
-struct Use {
+struct ConsoleUsage {
     name: &'static str,
     pages: &'static [&'static str],
     /// Is requested again whenever it ends.
@@ -40,15 +40,15 @@ struct Use {
 }
 
 /// All others are compared with the first. The second shows the error of the measurement.
-const USES: [Use; 5] = [
-    Use::of("no console", &[], None),
-    Use::of("no console again", &[], None),
-    Use::of("four open pages", PAGES, None),
-    Use::of("pages and a live view of the load", PAGES, Some(LIVE_VIEW)),
-    Use::of("pages and a search", PAGES, Some(SEARCH)),
+const USES: [ConsoleUsage; 5] = [
+    ConsoleUsage::of("no console", &[], None),
+    ConsoleUsage::of("no console again", &[], None),
+    ConsoleUsage::of("four open pages", PAGES, None),
+    ConsoleUsage::of("pages and a live view of the load", PAGES, Some(LIVE_VIEW)),
+    ConsoleUsage::of("pages and a search", PAGES, Some(SEARCH)),
 ];
 
-impl Use {
+impl ConsoleUsage {
     const fn of(
         name: &'static str,
         pages: &'static [&'static str],
@@ -103,7 +103,7 @@ fn under_load(
         ("the same search, s".to_owned(), seconds),
         ("no console: p99, ms".to_owned(), alone),
     ];
-    for (Use { name, .. }, p99s) in USES.iter().zip(&p99s).skip(1) {
+    for (ConsoleUsage { name, .. }, p99s) in USES.iter().zip(&p99s).skip(1) {
         figures.push((format!("{name}: factor of p99"), median(p99s) / alone));
     }
     Ok(figures)
@@ -147,7 +147,7 @@ impl Console {
         Ok(windows)
     }
 
-    fn be_used(&self, by: &Use, until: Instant) -> Result<(), String> {
+    fn be_used(&self, by: &ConsoleUsage, until: Instant) -> Result<(), String> {
         std::thread::scope(|scope| {
             let streaming = scope.spawn(|| {
                 while let Some(path) = by.stream.filter(|_| Instant::now() < until) {

@@ -107,7 +107,7 @@ impl Setting {
     }
 
     /// Prepares a broker with an empty, formatted data folder.
-    pub(crate) fn fresh(&self, contestant: Contestant) -> Result<Prepared, String> {
+    pub(crate) fn fresh(&self, contestant: Contestant) -> Result<PreparedBroker, String> {
         match &self.tls {
             Some(tls) => self.fresh_with(contestant, "SSL", &tls.of_broker()),
             None => self.fresh_with(contestant, "PLAINTEXT", ""),
@@ -120,7 +120,7 @@ impl Setting {
         contestant: Contestant,
         protocol: &str,
         settings: &str,
-    ) -> Result<Prepared, String> {
+    ) -> Result<PreparedBroker, String> {
         let folder = self.home(contestant);
         match std::fs::remove_dir_all(&folder) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -148,8 +148,8 @@ impl Setting {
     pub(crate) fn again(
         &self,
         contestant: Contestant,
-        killed: &Killed,
-    ) -> Result<Prepared, String> {
+        killed: &KilledBroker,
+    ) -> Result<PreparedBroker, String> {
         self.prepared(contestant, &self.home(contestant), killed.port, HEAP_MIB)
     }
 
@@ -169,7 +169,7 @@ impl Setting {
         folder: &Path,
         port: u16,
         heap_mib: u32,
-    ) -> Result<Prepared, String> {
+    ) -> Result<PreparedBroker, String> {
         let properties = folder.join("server.properties");
         let mut command = match contestant {
             Contestant::Klamm => Command::new(&self.klamm),
@@ -192,7 +192,7 @@ impl Setting {
             .stdout(log)
             .stderr(same_log)
             .current_dir(folder);
-        Ok(Prepared {
+        Ok(PreparedBroker {
             command,
             port,
             tls: self.tls.clone(),
@@ -229,13 +229,13 @@ impl Setting {
 }
 
 /// A configured broker that has not been started.
-pub(crate) struct Prepared {
+pub(crate) struct PreparedBroker {
     command: Command,
     port: u16,
     tls: Option<Tls>,
 }
 
-impl Prepared {
+impl PreparedBroker {
     /// The broker's address as `host:port`.
     pub(crate) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
@@ -306,7 +306,7 @@ pub(crate) struct Broker {
 }
 
 /// The port of a killed broker, with which it can be started again.
-pub(crate) struct Killed {
+pub(crate) struct KilledBroker {
     port: u16,
 }
 
@@ -320,10 +320,10 @@ impl Broker {
     }
 
     /// Kills the broker like `kill -9`.
-    pub(crate) fn kill(mut self) -> Result<Killed, String> {
+    pub(crate) fn kill(mut self) -> Result<KilledBroker, String> {
         let killed = self.child.kill().and_then(|()| self.child.wait());
         killed.map_err(|error| error.to_string())?;
-        Ok(Killed { port: self.port })
+        Ok(KilledBroker { port: self.port })
     }
 
     /// Whether the process has ended, which is an error unless the benchmark has killed it.

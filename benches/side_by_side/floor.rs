@@ -88,7 +88,7 @@ pub(crate) fn serve(mut arguments: impl Iterator<Item = String>) -> io::Result<(
 struct Log {
     file: File,
     topics: BTreeMap<String, BTreeMap<i32, Partition>>,
-    waiting: Option<Waiting>,
+    waiting: Option<WaitingFetch>,
 }
 
 #[derive(Default)]
@@ -99,7 +99,7 @@ struct Partition {
 }
 
 /// A fetch request that waits for records.
-struct Waiting {
+struct WaitingFetch {
     stream: TcpStream,
     correlation_id: i32,
     fetch: Fetch,
@@ -127,7 +127,7 @@ fn connection(mut stream: TcpStream, port: u16, log: &Mutex<Log>) -> io::Result<
                     Response::Produced(log.append(batches))
                 }
                 Request::Fetch(fetch) => {
-                    log.waiting = Some(Waiting {
+                    log.waiting = Some(WaitingFetch {
                         stream: stream.try_clone()?,
                         correlation_id,
                         fetch,

@@ -33,7 +33,7 @@ const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
     let tls = setting.tls().ok_or("handshakes are measured with --tls")?;
     let (broker, _) = start::to_first_produce(contestant, setting)?;
-    let clients = Connecting {
+    let clients = HandshakeClients {
         tls,
         address: broker.addresses(),
     };
@@ -70,12 +70,12 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 
 /// Clients that perform full handshakes, in a process of their own: they would have other machines,
 /// and must take neither time nor locks from the clients that are measured.
-struct Connecting<'a> {
+struct HandshakeClients<'a> {
     tls: &'a Tls,
     address: String,
 }
 
-impl Connecting<'_> {
+impl HandshakeClients<'_> {
     /// Connects during `work`: each of the threads opens `each` connections, closes all of them, and
     /// begins again. Returns the number of connections, and the result of `work`.
     fn connect_during<T>(

@@ -64,7 +64,7 @@ impl Load {
 
 /// The times that the producer and the consumer recorded for each message; `None` if it was never
 /// sent or received.
-struct Seen {
+struct MessageTimes {
     /// The delay between the due time of each message and sending it.
     sent_late: Vec<Option<Duration>>,
     /// The latency of each message since its due time.
@@ -193,7 +193,7 @@ pub(crate) fn run(
         )?,
         Client::Bare => measure(brokers, bare::Clients::new(brokers, load)?, load, duration)?,
     };
-    let Measured {
+    let RawMeasurement {
         seen, disturbed, ..
     } = &measured;
     let interval = Duration::from_secs(1) / u32::try_from(load.rate).expect("a lawful rate");
@@ -233,12 +233,12 @@ pub(crate) fn run(
 /// A connected producer and consumer.
 trait Clients {
     /// Sends each message when it is due, and receives all of them.
-    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<Seen, String>;
+    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<MessageTimes, String>;
 }
 
 /// The times from the clients, and the kernel's counters for the same period.
-struct Measured {
-    seen: Seen,
+struct RawMeasurement {
+    seen: MessageTimes,
     cpu: Duration,
     /// CPU time of this process.
     clients_cpu: Duration,
@@ -252,7 +252,7 @@ fn measure(
     generator: impl Clients,
     load: &Load,
     duration: Duration,
-) -> Result<Measured, String> {
+) -> Result<RawMeasurement, String> {
     let pids = brokers.pids();
     let counting = InstructionCount::start(&pids);
     let schedule = Schedule::of(load.rate, duration);
@@ -265,7 +265,7 @@ fn measure(
     let seen = generator.run(schedule, load.size_bytes)?;
     let cpu = machine::cpu_time_of(&pids)? - before.0;
     let clients_cpu = machine::cpu_time_of(&clients)? - before.1;
-    Ok(Measured {
+    Ok(RawMeasurement {
         seen,
         cpu,
         clients_cpu,

@@ -37,7 +37,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         without.push(cpu_per_message(&open)?);
         drop(open);
         let restricted = setting.fresh_with(contestant, "SASL_PLAINTEXT", SETTINGS)?;
-        let restricted = Restricted(restricted.start()?);
+        let restricted = SecuredBroker(restricted.start()?);
         restricted.create_acls(setting)?;
         with.push(cpu_per_message(&restricted)?);
     }
@@ -56,9 +56,9 @@ fn cpu_per_message(brokers: &dyn Brokers) -> Result<f64, String> {
 }
 
 /// A broker where clients log in.
-struct Restricted(Broker);
+struct SecuredBroker(Broker);
 
-impl Brokers for Restricted {
+impl Brokers for SecuredBroker {
     fn addresses(&self) -> String {
         self.0.addresses()
     }
@@ -76,7 +76,7 @@ impl Brokers for Restricted {
     }
 }
 
-impl Restricted {
+impl SecuredBroker {
     fn create_acls(&self, setting: &Setting) -> Result<(), String> {
         self.add_acls(setting, "alice", &["load".to_owned()])?;
         let others: Vec<_> = (0..ACLS).map(|number| format!("other-{number}")).collect();

@@ -309,7 +309,7 @@ impl Plan {
         contestant: Contestant,
         setting: &Setting,
     ) -> Result<Vec<(String, f64)>, String> {
-        let wanted = replicated::Wanted {
+        let wanted = replicated::ReplicatedOptions {
             rates: &self.rates_or(&REPLICATED_RATES),
             warm_up: self.warm_up,
             measured: self.measured,

@@ -24,7 +24,7 @@ const SEARCH_MEASURED: Duration = Duration::from_secs(8);
 const SEARCH_TRIES: usize = 2;
 
 /// The options of this measurement.
-pub(crate) struct Wanted<'a> {
+pub(crate) struct ReplicatedOptions<'a> {
     pub(crate) rates: &'a [Rate],
     pub(crate) warm_up: Duration,
     pub(crate) measured: Duration,
@@ -55,7 +55,7 @@ const STRICT: Topic = Topic {
 pub(crate) fn run(
     contestant: Contestant,
     setting: &Setting,
-    wanted: &Wanted<'_>,
+    wanted: &ReplicatedOptions<'_>,
 ) -> Result<Vec<(String, f64)>, String> {
     let topics: &[Topic] = match wanted.strict {
         true => &[USUAL, STRICT],
@@ -91,7 +91,7 @@ fn lingers(rates: &[Rate]) -> Vec<f64> {
 fn at_rates(
     cluster: &Cluster<'_>,
     topic: &Topic,
-    wanted: &Wanted<'_>,
+    wanted: &ReplicatedOptions<'_>,
     linger_ms: f64,
 ) -> Result<Vec<(String, f64)>, String> {
     let mut figures = Vec::new();
@@ -120,7 +120,7 @@ fn at_rates(
 fn highest(
     cluster: &Cluster<'_>,
     topic: &Topic,
-    wanted: &Wanted<'_>,
+    wanted: &ReplicatedOptions<'_>,
     linger_ms: f64,
 ) -> Result<Vec<(String, f64)>, String> {
     let mut search = Search::default();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
-use crate::contestant::{Broker, Contestant, Prepared, Setting};
+use crate::contestant::{Broker, Contestant, PreparedBroker, Setting};
 
 /// Time limit for the start.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -28,7 +28,7 @@ pub(crate) fn to_first_produce(
 /// Like [`to_first_produce`], for a prepared broker that may already have data.
 pub(crate) fn from_start_to_produce(
     contestant: Contestant,
-    prepared: Prepared,
+    prepared: PreparedBroker,
 ) -> Result<(Broker, Duration), String> {
     // The client retries immediately, because otherwise its own delays would be measured.
     let producer: BaseProducer = prepared

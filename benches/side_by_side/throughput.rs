@@ -28,12 +28,12 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 }
 
 /// The throughput of a tool.
-pub(crate) struct Moved {
+pub(crate) struct ToolThroughput {
     mib_per_second: f64,
     mib_per_cpu_second: f64,
 }
 
-impl Moved {
+impl ToolThroughput {
     pub(crate) fn figures(&self, what: &str) -> [(String, f64); 2] {
         [
             (format!("{what}: MiB/s"), self.mib_per_second),
@@ -51,7 +51,7 @@ pub(crate) fn produce(
     setting: &Setting,
     topic: &str,
     records: u64,
-) -> Result<Moved, String> {
+) -> Result<ToolThroughput, String> {
     let mut command = setting.tool("org.apache.kafka.tools.ProducerPerformance");
     command
         .args(["--topic", topic, "--throughput", "-1"])
@@ -77,7 +77,7 @@ pub(crate) fn consume(
     setting: &Setting,
     topic: &str,
     records: u64,
-) -> Result<Moved, String> {
+) -> Result<ToolThroughput, String> {
     let mut command = setting.tool("org.apache.kafka.tools.ConsumerPerformance");
     command
         .args(["--topic", topic, "--timeout", "60000", "--hide-header"])
@@ -99,7 +99,7 @@ fn measure(
     mut command: Command,
     records: u64,
     rate: impl Fn(&str) -> Option<f64>,
-) -> Result<Moved, String> {
+) -> Result<ToolThroughput, String> {
     let before = machine::cpu_time(broker.pid())?;
     let output = command.stdin(Stdio::null()).output();
     let output = output.map_err(|error| format!("java cannot be started: {error}"))?;
@@ -112,7 +112,7 @@ fn measure(
     let mib_per_second =
         rate(&text).ok_or_else(|| format!("a performance tool printed no rate: {}", said()))?;
     let mib = (records * RECORD_BYTES) as f64 / MIB;
-    Ok(Moved {
+    Ok(ToolThroughput {
         mib_per_second,
         mib_per_cpu_second: mib / cpu.as_secs_f64(),
     })

@@ -44,7 +44,7 @@ pub(crate) struct Accounts {
 const JOBS_MAX: usize = 2;
 
 /// The accounts for one listener, as they are now.
-pub(crate) struct OfListener<'a> {
+pub(crate) struct ListenerAccounts<'a> {
     accounts: &'a Accounts,
     image: Arc<MetadataImage>,
     config: Arc<BrokerConfig>,
@@ -131,8 +131,8 @@ impl Accounts {
 
     /// The accounts for a listener with SASL. `None` stands for those that need no listener: users in
     /// the metadata.
-    pub(crate) fn of_listener(&self, listener: Option<usize>) -> OfListener<'_> {
-        OfListener {
+    pub(crate) fn of_listener(&self, listener: Option<usize>) -> ListenerAccounts<'_> {
+        ListenerAccounts {
             accounts: self,
             image: self.shard.image(),
             config: self.shard.config(),
@@ -204,14 +204,14 @@ fn decoys(config: &BrokerConfig) -> Decoys {
     }
 }
 
-impl OfListener<'_> {
+impl ListenerAccounts<'_> {
     fn config(&self) -> Option<&SaslConfig> {
         let listener = &self.config.listeners[self.listener?];
         listener.security.sasl.as_ref()
     }
 }
 
-impl sasl::Accounts for OfListener<'_> {
+impl sasl::Accounts for ListenerAccounts<'_> {
     fn plain_users(&self) -> &PlainUsers {
         let config = self.config();
         config.map_or(&self.accounts.no_plain_users, |config| &config.plain_users)

@@ -3,17 +3,17 @@
 //! The port has its own thread and runtime, and reads only data that any thread may read at any
 //! time. So it responds even if the data plane hangs. Only this machine can reach the port by
 //! default, and web pages that are open there are kept away (`WebGuard`). If there are ACLs,
-//! clients need permissions (`entrance`). The thread also answers the requests that the gateways of
+//! clients need permissions (`access_check`). The thread also answers the requests that the gateways of
 //! all brokers pass on (`relay`).
 //!
 //! Invariants: a bug here ends a connection, never the broker. The number of connections, their
 //! duration and the size of requests are bounded, and a new connection pushes out the oldest one if
 //! there are too many.
 
+mod access_check;
 mod acls;
 mod archive;
 mod cluster;
-mod entrance;
 mod forwarding;
 mod latency;
 mod openapi;
@@ -40,17 +40,17 @@ use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::Health;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
-use klamm_gateway::http::{self, Accepted, ConnectionError, Peer, Socket, WebGuard};
+use klamm_gateway::http::{self, AcceptedConnection, ConnectionError, Peer, Socket, WebGuard};
 use klamm_model::Timestamp;
 use klamm_settings::logging::LogControl;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet};
 
-use self::entrance::Entrance;
+use self::access_check::AccessCheck;
 use self::routes::{Answer, Routes};
-use crate::broker::questions::Questions;
-use crate::relay::Relayed;
+use crate::broker::data_plane_handle::DataPlaneHandle;
+use crate::relay::RelayedRequest;
 
 /// Concurrent connections; one more pushes out the oldest.
 const CONNECTIONS_MAX: usize = 16;
@@ -72,7 +72,7 @@ pub(crate) struct Subject {
     /// How long after the start clients may still avoid this broker.
     pub(crate) settled_after: Duration,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) questions: Questions,
+    pub(crate) data_plane: DataPlaneHandle,
     pub(crate) log: LogControl,
 }
 
@@ -92,7 +92,7 @@ pub(crate) struct Protection {
 /// shutdown.
 pub(crate) fn start(
     listener: Option<TcpListener>,
-    relayed: mpsc::Receiver<Relayed>,
+    relayed: mpsc::Receiver<RelayedRequest>,
     subject: Subject,
     protection: Protection,
 ) -> io::Result<()> {
@@ -102,10 +102,10 @@ pub(crate) fn start(
         has_authorizer,
         has_open_metrics,
     } = protection;
-    let authorizer = has_authorizer.then(|| subject.questions.clone());
-    let entrance = Entrance::new(authorizer, has_open_metrics);
+    let authorizer = has_authorizer.then(|| subject.data_plane.clone());
+    let access_check = AccessCheck::new(authorizer, has_open_metrics);
     let port = Port {
-        routes: Routes::new(subject, WebGuard::new(host), entrance),
+        routes: Routes::new(subject, WebGuard::new(host), access_check),
         tls,
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -168,7 +168,7 @@ async fn connection(stream: TcpStream, port: Rc<Port>) {
     }
 }
 
-async fn serve_relayed(mut relayed: mpsc::Receiver<Relayed>, port: Rc<Port>) {
+async fn serve_relayed(mut relayed: mpsc::Receiver<RelayedRequest>, port: Rc<Port>) {
     while let Some((request, sender)) = relayed.recv().await {
         let port = port.clone();
         tokio::task::spawn_local(async move {
@@ -184,12 +184,14 @@ async fn serve_relayed(mut relayed: mpsc::Receiver<Relayed>, port: Rc<Port>) {
 impl Port {
     async fn serve(&self, stream: TcpStream) -> Result<(), ConnectionError> {
         match http::accept(stream, self.tls.as_deref()).await? {
-            Accepted::Ready(socket, peer) => {
+            AcceptedConnection::Ready(socket, peer) => {
                 let respond =
                     |request: Request<_>| self.routes.answer(request.map(Either::Left), &peer);
                 answer(socket, respond).await
             }
-            Accepted::WithoutTls(socket) => answer(socket, async |_| routes::needs_tls()).await,
+            AcceptedConnection::WithoutTls(socket) => {
+                answer(socket, async |_| routes::needs_tls()).await
+            }
         }
     }
 

@@ -4,10 +4,10 @@
 //! references to what it uses in lower layers. It learns from [`events`] what happens to
 //! partitions, and from [`follow`] what changes in the metadata.
 
+pub(crate) mod data_plane_handle;
 pub(crate) mod events;
 pub(crate) mod follow;
 mod http_login;
-pub(crate) mod questions;
 
 use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;

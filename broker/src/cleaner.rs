@@ -21,7 +21,7 @@ use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
 use klamm_model::TopicPartition;
 use klamm_storage::{
-    AppendError, Cleanable, CleanedGroup, CleanerConfig, Compaction, CompactionError,
+    AppendError, CleanableRange, CleanedGroup, CleanerConfig, Compaction, CompactionError,
     CompactionRule,
 };
 use tokio::sync::Notify;
@@ -43,7 +43,7 @@ pub(crate) struct Cleaner {
 }
 
 /// The result of a compaction.
-enum Ended {
+enum CompactionResult {
     /// The compaction is complete.
     Complete,
     /// The log was changed or closed, its topic is no longer compacted, or the process is stopping.
@@ -102,7 +102,11 @@ async fn schedule(cleaner: Rc<Cleaner>) {
     }
 }
 
-async fn clean_one(cleaner: Rc<Cleaner>, id: TopicPartition, (partition, cleanable, rule): Due) {
+async fn clean_one(
+    cleaner: Rc<Cleaner>,
+    id: TopicPartition,
+    (partition, cleanable, rule): DueCompaction,
+) {
     let ended = clean(&cleaner, &partition, &cleanable, &rule).await;
     let is_done = report(&partition, ended);
     // Release the partition before the pause, so that closing it does not have to wait.
@@ -116,10 +120,10 @@ async fn clean_one(cleaner: Rc<Cleaner>, id: TopicPartition, (partition, cleanab
 }
 
 /// A log to compact, and how.
-type Due = (Rc<Partition>, Cleanable, CompactionRule);
+type DueCompaction = (Rc<Partition>, CleanableRange, CompactionRule);
 
 /// Selects one of the logs that are due.
-fn next_due(cleaner: &Cleaner) -> Option<Due> {
+fn next_due(cleaner: &Cleaner) -> Option<DueCompaction> {
     let busy = cleaner.busy.borrow();
     let topics = cleaner.shard.topics.borrow();
     let due = topics
@@ -135,7 +139,7 @@ fn next_due(cleaner: &Cleaner) -> Option<Due> {
                 .is_due(&rule)
                 .then(|| (partition.clone(), cleanable, rule))
         });
-    let mut due: Vec<Due> = due.collect();
+    let mut due: Vec<DueCompaction> = due.collect();
     let ratios = due
         .iter()
         .map(|(partition, cleanable, _)| (partition.id(), cleanable.dirty_ratio()));
@@ -157,7 +161,11 @@ fn rule_of(config: &TopicConfig) -> Option<CompactionRule> {
 
 /// Returns the part of a log that can be compacted. Entries that a leader may still truncate and
 /// open transactions are excluded.
-fn cleanable(cleaner: &Cleaner, partition: &Partition, rule: &CompactionRule) -> Option<Cleanable> {
+fn cleanable(
+    cleaner: &Cleaner,
+    partition: &Partition,
+    rule: &CompactionRule,
+) -> Option<CleanableRange> {
     let mut driver = partition.driver_mut();
     let bound = driver.decided_offset();
     // An offline log has already been reported.
@@ -168,9 +176,9 @@ fn cleanable(cleaner: &Cleaner, partition: &Partition, rule: &CompactionRule) ->
 async fn clean(
     cleaner: &Rc<Cleaner>,
     partition: &Rc<Partition>,
-    cleanable: &Cleanable,
+    cleanable: &CleanableRange,
     rule: &CompactionRule,
-) -> Result<Ended, CleanError> {
+) -> Result<CompactionResult, CleanError> {
     let _work = partition.begin_work();
     let (mut compaction, mut throttle) = begin(cleaner, partition, cleanable, rule)?;
     loop {
@@ -183,24 +191,24 @@ async fn clean(
             tracing::info!(partition = %partition.id(),
                 "compaction stopped: the topic is no longer compacted");
             cleaner.threads.run(move || compaction.discard(group)).await;
-            return Ok(Ended::Abandoned);
+            return Ok(CompactionResult::Abandoned);
         }
         if !install(cleaner, partition, group).await? {
-            return Ok(Ended::Abandoned);
+            return Ok(CompactionResult::Abandoned);
         }
     }
     finish(cleaner, partition, &compaction);
-    Ok(Ended::Complete)
+    Ok(CompactionResult::Complete)
 }
 
-type Running = (Compaction, Throttle);
+type RunningCompaction = (Compaction, Throttle);
 
 fn begin(
     cleaner: &Cleaner,
     partition: &Partition,
-    cleanable: &Cleanable,
+    cleanable: &CleanableRange,
     rule: &CompactionRule,
-) -> Result<Running, AppendError> {
+) -> Result<RunningCompaction, AppendError> {
     let settings = cleaner.shard.config().cleaner.clone();
     let config = CleanerConfig {
         dedupe_buffer_bytes: settings.dedupe_buffer_bytes / settings.threads.max(1),
@@ -223,7 +231,10 @@ async fn next_group(
     cleaner: &Cleaner,
     mut compaction: Compaction,
     mut throttle: Throttle,
-) -> (Running, Result<Option<CleanedGroup>, CompactionError>) {
+) -> (
+    RunningCompaction,
+    Result<Option<CleanedGroup>, CompactionError>,
+) {
     let work = move || {
         let result = compaction.next_group(&mut throttle);
         ((compaction, throttle), result)
@@ -277,12 +288,14 @@ enum CleanError {
 }
 
 /// Logs a failure. Returns `true` if the next log can be compacted without a pause.
-fn report(partition: &Partition, ended: Result<Ended, CleanError>) -> bool {
+fn report(partition: &Partition, ended: Result<CompactionResult, CleanError>) -> bool {
     use CompactionError::{Damaged, Gone, Stopped, Unreadable, Unwritable};
     let id = partition.id();
     let error = match ended {
-        Ok(Ended::Complete) => return true,
-        Ok(Ended::Abandoned) | Err(CleanError::Compaction(Gone | Stopped)) => return false,
+        Ok(CompactionResult::Complete) => return true,
+        Ok(CompactionResult::Abandoned) | Err(CleanError::Compaction(Gone | Stopped)) => {
+            return false;
+        }
         Err(error) => error,
     };
     match &error {

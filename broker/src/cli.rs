@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use klamm_broker::server::{self, Outside, ServeError};
+use klamm_broker::server::{self, BinaryHooks, ServeError};
 use klamm_cli::EXIT_CODES;
 use klamm_settings::logging;
 use klamm_settings::{BrokerConfig, SettingsError, Sources, process_environment, settings_page};
@@ -107,7 +107,7 @@ impl Cli {
             Some(Command::Serve(arguments)) => serve(arguments),
             Some(Command::Settings) => print(&settings_page()),
             Some(Command::Client(command)) => {
-                return command.run(klamm_cli::Outside {
+                return command.run(klamm_cli::BinaryHooks {
                     command_line: Self::command(),
                     import_firehose,
                 });
@@ -127,7 +127,7 @@ impl Cli {
 }
 
 /// Functions that the binary provides to the library.
-const OUTSIDE: Outside = Outside {
+const OUTSIDE: BinaryHooks = BinaryHooks {
     open_bucket: bucket::open,
     get: https::get,
     replay: klamm_cli::replay_arguments,

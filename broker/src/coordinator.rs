@@ -24,7 +24,7 @@ use klamm_data_plane::shard::lost_cluster;
 use klamm_metadata::TopicImage;
 use klamm_model::{TopicId, TopicName, TopicPartition};
 
-use self::machine::Unavailable;
+use self::machine::Unavailability;
 use self::served_topic::ServedTopic;
 pub(crate) use self::served_topic::place_of;
 use self::transactions::Transactions;
@@ -138,7 +138,7 @@ impl Coordinators {
         for partition in self.groups.all() {
             match partition.read(&read) {
                 Ok(value) => found.push(value),
-                Err(Unavailable::Elsewhere) => {}
+                Err(Unavailability::Elsewhere) => {}
                 Err(reason) => return Err(reason.into()),
             }
         }

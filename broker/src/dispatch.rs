@@ -21,7 +21,7 @@ use klamm_model::Instant;
 use klamm_protocol::{DecodeError, Request, RequestHeader};
 
 pub(crate) use self::forwarded::ForwardedRequests;
-use self::forwarding::Forwarding;
+use self::forwarding::ControllerConnections;
 use self::login::{Gate, Logins};
 use self::order::order_of;
 use crate::access::Client;
@@ -32,7 +32,7 @@ use crate::handler::call::Call;
 /// Receives the frames of all client connections.
 pub(crate) struct Dispatcher {
     broker: Rc<Broker>,
-    forwarding: Rc<Forwarding>,
+    forwarding: Rc<ControllerConnections>,
     logins: Rc<Logins>,
 }
 

@@ -16,7 +16,7 @@ use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, Request, socke
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_gateway::{
-    ClusterState, DISCONNECTED, Host, Login, LoginError, Pending, RegisteredSchema, SchemaId,
+    ClusterState, DISCONNECTED, Host, HostFuture, Login, LoginError, RegisteredSchema, SchemaId,
     Schemas,
 };
 use klamm_identity::http::HttpLogin;
@@ -24,7 +24,7 @@ use klamm_model::{BrokerId, Principal};
 use klamm_settings::HTTP_LISTENER;
 
 use crate::broker::Broker;
-use crate::broker::questions::Questions;
+use crate::broker::data_plane_handle::DataPlaneHandle;
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::relay::Relay;
 
@@ -33,7 +33,7 @@ const STOPPING: &str = "the broker with this console is stopping";
 /// See the [module](self).
 pub(crate) struct BrokerHost {
     pub(crate) own: BrokerId,
-    pub(crate) questions: Questions,
+    pub(crate) data_plane: DataPlaneHandle,
     pub(crate) admin: Relay,
     pub(crate) counters: Arc<Counters>,
 }
@@ -43,36 +43,40 @@ impl BrokerHost {
     fn ask<T: Send + 'static, F: Future<Output = Result<T, String>> + 'static>(
         &self,
         work: impl FnOnce(Rc<Broker>) -> F + Send + 'static,
-    ) -> Pending<'_, Result<T, String>> {
+    ) -> HostFuture<'_, Result<T, String>> {
         Box::pin(async {
-            let result = self.questions.ask_while_connected(work).await;
+            let result = self.data_plane.ask_while_connected(work).await;
             result.unwrap_or_else(|| Err(STOPPING.to_owned()))
         })
     }
 }
 
 impl Host for BrokerHost {
-    fn cluster(&self) -> Pending<'_, Option<ClusterState>> {
-        Box::pin(self.questions.ask(async |broker| cluster(&broker.shard)))
+    fn cluster(&self) -> HostFuture<'_, Option<ClusterState>> {
+        Box::pin(self.data_plane.ask(async |broker| cluster(&broker.shard)))
     }
 
     fn appended_records(&self) -> u64 {
         self.counters.appended.records.get()
     }
 
-    fn log_in(&self, login: HttpLogin, address: IpAddr) -> Pending<'_, Result<Login, LoginError>> {
+    fn log_in(
+        &self,
+        login: HttpLogin,
+        address: IpAddr,
+    ) -> HostFuture<'_, Result<Login, LoginError>> {
         let check = move |broker: Rc<Broker>| async move {
             broker.log_in(HTTP_LISTENER, &login, address).await
         };
         Box::pin(async {
-            let login = self.questions.ask_while_connected(check).await;
+            let login = self.data_plane.ask_while_connected(check).await;
             login
                 .ok_or(LoginError::Unavailable)?
                 .ok_or(LoginError::Refused)
         })
     }
 
-    fn connect(&self, to: BrokerId) -> Pending<'_, Result<DetachedChannel, String>> {
+    fn connect(&self, to: BrokerId) -> HostFuture<'_, Result<DetachedChannel, String>> {
         self.ask(move |broker| async move {
             match to == broker.shard.node_id {
                 true => connect_here(broker).map_err(|error| error.to_string()),
@@ -85,7 +89,7 @@ impl Host for BrokerHost {
         &self,
         of: BrokerId,
         request: AdminRequest,
-    ) -> Pending<'_, Result<AdminResponse, String>> {
+    ) -> HostFuture<'_, Result<AdminResponse, String>> {
         if of == self.own {
             let given_up = || "it has given up the request".to_owned();
             return Box::pin(async move { self.admin.ask(request).await.ok_or_else(given_up) });

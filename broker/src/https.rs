@@ -13,7 +13,7 @@ use hyper::{Request, Response, Uri};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use klamm_broker::server::{Asked, WebAnswer, WebRequest};
+use klamm_broker::server::{ResponseFuture, WebAnswer, WebRequest};
 use klamm_settings::{ClientTls, read_store};
 use rustls::time_provider::DefaultTimeProvider;
 
@@ -27,7 +27,7 @@ const BODY_BYTES_MAX: usize = 16 << 20;
 const REDIRECTS_MAX: usize = 5;
 
 /// See [`WebClient`](klamm_broker::server::WebClient).
-pub(crate) fn get(request: WebRequest) -> Asked {
+pub(crate) fn get(request: WebRequest) -> ResponseFuture {
     Box::pin(async move {
         match tokio::time::timeout(LIMIT, follow(request)).await {
             Ok(answer) => answer,

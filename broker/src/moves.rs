@@ -19,7 +19,7 @@ use klamm_data_plane::tasks;
 use klamm_model::{BrokerId, TopicId, TopicPartition};
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_dir::moving::{LeftLog, LogMove, MoveError, TakeOverError};
-use klamm_storage::{LogDir, LogFiles, Offline, Pace};
+use klamm_storage::{LogDir, LogFiles, OfflineError, Pace};
 use tokio::sync::oneshot;
 
 use crate::cleaner::Cleaner;
@@ -449,7 +449,7 @@ async fn stop_and_sync(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Result<L
     Ok(left?)
 }
 
-async fn sync(shard: &Rc<Shard>, partition: &Partition) -> Result<(), Offline> {
+async fn sync(shard: &Rc<Shard>, partition: &Partition) -> Result<(), OfflineError> {
     let ticket = partition.driver_mut().log_mut().begin_sync()?;
     if let Some(ticket) = ticket {
         let done = shard.background.run(move || ticket.run()).await;

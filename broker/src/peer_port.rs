@@ -15,10 +15,10 @@ use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::net::connection::{Connection, FrameHandler, Origin, Sender};
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::peer::Request;
-use klamm_data_plane::peer::incoming::Incoming;
+use klamm_data_plane::peer::incoming::IncomingConnection;
 use klamm_data_plane::peer::socket::{self, Frames, LinkError};
 use klamm_data_plane::peer::wire::{
-    self, FRAME_BYTES_MAX, Frame, Greeting, Levels, Purpose, Refused,
+    self, FRAME_BYTES_MAX, Frame, Greeting, GreetingRefusal, Levels, Purpose,
 };
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
@@ -100,7 +100,7 @@ async fn serve(
         Err(error @ LinkError::Wire(_)) => {
             tracing::warn!(%peer, %error, "connection to the peer listener refused");
             writer
-                .write_all(&wire::refusal(&Refused::because(error.to_string())))
+                .write_all(&wire::refusal(&GreetingRefusal::because(error.to_string())))
                 .await
                 .ok();
             return error;
@@ -174,7 +174,7 @@ async fn read_link(
 ) -> LinkError {
     let shard = &broker.shard;
     let Channel { reader, writer } = channel;
-    let incoming = Rc::new(Incoming::new(greeting.incarnation));
+    let incoming = Rc::new(IncomingConnection::new(greeting.incarnation));
     shard.incoming_link(from, &incoming, greeting.address);
     let replies = Replies::new(broker, writer);
     let mut frames = Frames::new(reader, FRAME_BYTES_MAX);

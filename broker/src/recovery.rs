@@ -43,12 +43,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_archive::job::Job;
-use klamm_archive::job::{self, NotBegun};
+use klamm_archive::job::{self, JobStartError};
 use klamm_archive::opening::{OpenError, described, open_store};
-use klamm_archive::{Archiver, Opened};
+use klamm_archive::{Archiver, OpenArchive};
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::shard::lost_cluster::{Recovering, has_begun};
-use klamm_data_plane::tasks::Running;
+use klamm_data_plane::shard::lost_cluster::{RecoveryGuard, has_begun};
+use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_metadata::Refusal;
 use klamm_model::{ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
@@ -60,7 +60,7 @@ use klamm_tiering::{
 use serde_json::{Value, json};
 
 use self::report::report;
-use self::rows::Unfinished;
+use self::rows::UnfinishedFiles;
 use self::snapshot::Snapshots;
 use self::survey::{deleted_topics, listed_topics, survey, survey_deleted};
 use crate::controller::requests::skip_used_producer_ids;
@@ -180,7 +180,7 @@ impl From<StoreError> for RecoveryError {
 #[derive(Clone, Debug)]
 pub(crate) enum Order {
     /// Restore everything that the archive contains, or only report it.
-    Cluster { is_trial: bool },
+    Cluster { dry_run: bool },
     /// Start an empty cluster and ignore the archive's content.
     StartFresh,
     /// Let the archive follow the disks wherever they differ.
@@ -188,12 +188,12 @@ pub(crate) enum Order {
     /// List the deleted topics that can be restored, optionally only those with a given name.
     ListDeleted { topic: Option<String> },
     /// Restore a deleted topic.
-    Undelete(Deleted),
+    Undelete(DeletedTopicSelector),
 }
 
 /// Selects one of the deleted topics with the same name.
 #[derive(Clone, Debug)]
-pub(crate) struct Deleted {
+pub(crate) struct DeletedTopicSelector {
     pub(crate) topic: String,
     pub(crate) id: Option<TopicId>,
     /// Selects the topic that existed at this time.
@@ -202,9 +202,9 @@ pub(crate) struct Deleted {
 
 /// Starts to carry out an order, and returns its status. Only the controller does this. Several
 /// topics can be restored at the same time, but only one cluster recovery can run.
-pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, NotBegun> {
+pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, JobStartError> {
     if !recovery.shard.is_controller() {
-        return Err(NotBegun::NotController);
+        return Err(JobStartError::NotController);
     }
     let is_alone = matches!(
         order,
@@ -213,11 +213,11 @@ pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, NotB
     let ordered = recovery.clone();
     let work = async move {
         let done = match order {
-            Order::Cluster { is_trial } if old_disks::are_awaited(&ordered) => {
-                old_disks::continue_from_archive(&ordered, is_trial).await
+            Order::Cluster { dry_run } if old_disks::are_awaited(&ordered) => {
+                old_disks::continue_from_archive(&ordered, dry_run).await
             }
             Order::KeepDisks { accepts_loss } => claim::keep_disks(&ordered, accepts_loss).await,
-            Order::Cluster { is_trial } => recover(&ordered, is_trial).await,
+            Order::Cluster { dry_run } => recover(&ordered, dry_run).await,
             Order::StartFresh => start_fresh(&ordered).await,
             Order::ListDeleted { topic } => list_deleted(&ordered, topic).await,
             Order::Undelete(deleted) => undelete(&ordered, deleted).await,
@@ -240,10 +240,10 @@ pub(crate) fn state(recovery: &Recovery, number: Option<u64>) -> Value {
     state
 }
 
-async fn recover(recovery: &Rc<Recovery>, is_trial: bool) -> Result<Value, RecoveryError> {
+async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<Value, RecoveryError> {
     if has_topics(recovery) {
         return match recovery.archiver.opened() {
-            Some(_) => old_replicas::recover_withheld(recovery, is_trial).await,
+            Some(_) => old_replicas::recover_withheld(recovery, dry_run).await,
             None => Err(RecoveryError::NotEmpty),
         };
     }
@@ -251,23 +251,23 @@ async fn recover(recovery: &Rc<Recovery>, is_trial: bool) -> Result<Value, Recov
     let store = store(recovery).await?;
     let defaults = recovery.shard.config().topic_defaults.clone();
     let looking = archive.runtime.spawn(survey(store.clone(), defaults));
-    let found = Running(looking).ended().await?;
+    let found = AbortOnDrop(looking).ended().await?;
     let with_users = |mut report: Value| {
         report["users"] = users::state(&recovery.shard, &found.settings).into();
         report
     };
-    if is_trial {
+    if dry_run {
         return Ok(with_users(report(&found, &[], &[])));
     }
-    let recovering = Recovering::begin(&recovery.shard);
+    let recovering = RecoveryGuard::begin(&recovery.shard);
     let cluster_id = recovery.shard.cluster_id();
-    let unfinished = Unfinished::of(&found.topics);
+    let unfinished = UnfinishedFiles::of(&found.topics);
     let taken = store.clone();
     let taking = archive.runtime.spawn(async move {
         take_over_archive(&*taken, &cluster_id).await?;
         unfinished.settle(&*taken).await
     });
-    Running(taking).ended().await?;
+    AbortOnDrop(taking).ended().await?;
     let restored = settings::restore(recovery, &found.settings).await;
     restored.map_err(RecoveryError::Metadata)?;
     restore::await_brokers(recovery, &found.topics).await;
@@ -328,7 +328,7 @@ async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> 
         give_back_archive(&*store, &cluster_id).await?;
         Ok::<_, RecoveryError>(topics)
     });
-    let topics = Running(undoing).ended().await?;
+    let topics = AbortOnDrop(undoing).ended().await?;
     restore::remove_logs(recovery, &topics).await
 }
 
@@ -343,7 +343,7 @@ async fn store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryErro
 
 /// Returns this cluster's archive, after writing a marker for each deleted topic. The caller holds
 /// the lock for deleted topics.
-async fn archive_with_markers(recovery: &Rc<Recovery>) -> Result<Rc<Opened>, RecoveryError> {
+async fn archive_with_markers(recovery: &Rc<Recovery>) -> Result<Rc<OpenArchive>, RecoveryError> {
     if recovery.archiver.place.is_none() {
         return Err(RecoveryError::NoArchive);
     }
@@ -383,7 +383,10 @@ async fn list_deleted(
     Ok(json!({ "deleted": deleted.collect::<Vec<_>>() }))
 }
 
-async fn undelete(recovery: &Rc<Recovery>, deleted: Deleted) -> Result<Value, RecoveryError> {
+async fn undelete(
+    recovery: &Rc<Recovery>,
+    deleted: DeletedTopicSelector,
+) -> Result<Value, RecoveryError> {
     // Hold the lock so that nobody removes the topic's archive meanwhile.
     let _turn = recovery.snapshots.deleted_turn.lock().await;
     if recovery.shard.image().topic(&deleted.topic).is_some() {
@@ -394,7 +397,7 @@ async fn undelete(recovery: &Rc<Recovery>, deleted: Deleted) -> Result<Value, Re
     let defaults = recovery.shard.config().topic_defaults.clone();
     let looking = archive.run(async move {
         let found = survey_deleted(&store, &founder, &deleted, &defaults).await?;
-        Unfinished::of(&found.topics).settle(&*store).await?;
+        UnfinishedFiles::of(&found.topics).settle(&*store).await?;
         Ok::<_, RecoveryError>(found)
     });
     let mut found = looking.await?;

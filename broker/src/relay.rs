@@ -8,15 +8,15 @@ use tokio::sync::{mpsc, oneshot};
 const QUEUED_MAX: usize = 16;
 
 /// A request, and the place for its response.
-pub(crate) type Relayed = (AdminRequest, oneshot::Sender<AdminResponse>);
+pub(crate) type RelayedRequest = (AdminRequest, oneshot::Sender<AdminResponse>);
 
 /// See the [module](self).
 #[derive(Clone, Debug)]
-pub(crate) struct Relay(mpsc::Sender<Relayed>);
+pub(crate) struct Relay(mpsc::Sender<RelayedRequest>);
 
 impl Relay {
     /// Creates the sender, and the receiver for the admin port.
-    pub(crate) fn new() -> (Self, mpsc::Receiver<Relayed>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<RelayedRequest>) {
         let (sender, receiver) = mpsc::channel(QUEUED_MAX);
         (Self(sender), receiver)
     }

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use klamm_data_plane::peer::Address;
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::tasks::{self, Running};
+use klamm_data_plane::tasks::{self, AbortOnDrop};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Controller as Decider, Refusal, ReplayImage, ReplayState};
 use klamm_model::{Instant, Principal};
@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use self::process::{Ended, Launch, Process};
+use self::process::{Launch, Process, ProcessResult};
 pub(crate) use self::topics::ReplayTopics;
 use crate::controller::{self, Controller};
 
@@ -71,7 +71,7 @@ struct Run {
     request: String,
     heartbeats: watch::Sender<()>,
     progress: watch::Receiver<Value>,
-    task: Running<()>,
+    task: AbortOnDrop<()>,
 }
 
 /// Why a request about a replay was refused.
@@ -153,7 +153,7 @@ fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> Run {
         request: replay.request.clone(),
         heartbeats,
         progress,
-        task: Running(tasks::spawn(running)),
+        task: AbortOnDrop(tasks::spawn(running)),
     }
 }
 
@@ -194,23 +194,25 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
     let (state, reason) = loop {
         let launch = launch(&replays, &replay);
         let copying = replays.runtime.spawn(process.run(launch));
-        let ended = Running(copying).ended().await;
+        let ended = AbortOnDrop(copying).ended().await;
         if process.position() > furthest {
             (refusals, furthest) = (0, process.position());
         }
         match ended {
-            Ended::Done => break (ReplayState::Done, result::write(&process.reported.borrow())),
-            Ended::Refused(reason) if refusals == REFUSALS_MAX => {
+            ProcessResult::Done => {
+                break (ReplayState::Done, result::write(&process.reported.borrow()));
+            }
+            ProcessResult::Refused(reason) if refusals == REFUSALS_MAX => {
                 break (ReplayState::Failed, reason);
             }
-            Ended::Refused(reason) => {
+            ProcessResult::Refused(reason) => {
                 refusals += 1;
                 tracing::warn!(
                     replay = name,
                     "a replay was refused, and will be tried again: {reason}"
                 );
             }
-            Ended::Interrupted(reason) => {
+            ProcessResult::Interrupted(reason) => {
                 tracing::warn!(
                     replay = name,
                     "a replay was interrupted, and will continue soon: {reason}"

@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use klamm_archive::http_client::{Asked, WebAnswer, WebClient, WebRequest};
+pub use klamm_archive::http_client::{ResponseFuture, WebAnswer, WebClient, WebRequest};
 pub use klamm_archive::{BucketOpener, OpeningBucket};
 use klamm_data_plane::background::{self, Background};
 use klamm_data_plane::clock::Clock;
@@ -29,7 +29,7 @@ use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::{self, Health, Phase};
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::net::handshakes::{Handshakes, TlsListener};
-use klamm_data_plane::net::listener::{Acceptor, Entrance};
+use klamm_data_plane::net::listener::{Acceptor, ListenerSecurity};
 use klamm_data_plane::peer::FIRST_SUCCESSION_TIME;
 use klamm_data_plane::shard::lost_cluster::Obstacle;
 use klamm_data_plane::shard::{Shard, in_sync};
@@ -46,10 +46,10 @@ use self::certificates::{Certificates, TlsListeners};
 pub use self::joining::NotAdmitted;
 pub use self::lost_metadata::LostMetadata;
 pub use self::simulated::SimulatedBroker;
-use self::start::{SharedWithAdmin, Started};
+use self::start::{AdminShare, StartedBroker};
 use self::systemd::Systemd;
 use crate::admin;
-use crate::broker::questions::{self, Question, Questions};
+use crate::broker::data_plane_handle::{self, DataPlaneHandle, Question};
 use crate::broker::{Broker, follow};
 use crate::closer::Closer;
 use crate::controller;
@@ -182,7 +182,7 @@ impl ServeError {
 /// Functions that the binary provides, because this library does not link the crates that they
 /// need.
 #[derive(Clone, Copy, Debug)]
-pub struct Outside {
+pub struct BinaryHooks {
     /// Opens an archive that is in a bucket.
     pub open_bucket: BucketOpener,
     /// Sends HTTP requests to schema registries and identity providers.
@@ -195,15 +195,15 @@ pub struct Outside {
 ///
 /// # Errors
 /// If the broker cannot start, or was not stopped cleanly.
-pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<(), ServeError> {
+pub fn run(config: BrokerConfig, log: LogControl, outside: BinaryHooks) -> Result<(), ServeError> {
     let clock = Clock::start();
-    let (questions, asked) = Questions::new();
+    let (data_plane, asked) = DataPlaneHandle::new();
     let (relay, relayed) = Relay::new();
     let mut admin_state = AdminState {
         url: None,
         health: Arc::new(Health::new(clock.now())),
         counters: Arc::default(),
-        questions: (questions.clone(), asked),
+        data_plane: (data_plane.clone(), asked),
         relay,
         log: log.clone(),
     };
@@ -214,7 +214,7 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: Outside) -> Result<()
         settled_after: (config.cluster.as_ref())
             .map_or(Duration::ZERO, |cluster| cluster.settled_after),
         counters: admin_state.counters.clone(),
-        questions,
+        data_plane,
         log,
     };
     let (certificates, tls_listeners) = Certificates::load(&config)?;
@@ -238,7 +238,7 @@ struct AdminState {
     url: Option<String>,
     health: Arc<Health>,
     counters: Arc<Counters>,
-    questions: (Questions, mpsc::Receiver<Question>),
+    data_plane: (DataPlaneHandle, mpsc::Receiver<Question>),
     relay: Relay,
     log: LogControl,
 }
@@ -253,7 +253,7 @@ struct Threads {
     /// The disk, whose files are closed on a thread of their own.
     disk: Arc<dyn Disk>,
     /// The archive's threads, and the functions that the binary provides.
-    archive: (Handle, Outside),
+    archive: (Handle, BinaryHooks),
     /// The thread for TLS handshakes with clients.
     handshakes: Handle,
     /// The thread for those with other brokers.
@@ -268,7 +268,7 @@ const BACKGROUND_THREADS_MAX: usize = 8;
 const CLEANER_THREADS_MAX: usize = 64;
 
 impl Threads {
-    fn start(config: &BrokerConfig, outside: Outside) -> io::Result<(Vec<Runtime>, Self)> {
+    fn start(config: &BrokerConfig, outside: BinaryHooks) -> io::Result<(Vec<Runtime>, Self)> {
         let (runtime, background) = Background::start("klamm-background", BACKGROUND_THREADS_MAX)?;
         let mut runtimes = vec![runtime];
         let mut writers = Vec::new();
@@ -374,7 +374,7 @@ async fn await_current_disks(broker: &Broker, health: &Health) {
 /// Starts to accept clients, and the periodic tasks. `tls` has an entry for each listener. Returns the
 /// tasks that accept.
 fn begin_serving(
-    started: Started,
+    started: StartedBroker,
     tls: impl Iterator<Item = Option<(Arc<TlsListener>, Rc<Handshakes>)>>,
 ) -> Vec<JoinHandle<()>> {
     let (broker, shard) = (&started.broker, &started.broker.shard);
@@ -391,7 +391,7 @@ fn begin_serving(
             listener,
             index,
             name: configured.name.as_str().into(),
-            entrance: Entrance {
+            security: ListenerSecurity {
                 tls,
                 needs_login: configured.security.sasl.is_some(),
             },
@@ -420,7 +420,7 @@ async fn serve(
         url,
         health,
         counters,
-        questions: (questions, asked),
+        data_plane: (data_plane, asked),
         relay,
         log,
     } = admin_state;
@@ -433,7 +433,7 @@ async fn serve(
     let bound = listeners::bind_all(&config)?;
     let peers = listeners::bind_peer_port(&config, &bound)?;
     let http_ports = http_ports::bind(&config.http)?;
-    let shared = SharedWithAdmin {
+    let shared = AdminShare {
         counters,
         health: health.clone(),
         log,
@@ -461,7 +461,7 @@ async fn serve(
     tasks::spawn(reset_users::watch(broker.clone()));
     let tls = tls_listeners.of_clients.into_iter();
     let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
-    tasks::spawn(questions::answer(broker.clone(), asked));
+    tasks::spawn(data_plane_handle::answer(broker.clone(), asked));
     let mut accepting = Vec::new();
     let serving = async {
         await_current_disks(&broker, &health).await;
@@ -471,7 +471,7 @@ async fn serve(
         broker.web_ports.borrow_mut().extend(admin_port);
         let host = BrokerHost {
             own: shard.node_id,
-            questions,
+            data_plane,
             admin: broker.admin.get_or_init(|| relay).clone(),
             counters: shard.counters().clone(),
         };

@@ -18,8 +18,8 @@ use serde_json::Value;
 use ureq::http::StatusCode;
 
 pub(crate) use self::client::{Answer, Client, HttpOptions, encoded, with_query};
-pub(crate) use self::ports::Typed;
-use self::ports::{Kind, Wanted};
+pub(crate) use self::ports::TypedAddresses;
+use self::ports::{BrokerSelection, Kind};
 use crate::clock;
 use crate::connection::Connection;
 use crate::error::{CliError, PARTLY};
@@ -38,7 +38,7 @@ const ALL_PORTS: &str = "use --bootstrap, or name the admin ports of all brokers
 #[command(next_help_heading = "The brokers")]
 pub(crate) struct Admin {
     #[command(flatten)]
-    typed: Typed,
+    typed: TypedAddresses,
     /// The admin port (klamm.admin.listener) of a broker as HOST:PORT, or https://HOST:PORT if it has
     /// TLS; or several separated by commas [default: those that --bootstrap tells, or 127.0.0.1:9644]
     #[arg(
@@ -53,15 +53,15 @@ pub(crate) struct Admin {
     #[command(flatten)]
     pub(crate) options: HttpOptions,
     #[arg(skip)]
-    wanted: Cell<Wanted>,
+    wanted: Cell<BrokerSelection>,
     /// Created for the first request.
     #[arg(skip)]
-    found: OnceCell<Found>,
+    found: OnceCell<ResolvedPorts>,
 }
 
 /// The ports that a command uses, and the client for them.
 #[derive(Clone, Debug)]
-struct Found {
+struct ResolvedPorts {
     client: Client,
     /// In the order in which to try them.
     ports: RefCell<Vec<String>>,
@@ -69,12 +69,12 @@ struct Found {
     silent: Vec<String>,
 }
 
-impl Found {
+impl ResolvedPorts {
     fn find(
         kind: Kind,
-        (named, typed): (&[String], Typed),
+        (named, typed): (&[String], TypedAddresses),
         options: &HttpOptions,
-        wanted: Wanted,
+        wanted: BrokerSelection,
     ) -> Result<Self, CliError> {
         let mut ports = kind.ports((named, typed), options, wanted)?;
         let client = Client::new(options, &ports, Some(options.timeout))?;
@@ -95,11 +95,11 @@ impl Found {
 /// The HTTP port for a request. `named` is the one in `--http` or its variable.
 pub(crate) fn http_port(
     named: Option<&String>,
-    typed: Typed,
+    typed: TypedAddresses,
     options: &HttpOptions,
 ) -> Result<String, CliError> {
     let named = Vec::from_iter(named.cloned());
-    let found = Found::find(Kind::Http, (&named, typed), options, Wanted::Any)?;
+    let found = ResolvedPorts::find(Kind::Http, (&named, typed), options, BrokerSelection::Any)?;
     Ok(found.ports.into_inner().swap_remove(0))
 }
 
@@ -107,7 +107,7 @@ impl Admin {
     /// A client for these ports, with the properties, timeout and output format of `connection`.
     pub(crate) fn at(ports: Vec<String>, connection: &Connection) -> Result<Self, CliError> {
         Ok(Self {
-            typed: Typed::default(),
+            typed: TypedAddresses::default(),
             admin: ports,
             options: HttpOptions {
                 bootstrap: None,
@@ -123,12 +123,12 @@ impl Admin {
 
     /// Makes the command go to the broker that the user calls `self`.
     pub(crate) fn address_self(&self) {
-        self.wanted.set(Wanted::Own);
+        self.wanted.set(BrokerSelection::Own);
     }
 
     /// The ports of all brokers, as far as they are named or can be found.
     pub(crate) fn ports(&self) -> Result<Vec<String>, CliError> {
-        self.wanted.set(Wanted::All);
+        self.wanted.set(BrokerSelection::All);
         self.in_order()
     }
 
@@ -269,7 +269,7 @@ impl Admin {
     /// Keeps a command for all brokers from waiting for one that hangs.
     fn check_answers(&self, port: &str) -> Result<(), CliError> {
         let is_silent = self.found()?.silent.iter().any(|silent| silent == port);
-        match is_silent && self.wanted.get() == Wanted::All {
+        match is_silent && self.wanted.get() == BrokerSelection::All {
             true => Err(unreachable(
                 port,
                 "it stays silent, while other brokers answer",
@@ -285,7 +285,7 @@ impl Admin {
             match ask(port) {
                 Err(error @ CliError::Unreachable { .. }) => unreachable = Some(error),
                 answer => {
-                    if self.wanted.get() == Wanted::Any {
+                    if self.wanted.get() == BrokerSelection::Any {
                         self.found()?.ports.borrow_mut().rotate_left(at);
                     }
                     return answer;
@@ -295,12 +295,12 @@ impl Admin {
         Err(unreachable.expect("there is a port"))
     }
 
-    fn found(&self) -> Result<&Found, CliError> {
+    fn found(&self) -> Result<&ResolvedPorts, CliError> {
         if let Some(found) = self.found.get() {
             return Ok(found);
         }
         let named = (&self.admin[..], self.typed);
-        let found = Found::find(Kind::Admin, named, &self.options, self.wanted.get())?;
+        let found = ResolvedPorts::find(Kind::Admin, named, &self.options, self.wanted.get())?;
         Ok(self.found.get_or_init(|| found))
     }
 

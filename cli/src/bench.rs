@@ -45,7 +45,7 @@ use crate::files;
 use crate::interrupt::Interrupt;
 use crate::output::{Output, Printer, note};
 
-pub(crate) use self::observer::{Acknowledged, Observer, run as run_observed};
+pub(crate) use self::observer::{AcknowledgedMessage, Observer, run as run_observed};
 pub(crate) use self::totals::Totals;
 
 /// `klamm bench`.

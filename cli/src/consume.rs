@@ -100,7 +100,7 @@ impl Consume {
             Some(group) => self.member(&cluster, group)?,
             None => self.reader(&cluster, &existing)?,
         };
-        let mut reading = Reading {
+        let mut reading = ReadProgress {
             consumer: &consumer,
             cluster: &cluster,
             group: self.group.is_some(),
@@ -119,7 +119,7 @@ impl Consume {
     }
 
     /// Says so if the end that was reached is only an open transaction.
-    fn note_held(&self, reading: &Reading<'_>) {
+    fn note_held(&self, reading: &ReadProgress<'_>) {
         let config = reading.cluster.config();
         if config.get(isolation::PROPERTY) != Some("read_uncommitted") {
             let partitions = reading.at_end.iter().map(|id| (self.topic.clone(), *id));
@@ -201,7 +201,7 @@ impl Consume {
         config
     }
 
-    fn read(&self, reading: &mut Reading<'_>, interrupt: &Interrupt) -> Result<(), CliError> {
+    fn read(&self, reading: &mut ReadProgress<'_>, interrupt: &Interrupt) -> Result<(), CliError> {
         let mut printer = Printer::new(self.connection.output);
         let from = match self.from {
             Position::Time(millis) => Some(millis),
@@ -230,7 +230,7 @@ impl Consume {
     fn print(
         &self,
         printer: &mut Printer,
-        reading: &mut Reading<'_>,
+        reading: &mut ReadProgress<'_>,
         message: &BorrowedMessage<'_>,
     ) -> Result<(), CliError> {
         if printer.is_json() {
@@ -249,7 +249,7 @@ impl Consume {
 }
 
 /// Progress of reading.
-struct Reading<'a> {
+struct ReadProgress<'a> {
     consumer: &'a BaseConsumer<Watch>,
     cluster: &'a Cluster,
     group: bool,
@@ -258,7 +258,7 @@ struct Reading<'a> {
     printed: u64,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> ReadProgress<'a> {
     /// The next record or error from the client. Flushes the output before waiting for one.
     fn next(
         &self,

@@ -5,7 +5,7 @@
 //! It is an ordinary client built on librdkafka and knows nothing of Klamm's internals: everything
 //! it shows comes over the wire protocol, or over HTTP from Klamm's brokers (`admin`, `search`).
 //! Only `demo` knows how to start brokers, and only `dump` and `secure` know their files. The `klamm` binary offers these [`Command`]s beside its
-//! own, and passes in the functions of other crates that they need ([`Outside`]).
+//! own, and passes in the functions of other crates that they need ([`BinaryHooks`]).
 //!
 //! Start with [`Command::run`]. Each command has a module. `cluster` is a cluster that has
 //! answered, `output` prints, `error` maps failures to exit codes. `bench` is a small program of
@@ -131,7 +131,7 @@ const COMPLETIONS: &str = "Examples:\n  \
 
 /// Functions that the binary passes in, so that this crate does not depend on Klamm's other crates.
 #[derive(Debug)]
-pub struct Outside {
+pub struct BinaryHooks {
     /// The complete command line that these commands are part of, needed to generate completions.
     pub command_line: clap::Command,
     /// Converts the description of a Firehose stream, and optionally of its Glue table, into topic
@@ -141,7 +141,7 @@ pub struct Outside {
 
 impl Command {
     /// Runs the command, and prints its error, if any, to standard error.
-    pub fn run(self, outside: Outside) -> ExitCode {
+    pub fn run(self, outside: BinaryHooks) -> ExitCode {
         let done = match self {
             Self::Topic(topic) => topic.run(),
             Self::Produce(produce) => produce.run(),

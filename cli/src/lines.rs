@@ -18,7 +18,7 @@ const WAITING_MAX: usize = 1024;
 
 /// The result of waiting for a line.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum LineEvent {
     /// A line without its line ending.
     Line(Vec<u8>),
     /// No line within the time limit.
@@ -43,11 +43,11 @@ impl Lines {
     }
 
     /// Waits up to `patience` for the next line.
-    pub(crate) fn next(&self, patience: Duration) -> Result<Next, CliError> {
+    pub(crate) fn next(&self, patience: Duration) -> Result<LineEvent, CliError> {
         match self.0.recv_timeout(patience) {
-            Ok(line) => Ok(Next::Line(line?)),
-            Err(RecvTimeoutError::Timeout) => Ok(Next::Nothing),
-            Err(RecvTimeoutError::Disconnected) => Ok(Next::End),
+            Ok(line) => Ok(LineEvent::Line(line?)),
+            Err(RecvTimeoutError::Timeout) => Ok(LineEvent::Nothing),
+            Err(RecvTimeoutError::Disconnected) => Ok(LineEvent::End),
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::cluster::{self, Cluster};
 use crate::connection::{Connection, pair};
 use crate::error::{CliError, reason, words};
 use crate::interrupt::Interrupt;
-use crate::lines::{Lines, Next};
+use crate::lines::{LineEvent, Lines};
 use crate::output::{Printer, note};
 use crate::record::{self, sent_timestamp};
 
@@ -291,9 +291,9 @@ impl Produce {
         while !interrupt.asked() && producer.client().fatal_error().is_none() {
             producer.poll(Duration::ZERO);
             let line = match lines.next(TURN)? {
-                Next::Line(line) => line,
-                Next::Nothing => continue,
-                Next::End => break,
+                LineEvent::Line(line) => line,
+                LineEvent::Nothing => continue,
+                LineEvent::End => break,
             };
             number += 1;
             let record = self.record(&line).map_err(|problem| CliError::Refused {

@@ -10,7 +10,7 @@ use clap::Args;
 
 use self::session::Session;
 use self::stream::Stream;
-use crate::admin::{Client, HttpOptions, Typed, encoded, http_port, with_query};
+use crate::admin::{Client, HttpOptions, TypedAddresses, encoded, http_port, with_query};
 use crate::consume::Template;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -23,7 +23,7 @@ use crate::position::Position;
 #[command(after_help = EXAMPLES)]
 pub struct Search {
     #[command(flatten)]
-    typed: Typed,
+    typed: TypedAddresses,
     /// The topic to search
     topic: String,
     /// Only records with exactly this key

@@ -10,7 +10,7 @@ use crate::error::CliError;
 use crate::files;
 use crate::output::{Column, Printer, note};
 
-/// See [`Outside`](crate::Outside).
+/// See [`BinaryHooks`](crate::BinaryHooks).
 type Import = fn(&str, Option<&str>) -> Result<String, String>;
 
 /// `klamm table`.

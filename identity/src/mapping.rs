@@ -91,7 +91,7 @@ impl MappingRules {
             match pattern.apply(&subject) {
                 Ok(None) => {}
                 Ok(Some(name)) => return Ok(name),
-                Err(TooSlow) => return Err(NoPrincipal::TooSlow { subject }),
+                Err(PatternLimitError) => return Err(NoPrincipal::TooSlow { subject }),
             }
         }
         Err(NoPrincipal::NoRule { subject })
@@ -166,7 +166,7 @@ enum Case {
 }
 
 /// A pattern exceeded a limit.
-struct TooSlow;
+struct PatternLimitError;
 
 /// Patterns such as `.*?` match a long name thousands of times.
 const REPLACEMENTS_MAX: usize = 1_000;
@@ -187,16 +187,16 @@ impl Pattern {
     }
 
     /// Returns `None` if the pattern does not match the whole name.
-    fn apply(&self, name: &str) -> Result<Option<String>, TooSlow> {
-        if !self.whole.is_match(name).map_err(|_| TooSlow)? {
+    fn apply(&self, name: &str) -> Result<Option<String>, PatternLimitError> {
+        if !self.whole.is_match(name).map_err(|_| PatternLimitError)? {
             return Ok(None);
         }
         let mut result = String::new();
         let mut copied = 0;
         for (count, found) in java_regex::matches(&self.part, name).enumerate() {
-            let found = found.map_err(|_| TooSlow)?;
+            let found = found.map_err(|_| PatternLimitError)?;
             if count == REPLACEMENTS_MAX {
-                return Err(TooSlow);
+                return Err(PatternLimitError);
             }
             let range = found.get(0).map_or(0..0, |whole| whole.range());
             result.push_str(&name[copied..range.start]);

@@ -18,7 +18,7 @@ use serde_json::{Map, Value};
 
 use crate::refusal::ClaimedName;
 use crate::sasl::UnsupportedMechanism;
-pub use claims::{Expected, TokenRules};
+pub use claims::{ExpectedClaim, TokenRules};
 pub use jwks::{Jwks, JwksError};
 pub(crate) use message::Message;
 pub use refresh::{JwksRefresh, UnknownKeyFetch};

@@ -94,9 +94,9 @@ pub struct Exchange {
 
 enum State {
     Start,
-    CheckingPassword(plain::Checking),
-    DerivingCredential(scram::Deriving),
-    Challenged(scram::Challenged),
+    CheckingPassword(plain::PasswordCheck),
+    DerivingCredential(scram::DerivationPhase),
+    Challenged(scram::ProofPhase),
     AwaitingKeys(crate::oauth::Message),
     /// The client knows that its token is not valid, and has to confirm this.
     TokenRefused(Refusal),

@@ -31,6 +31,6 @@ mod write_txn_markers_request;
 pub use api::{APIS, Api, ApiKey};
 pub use error_code::ErrorCode;
 pub use frame::{FrameDecoder, FrameError};
-pub use refusable::Refusable;
+pub use refusable::RefusableRequest;
 pub use request::{DecodeError, Request, RequestHeader};
 pub use response::{EncodeError, EncodedResponse, Response};

@@ -13,13 +13,13 @@ use crate::messages::WriteTxnMarkersRequest;
 use crate::response::Response;
 
 /// A request that can fail as a whole.
-pub trait Refusable {
+pub trait RefusableRequest {
     /// The response with this error code, and a text for people. Everything that the request names
     /// has the same error.
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response;
 }
 
-impl Refusable for kafka::DescribeAclsRequest {
+impl RefusableRequest for kafka::DescribeAclsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         let response = kafka::DescribeAclsResponse::default();
         response
@@ -29,7 +29,7 @@ impl Refusable for kafka::DescribeAclsRequest {
     }
 }
 
-impl Refusable for kafka::CreateAclsRequest {
+impl RefusableRequest for kafka::CreateAclsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         let result = kafka::create_acls_response::AclCreationResult::default()
             .with_error_code(code)
@@ -41,7 +41,7 @@ impl Refusable for kafka::CreateAclsRequest {
     }
 }
 
-impl Refusable for kafka::DeleteAclsRequest {
+impl RefusableRequest for kafka::DeleteAclsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         let result = kafka::delete_acls_response::DeleteAclsFilterResult::default()
             .with_error_code(code)
@@ -53,7 +53,7 @@ impl Refusable for kafka::DeleteAclsRequest {
     }
 }
 
-impl Refusable for kafka::AlterReplicaLogDirsRequest {
+impl RefusableRequest for kafka::AlterReplicaLogDirsRequest {
     fn refuse(&self, code: i16, _text: Option<StrBytes>) -> Response {
         use kafka::alter_replica_log_dirs_response::{
             AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
@@ -75,7 +75,7 @@ impl Refusable for kafka::AlterReplicaLogDirsRequest {
     }
 }
 
-impl Refusable for WriteTxnMarkersRequest {
+impl RefusableRequest for WriteTxnMarkersRequest {
     fn refuse(&self, code: i16, _text: Option<StrBytes>) -> Response {
         use kafka::write_txn_markers_response::{
             WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -101,7 +101,7 @@ impl Refusable for WriteTxnMarkersRequest {
     }
 }
 
-impl Refusable for kafka::DescribeLogDirsRequest {
+impl RefusableRequest for kafka::DescribeLogDirsRequest {
     fn refuse(&self, code: i16, _text: Option<StrBytes>) -> Response {
         kafka::DescribeLogDirsResponse::default()
             .with_error_code(code)
@@ -109,7 +109,7 @@ impl Refusable for kafka::DescribeLogDirsRequest {
     }
 }
 
-impl Refusable for kafka::ElectLeadersRequest {
+impl RefusableRequest for kafka::ElectLeadersRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         use kafka::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
         let topics = self.topic_partitions.iter().flatten();
@@ -131,7 +131,7 @@ impl Refusable for kafka::ElectLeadersRequest {
     }
 }
 
-impl Refusable for kafka::AlterPartitionReassignmentsRequest {
+impl RefusableRequest for kafka::AlterPartitionReassignmentsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         use kafka::alter_partition_reassignments_response::{
             ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -155,7 +155,7 @@ impl Refusable for kafka::AlterPartitionReassignmentsRequest {
     }
 }
 
-impl Refusable for kafka::ListPartitionReassignmentsRequest {
+impl RefusableRequest for kafka::ListPartitionReassignmentsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         use kafka::list_partition_reassignments_response::{
             OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -176,7 +176,7 @@ impl Refusable for kafka::ListPartitionReassignmentsRequest {
     }
 }
 
-impl Refusable for kafka::DescribeClientQuotasRequest {
+impl RefusableRequest for kafka::DescribeClientQuotasRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         kafka::DescribeClientQuotasResponse::default()
             .with_error_code(code)
@@ -186,7 +186,7 @@ impl Refusable for kafka::DescribeClientQuotasRequest {
     }
 }
 
-impl Refusable for kafka::AlterClientQuotasRequest {
+impl RefusableRequest for kafka::AlterClientQuotasRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         use kafka::alter_client_quotas_response::{EntityData, EntryData};
         let entries = self.entries.iter().map(|entry| {
@@ -206,7 +206,7 @@ impl Refusable for kafka::AlterClientQuotasRequest {
     }
 }
 
-impl Refusable for kafka::DescribeUserScramCredentialsRequest {
+impl RefusableRequest for kafka::DescribeUserScramCredentialsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         use kafka::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
         // Kafka leaves out the names.
@@ -222,7 +222,7 @@ impl Refusable for kafka::DescribeUserScramCredentialsRequest {
     }
 }
 
-impl Refusable for kafka::AlterUserScramCredentialsRequest {
+impl RefusableRequest for kafka::AlterUserScramCredentialsRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         use kafka::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
         let deleted = self.deletions.iter().map(|deletion| &deletion.name);
@@ -240,7 +240,7 @@ impl Refusable for kafka::AlterUserScramCredentialsRequest {
     }
 }
 
-impl Refusable for kafka::DescribeQuorumRequest {
+impl RefusableRequest for kafka::DescribeQuorumRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         kafka::DescribeQuorumResponse::default()
             .with_error_code(code)
@@ -249,7 +249,7 @@ impl Refusable for kafka::DescribeQuorumRequest {
     }
 }
 
-impl Refusable for kafka::UpdateFeaturesRequest {
+impl RefusableRequest for kafka::UpdateFeaturesRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         kafka::UpdateFeaturesResponse::default()
             .with_error_code(code)
@@ -258,7 +258,7 @@ impl Refusable for kafka::UpdateFeaturesRequest {
     }
 }
 
-impl Refusable for kafka::UnregisterBrokerRequest {
+impl RefusableRequest for kafka::UnregisterBrokerRequest {
     fn refuse(&self, code: i16, text: Option<StrBytes>) -> Response {
         kafka::UnregisterBrokerResponse::default()
             .with_error_code(code)
@@ -267,7 +267,7 @@ impl Refusable for kafka::UnregisterBrokerRequest {
     }
 }
 
-impl Refusable for kafka::ListConfigResourcesRequest {
+impl RefusableRequest for kafka::ListConfigResourcesRequest {
     fn refuse(&self, code: i16, _text: Option<StrBytes>) -> Response {
         kafka::ListConfigResourcesResponse::default()
             .with_error_code(code)
@@ -284,7 +284,7 @@ mod tests {
     /// Samples of each version. Some name nothing, so the response has no place for the error.
     const SEEDS: u64 = 8;
 
-    fn refusable(request: &Request) -> Option<&dyn Refusable> {
+    fn refusable(request: &Request) -> Option<&dyn RefusableRequest> {
         macro_rules! any_of {
             ($($api:ident)+) => {
                 match request {

@@ -51,7 +51,7 @@ pub struct ProduceRules {
 
 /// A valid batch, ready to be stamped and appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Validated {
+pub struct ValidBatch {
     /// The batch, with `LogAppendTime` in its header if the topic uses it.
     pub batch: RecordBatch,
     /// The value of `log_append_time_ms` in the answer; [`Timestamp::NONE`] for `CreateTime`.
@@ -67,7 +67,7 @@ pub fn validate(
     rules: &ProduceRules,
     now: Timestamp,
     inflated_bytes: &mut usize,
-) -> Result<Validated, ProduceError> {
+) -> Result<ValidBatch, ProduceError> {
     let mut batch = only_batch(records.unwrap_or_default(), rules)?;
     check_header(batch.header(), rules)?;
     let codec = batch
@@ -109,13 +109,13 @@ pub fn validate(
         }
     }
     if rules.timestamp_type == TimestampType::CreateTime {
-        return Ok(Validated {
+        return Ok(ValidBatch {
             batch,
             log_append_time: Timestamp::NONE,
         });
     }
     batch.stamp_log_append_time(now);
-    Ok(Validated {
+    Ok(ValidBatch {
         batch,
         log_append_time: now,
     })

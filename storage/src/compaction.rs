@@ -27,10 +27,10 @@ use std::collections::{BTreeMap, VecDeque};
 use klamm_model::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use crate::DiskError;
-use crate::log::{Damage, Place};
+use crate::log::{Damage, LogLocation};
 use crate::producer_state::AbortedTransaction;
 use crate::segment::CleanedCopy;
-use filter::{Filter, Kept};
+use filter::{Filter, KeptPart};
 use offset_map::OffsetMap;
 use output::Output;
 pub(crate) use source::Source;
@@ -105,7 +105,7 @@ pub(crate) struct LastRecord {
 /// The part of a log that a compaction works on, as it was when the compaction began.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    pub(crate) place: Place,
+    pub(crate) place: LogLocation,
     /// All segments to compact, in order.
     pub(crate) sources: Vec<Source>,
     pub(crate) first_dirty: Offset,
@@ -282,9 +282,9 @@ impl Compaction {
                 let is_last = batch.next_offset() == end;
                 stats.records_before += batch.header().record_count().max(0).unsigned_abs() as u64;
                 match filter.filter(batch, can_discard, is_last) {
-                    Kept::Nothing => changed = true,
-                    Kept::Whole => output.append(batch)?,
-                    Kept::Changed(less) => {
+                    KeptPart::Nothing => changed = true,
+                    KeptPart::Whole => output.append(batch)?,
+                    KeptPart::Changed(less) => {
                         changed = true;
                         output.append(&less)?;
                     }

@@ -27,11 +27,11 @@ use klamm_model::{LogIndex, Offset, Term, TopicId, TopicPartition};
 
 use crate::disk::DiskError;
 use crate::journal::Anchor;
-use crate::log::{AppendError, Damage, Offline};
+use crate::log::{AppendError, Damage, OfflineError};
 pub(crate) use manifest::MANIFEST_BYTES_MAX;
 pub use manifest::MalformedManifest;
 pub use writing::LogCopy;
-pub(crate) use writing::{Turn, Turns};
+pub(crate) use writing::{CopyGuard, Turns};
 
 /// Lists everything that a copy of a log consists of. Consistent by construction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +157,7 @@ pub enum ManifestError {
     Unreadable(DiskError),
     /// The log went offline.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 /// Why a part could not be read.
@@ -183,11 +183,11 @@ pub enum PartError {
     Unreadable(DiskError),
     /// The log went offline.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 /// Why a copy was not accepted. After [`NoSpace`](Self::NoSpace), the same call can be repeated.
-/// After [`Offline`](Self::Offline), the log directory must go offline. After any other error the
+/// After [`OfflineError`](Self::Offline), the log directory must go offline. After any other error the
 /// copy is useless.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CopyError {
@@ -259,7 +259,7 @@ pub enum CopyError {
     NoSpace(DiskError),
     /// The disk failed.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 impl From<AppendError> for CopyError {
@@ -280,7 +280,7 @@ pub(crate) fn disk_failed(error: DiskError) -> AppendError {
 pub(crate) fn sync_failed(error: DiskError) -> AppendError {
     match error.is_no_files() {
         true => AppendError::NoSpace(error),
-        false => Offline { cause: error }.into(),
+        false => OfflineError { cause: error }.into(),
     }
 }
 

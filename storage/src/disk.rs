@@ -14,7 +14,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use closing::Closing;
+pub use closing::ReleasedHandle;
 pub(crate) use closing::{ClosedBy, Closer};
 pub use mapping::Mapping;
 pub(crate) use mapping::Memory;
@@ -26,7 +26,7 @@ pub trait Disk: fmt::Debug + Send + Sync {
     fn create_dir_all(&self, path: &Path) -> Result<(), DiskError>;
 
     /// Opens a file for reading and writing.
-    fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>, DiskError>;
+    fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError>;
 
     /// Renames a file or directory atomically, replacing the target. Durable after
     /// [`sync_dir`](Self::sync_dir) of the directory (of both, if they differ).
@@ -96,7 +96,7 @@ pub trait DiskLock: fmt::Debug + Send + Sync {}
 
 /// The mode for opening a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Open {
+pub enum OpenMode {
     /// The file must exist.
     Existing,
     /// Creates the file (mode 0600) if it does not exist.
@@ -247,7 +247,7 @@ pub(crate) fn read_small(
     path: &Path,
     bytes_max: usize,
 ) -> Result<Vec<u8>, DiskError> {
-    let file = disk.open(path, Open::Existing)?;
+    let file = disk.open(path, OpenMode::Existing)?;
     let length = usize::try_from(file.length()?).unwrap_or(usize::MAX);
     if length > bytes_max {
         let source = io::Error::new(io::ErrorKind::FileTooLarge, "larger than expected");
@@ -264,7 +264,7 @@ pub(crate) fn read_small(
 /// returns.
 pub(crate) fn replace_small(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     let beside = temporary_name(path);
-    let file = disk.open(&beside, Open::Truncate)?;
+    let file = disk.open(&beside, OpenMode::Truncate)?;
     file.write_at(&mut [IoSlice::new(bytes)], 0)?;
     file.sync_data()?;
     drop(file);

@@ -14,7 +14,8 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::disk::{
-    ClosedBy, Closer, Closing, DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, Open, Space,
+    ClosedBy, Closer, DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, OpenMode,
+    ReleasedHandle, Space,
 };
 
 /// The file system of this machine.
@@ -36,9 +37,9 @@ impl FileDisk {
     }
 
     /// Like [`new`](Self::new), but calls `close` with each file and mapping whose last reference
-    /// is dropped, on the thread that drops it. Dropping the [`Closing`] closes the file, which
+    /// is dropped, on the thread that drops it. Dropping the [`ReleasedHandle`] closes the file, which
     /// takes long if the file has been removed.
-    pub fn closing_with(close: impl Fn(Closing) + Send + Sync + 'static) -> Self {
+    pub fn closing_with(close: impl Fn(ReleasedHandle) + Send + Sync + 'static) -> Self {
         Self {
             closer: Closer::new(close),
         }
@@ -50,12 +51,12 @@ impl Disk for FileDisk {
         fs::create_dir_all(path).map_err(|error| DiskError::new("create directory", path, error))
     }
 
-    fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>, DiskError> {
+    fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError> {
         let file = fs::OpenOptions::new()
             .read(true)
             .write(true)
-            .create(open != Open::Existing)
-            .truncate(open == Open::Truncate)
+            .create(open != OpenMode::Existing)
+            .truncate(open == OpenMode::Truncate)
             .mode(MODE)
             .open(path)
             .map_err(|error| DiskError::new("open", path, error))?;
@@ -263,7 +264,7 @@ mod tests {
         let (sender, closing) = std::sync::mpsc::channel();
         let disk = FileDisk::closing_with(move |one| sender.send(one).unwrap());
         let path = directory.path().join("f");
-        let file = disk.open(&path, Open::Create).unwrap();
+        let file = disk.open(&path, OpenMode::Create).unwrap();
         file.write_at(&mut [IoSlice::new(b"hello")], 0).unwrap();
         let mapping = file.map_read_only(5).unwrap();
         let slice = mapping.slice(1..3);
@@ -283,7 +284,7 @@ mod tests {
     /// A file whose pages are on the disk but not in memory; `None` if the file system keeps them
     /// in memory anyway.
     fn evicted(path: &Path, length: usize) -> Option<Arc<dyn DiskFile>> {
-        let file = FileDisk::new().open(path, Open::Create).unwrap();
+        let file = FileDisk::new().open(path, OpenMode::Create).unwrap();
         let bytes = vec![5; length];
         file.write_at(&mut [IoSlice::new(&bytes)], 0).unwrap();
         file.sync_data().unwrap();
@@ -314,7 +315,7 @@ mod tests {
     #[test]
     fn an_unreadable_page_is_an_error_and_not_a_signal() {
         let directory = suite::temporary_directory("file-sigbus");
-        let file = FileDisk::new().open(&directory.path().join("f"), Open::Create);
+        let file = FileDisk::new().open(&directory.path().join("f"), OpenMode::Create);
         let file = file.unwrap();
         file.write_at(&mut [IoSlice::new(&[5; 10_000])], 0).unwrap();
         // Reading beyond the end of the file raises the same signal as a failing disk.
@@ -328,7 +329,7 @@ mod tests {
     fn only_the_owner_can_read_the_files() {
         let directory = suite::temporary_directory("file-mode");
         let path = directory.path().join("secret");
-        FileDisk::new().open(&path, Open::Create).unwrap();
+        FileDisk::new().open(&path, OpenMode::Create).unwrap();
         let mode = fs::metadata(&path).unwrap().mode();
         assert_eq!(mode & 0o777, MODE);
     }

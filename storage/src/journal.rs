@@ -22,10 +22,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use klamm_model::raft::{HardState, MetaEntry};
 use klamm_model::{LogIndex, Offset, PartitionIndex, TopicId};
 
-use crate::disk::{Disk, DiskError, DiskFile, Open};
+use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 pub(crate) use frame::PAYLOAD_BYTES_MAX;
 use frame::Scan;
-pub use group::{Anchor, Compacted, Copied, CopyState, GroupState};
+pub use group::{Anchor, CompactedPart, CopiedLog, CopyState, GroupState};
 pub(crate) use record::{
     Record, put_metas, put_sized_anchor, take_all, take_index, take_metas, take_offset,
     take_sized_anchor, take_term,
@@ -141,7 +141,7 @@ impl Journal {
             path: path.to_owned(),
             disk,
         };
-        let opened = match journal.disk.open(path, Open::Existing) {
+        let opened = match journal.disk.open(path, OpenMode::Existing) {
             Ok(file) => journal.load(file, page_cache_lost)?,
             Err(DiskError::NotFound { .. }) => None,
             Err(error) => return Err(journal.failed(error)),
@@ -343,7 +343,7 @@ impl Journal {
 
     /// Records that a copy becomes the group's log. Replaces the group's state, except for its
     /// vote. Must be synced before the copy's directory is renamed to that of the partition.
-    pub fn copied(&self, group: GroupId, copied: Copied) -> Result<(), JournalError> {
+    pub fn copied(&self, group: GroupId, copied: CopiedLog) -> Result<(), JournalError> {
         let copied = Box::new(copied);
         self.append(Record::Copied { group, copied })
     }

@@ -44,19 +44,19 @@ pub use copy::{
     CopiedSegment, CopyEnd, CopyError, LogCopy, LogManifest, MalformedManifest, ManifestError,
     Part, PartError, WantedPart,
 };
-pub use disk::{Closing, Disk, DiskError, DiskFile, Mapping, Space};
+pub use disk::{Disk, DiskError, DiskFile, Mapping, ReleasedHandle, Space};
 pub use file_disk::FileDisk;
 pub use journal::{
-    Anchor, Compacted, Copied, CopyState, GroupId, GroupState, Journal, JournalError,
+    Anchor, CompactedPart, CopiedLog, CopyState, GroupId, GroupState, Journal, JournalError,
     JournalSyncDone, JournalSyncTicket,
 };
 pub use leader_epochs::{EpochEntry, LeaderEpochs};
 pub use log::{
-    AppendDone, AppendError, AppendRefused, AppendTicket, Appended, Attempt, Cleanable,
+    AppendDone, AppendError, AppendOutcome, AppendRefused, AppendTicket, Attempt, CleanableRange,
     CompactionRule, Damage, DeleteTicket, EntryInfo, Export, ExportError, ExportReader,
-    ExportTicket, Log, LogConfig, LogFiles, ManifestTicket, Offline, OpenLogError, PartRead,
-    PartTicket, PopulateTicket, Populated, PrepareTicket, Prepared, ReadError, ReadResult,
-    SwapTicket, Swapped, SyncDone, SyncTicket, Synced, TimestampOffset,
+    ExportTicket, Log, LogConfig, LogFiles, ManifestTicket, OfflineError, OpenLogError, PartRead,
+    PartTicket, PopulateDone, PopulateTicket, PrepareDone, PrepareTicket, ReadError, ReadResult,
+    SwapDone, SwapTicket, SyncDone, SyncTicket, SyncedEnd, TimestampOffset,
 };
 pub use log_dir::{
     Boot, BootKind, DeleteLogTicket, FirstLog, FoundPartition, LogCheckpoint, LogDir, LogDirError,

@@ -53,30 +53,30 @@ use crate::segment::mappings::Mappings;
 use crate::segment::{Segment, Spare};
 use crate::{LeaderEpochs, ProducerState};
 
-pub use compact::{Cleanable, CompactionRule};
+pub use compact::{CleanableRange, CompactionRule};
 pub use copy::{ManifestTicket, PartRead, PartTicket};
 pub use export::{Export, ExportError, ExportReader, ExportTicket};
 pub use files::LogFiles;
 pub(crate) use files::SegmentFiles;
 pub(crate) use finish::epochs_of;
 pub(crate) use open::{OpenLog, parse_name};
-pub use populate::{Attempt, PopulateTicket, Populated};
+pub use populate::{Attempt, PopulateDone, PopulateTicket};
 pub(crate) use read::has_expected_epoch;
 pub use removal::DeleteTicket;
-pub use spare::{PrepareTicket, Prepared};
-pub use swap::{SwapTicket, Swapped};
-pub use sync::{SyncDone, SyncTicket, Synced};
+pub use spare::{PrepareDone, PrepareTicket};
+pub use swap::{SwapDone, SwapTicket};
+pub use sync::{SyncDone, SyncTicket, SyncedEnd};
 pub(crate) use tail::AppendedBytes;
 pub use types::{
-    AppendError, AppendRefused, Appended, Damage, EntryInfo, LogConfig, Offline, OpenLogError,
-    ReadError, ReadResult, TimestampOffset,
+    AppendError, AppendOutcome, AppendRefused, Damage, EntryInfo, LogConfig, OfflineError,
+    OpenLogError, ReadError, ReadResult, TimestampOffset,
 };
 pub use write::{AppendDone, AppendTicket};
 
 /// One partition on disk. See the [module](self).
 #[derive(Debug)]
 pub struct Log {
-    place: Place,
+    place: LogLocation,
     topic_partition: TopicPartition,
     config: LogConfig,
     /// Ordered by base offset; the last one is the active segment.
@@ -91,14 +91,14 @@ pub struct Log {
     /// Bytes appended since the last producer snapshot.
     bytes_since_snapshot: u64,
     next_index: LogIndex,
-    durable: sync::Durable,
+    durable: sync::SyncState,
     spare: Option<Spare>,
     spare_wanted: bool,
     spares_made: u64,
     /// Whether an [`AppendTicket`] is outstanding.
     appending: bool,
     /// The planned segments of entries that are not appended yet, if any.
-    placed: Option<plan::Placed>,
+    placed: Option<plan::PlannedEnd>,
     /// Reused memory for the plan of the next append, which nearly always has one run.
     spare_runs: Vec<plan::Run>,
     /// The end of the compacted part.
@@ -112,13 +112,13 @@ pub struct Log {
     tail: tail::Tail,
     /// Number of times that the end of the log was truncated.
     truncations: u64,
-    offline: Option<Offline>,
+    offline: Option<OfflineError>,
     closed: bool,
 }
 
 /// The location of a log, and what it shares with the other logs of its directory.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct LogLocation {
     pub(crate) disk: Arc<dyn Disk>,
     /// The permanent id of the log directory.
     pub(crate) directory_id: TopicId,
@@ -259,13 +259,13 @@ impl Log {
     }
 
     /// Why the log is offline, if it is.
-    pub fn offline(&self) -> Option<&Offline> {
+    pub fn offline(&self) -> Option<&OfflineError> {
         self.offline.as_ref()
     }
 
     /// Takes the log offline because of a failure seen elsewhere on its disk.
     pub fn set_offline(&mut self, cause: DiskError) {
-        self.offline.get_or_insert(Offline { cause });
+        self.offline.get_or_insert(OfflineError { cause });
     }
 
     /// Takes the log offline because another log is about to replace its directory. Anyone who
@@ -418,7 +418,7 @@ impl Log {
         Arc::clone(&self.place.disk)
     }
 
-    fn online(&self) -> Result<(), Offline> {
+    fn online(&self) -> Result<(), OfflineError> {
         assert!(!self.closed, "a closed log is not used");
         match &self.offline {
             Some(offline) => Err(offline.clone()),
@@ -441,15 +441,15 @@ impl Log {
         error
     }
 
-    fn go_offline(&mut self, cause: DiskError) -> Offline {
-        self.offline.get_or_insert(Offline { cause }).clone()
+    fn go_offline(&mut self, cause: DiskError) -> OfflineError {
+        self.offline.get_or_insert(OfflineError { cause }).clone()
     }
 
     /// Like [`go_offline`](Self::go_offline), but for reads: if only a file descriptor was missing,
     /// the log stays online and the read can be repeated.
-    fn unreadable(&mut self, cause: DiskError) -> Offline {
+    fn unreadable(&mut self, cause: DiskError) -> OfflineError {
         match cause.is_no_files() {
-            true => Offline { cause },
+            true => OfflineError { cause },
             false => self.go_offline(cause),
         }
     }
@@ -486,11 +486,11 @@ fn next_data_index(metas: &[MetaEntry], index: LogIndex) -> LogIndex {
     next
 }
 
-fn write_epochs(place: &Place, epochs: &LeaderEpochs) -> Result<(), DiskError> {
+fn write_epochs(place: &LogLocation, epochs: &LeaderEpochs) -> Result<(), DiskError> {
     let path = place.directory.join(EPOCHS_FILE);
     let beside = disk::temporary_name(&path);
     let text = epochs.encode();
-    let file = place.disk.open(&beside, disk::Open::Truncate)?;
+    let file = place.disk.open(&beside, disk::OpenMode::Truncate)?;
     file.write_at(&mut [std::io::IoSlice::new(text.as_bytes())], 0)?;
     place.disk.rename(&beside, &path)
 }

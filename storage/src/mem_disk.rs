@@ -25,7 +25,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::disk::{DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, Memory, Open, Space};
+use crate::disk::{
+    DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, Memory, OpenMode, Space,
+};
 pub use faults::Fault;
 use faults::{Faults, Verdict};
 use tree::{FileId, Tree};
@@ -276,16 +278,16 @@ impl Disk for MemDisk {
         })
     }
 
-    fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>, DiskError> {
+    fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError> {
         let mut world = self.world();
         world.files_left("open", path)?;
         let found = world.tree.file(path);
         let file = match (open, found) {
-            (Open::Existing, None) => {
+            (OpenMode::Existing, None) => {
                 return Err(DiskError::new("open", path, io::ErrorKind::NotFound.into()));
             }
-            (Open::Existing | Open::Create, Some(file)) => file,
-            (Open::Create | Open::Truncate, found) => {
+            (OpenMode::Existing | OpenMode::Create, Some(file)) => file,
+            (OpenMode::Create | OpenMode::Truncate, found) => {
                 if found.is_none() {
                     world
                         .room_for(tree::BLOCK_BYTES)
@@ -373,7 +375,7 @@ impl Disk for MemDisk {
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, DiskError> {
-        self.open(path, Open::Create)?;
+        self.open(path, OpenMode::Create)?;
         let mut world = self.world();
         let path = path.to_owned();
         if world.locks.contains(&path) {

@@ -28,14 +28,14 @@ use std::sync::Arc;
 use klamm_model::{LogIndex, Offset, Timestamp};
 
 use crate::compaction::Source;
-use crate::disk::{Disk, DiskError, DiskFile, Mapping, Open};
+use crate::disk::{Disk, DiskError, DiskFile, Mapping, OpenMode};
 pub(crate) use entry::{parse_pair, parse_time};
 use index_file::IndexFile;
 use mappings::{MappingKey, Mappings};
 pub(crate) use read::active_mapping_bytes;
 pub(crate) use roll::FillLevel;
 use transaction_index::TransactionIndex;
-use walk::Verified;
+use walk::VerifiedRanges;
 pub(crate) use write::allocation_target;
 
 /// The largest timestamp of a segment, and the last offset of its batch.
@@ -84,7 +84,7 @@ pub(crate) struct Segment {
     first_timestamp: Option<Timestamp>,
     created: Timestamp,
     unsynced: bool,
-    verified: Verified,
+    verified: VerifiedRanges,
     holes: Vec<Hole>,
     /// Whether the segment is compacted, so that batches other than the last may be missing. It is
     /// then closed and synced, and its batches have no log index.
@@ -169,7 +169,7 @@ impl Segment {
             first_timestamp: None,
             created: now,
             unsynced: false,
-            verified: Verified::default(),
+            verified: VerifiedRanges::default(),
             holes: Vec::new(),
             sparse: false,
         }
@@ -193,7 +193,7 @@ impl Segment {
                 segment.mapping = spare.mapping;
                 segment.allocated = spare.allocated;
             }
-            None => segment.file = Some(disk.open(&path, Open::Truncate)?),
+            None => segment.file = Some(disk.open(&path, OpenMode::Truncate)?),
         }
         segment.offset_index.create_new(disk)?;
         segment.time_index.create_new(disk)?;
@@ -213,7 +213,7 @@ impl Segment {
         let found = FoundFiles::default();
         let mut segment = Self::named(directory, base_offset, CLEANED, found, mappings, now);
         segment.set_sparse();
-        segment.file = Some(disk.open(&segment.path(), Open::Truncate)?);
+        segment.file = Some(disk.open(&segment.path(), OpenMode::Truncate)?);
         segment.reset_indexes(disk)?;
         Ok(segment)
     }
@@ -383,7 +383,7 @@ impl Segment {
         self.holes.clear();
     }
 
-    pub(crate) fn verified(&mut self) -> &mut Verified {
+    pub(crate) fn verified(&mut self) -> &mut VerifiedRanges {
         &mut self.verified
     }
 }

@@ -11,7 +11,7 @@ use klamm_model::{
 };
 
 use crate::{
-    AppendError, Appended, CompactionRule, Disk, Log, LogCheckpoint, LogConfig, LogDir,
+    AppendError, AppendOutcome, CompactionRule, Disk, Log, LogCheckpoint, LogConfig, LogDir,
     LogDirError, LogDirIdentity, LogDirOptions, MemDisk, Pace, ReadError,
 };
 
@@ -28,9 +28,9 @@ pub(crate) const RULE: CompactionRule = CompactionRule {
 };
 
 /// A compaction without a rate limit that is never stopped.
-pub(crate) struct Unhurried;
+pub(crate) struct UnlimitedPace;
 
-impl Pace for Unhurried {
+impl Pace for UnlimitedPace {
     fn moved(&mut self, _bytes: u64) -> bool {
         true
     }
@@ -189,7 +189,10 @@ pub(crate) fn entries(log: &Log, batches: Vec<RecordBatch>) -> Vec<DataEntry> {
     batches.into_iter().map(entry).collect()
 }
 
-pub(crate) fn append(log: &mut Log, batches: Vec<RecordBatch>) -> Result<Appended, AppendError> {
+pub(crate) fn append(
+    log: &mut Log,
+    batches: Vec<RecordBatch>,
+) -> Result<AppendOutcome, AppendError> {
     let entries = entries(log, batches);
     log.append(&entries, NOW)
 }

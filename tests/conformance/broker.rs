@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use crate::args::{Args, Target};
 use crate::listeners::Listeners;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::ports::Ports;
 use crate::process::{Invocation, Output, POLL, Process};
 use crate::security::Security;
@@ -73,7 +73,7 @@ impl Broker {
     /// Starts brokers with an empty data directory in `dir`, and waits until they respond.
     pub(crate) fn start(
         args: &Args,
-        places: &Places,
+        places: &RunnerPaths,
         dir: &Path,
         setup: Setup<'_>,
     ) -> Result<Self, String> {
@@ -126,7 +126,7 @@ impl Broker {
     }
 
     /// Creates the user of the client programs with Kafka's own tool.
-    fn create_user(&self, places: &Places, dir: &Path) -> Result<(), String> {
+    fn create_user(&self, places: &RunnerPaths, dir: &Path) -> Result<(), String> {
         let log = dir.join("user.log");
         let class_path = places.class_path("kafka-tools", "tools");
         let created = Invocation::java(&class_path, 256, "CreateUser")
@@ -281,7 +281,7 @@ fn settings(data: &Path, listeners: Listeners, security: &Security) -> Vec<(Stri
 }
 
 fn klamm(
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
     data: &Path,
     listeners: Listeners,
@@ -299,7 +299,7 @@ fn klamm(
 
 /// Starts brokers that form a cluster.
 fn klamm_cluster(
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
     data: &Path,
     count: usize,
@@ -340,7 +340,7 @@ fn klamm_cluster(
 
 /// Writes `server.properties`, and formats the storage.
 fn kafka(
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
     data: &Path,
     listeners: Listeners,
@@ -366,7 +366,7 @@ fn kafka(
 
 /// Formats the storage of `config` with these options. Returns the command that starts the broker.
 pub(crate) fn formatted_kafka(
-    places: &Places,
+    places: &RunnerPaths,
     config: &Path,
     options: &[&str],
     log: &Path,

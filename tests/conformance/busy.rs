@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::broker::Broker;
 use crate::client;
 use crate::install::Part;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::process::Invocation;
 use crate::report::Report;
 
@@ -26,7 +26,7 @@ pub(crate) fn are_read(filter: &str) -> bool {
 pub(crate) fn write_logs(
     group: &str,
     broker: &mut Broker,
-    places: &Places,
+    places: &RunnerPaths,
     scratch: &Path,
     report: &mut Report,
 ) {

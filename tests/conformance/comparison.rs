@@ -36,7 +36,7 @@ use crate::broker::{Broker, Setup};
 use crate::client::tail;
 use crate::install::Part;
 use crate::permissions::connection::Schemas;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::report::Report;
 use crate::security::Protocol;
 
@@ -95,7 +95,7 @@ struct Outcome {
     took: Duration,
 }
 
-pub(crate) fn run(args: &Args, places: &Places, report: &mut Report) {
+pub(crate) fn run(args: &Args, places: &RunnerPaths, report: &mut Report) {
     let dir = places.run.join(NAME);
     let failures = report.failures();
     let started = Instant::now();
@@ -162,7 +162,7 @@ fn summary(outcomes: &[&Outcome]) -> Result<(), String> {
 }
 
 impl Sides {
-    fn start(args: &Args, places: &Places, dir: &Path) -> Result<Self, String> {
+    fn start(args: &Args, places: &RunnerPaths, dir: &Path) -> Result<Self, String> {
         let start = |name, target, brokers| {
             let dir = dir.join(name);
             std::fs::create_dir_all(&dir).map_err(|error| error.to_string())?;

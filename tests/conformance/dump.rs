@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::args::Target;
 use crate::broker::Broker;
 use crate::client;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::process::Invocation;
 use crate::report::Report;
 
@@ -16,7 +16,7 @@ const SUFFIXES: [&str; 5] = ["log", "index", "timeindex", "txnindex", "snapshot"
 pub(crate) fn run(
     group: &str,
     broker: &mut Broker,
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
     report: &mut Report,
 ) {

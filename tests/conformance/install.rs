@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::process::Invocation;
 
 const LIMIT: Duration = Duration::from_secs(600);
@@ -33,7 +33,7 @@ pub(crate) enum Part {
 }
 
 /// Installs or updates the parts.
-pub(crate) fn install(places: &Places, parts: &[Part]) -> Result<(), String> {
+pub(crate) fn install(places: &RunnerPaths, parts: &[Part]) -> Result<(), String> {
     std::fs::create_dir_all(places.cache.join("stamps")).map_err(|error| error.to_string())?;
     let mut parts = parts.to_vec();
     parts.sort();
@@ -47,7 +47,7 @@ pub(crate) fn install(places: &Places, parts: &[Part]) -> Result<(), String> {
 }
 
 /// Installs several parts at the same time, because much of it is waiting for downloads.
-fn install_together(places: &Places, parts: &[Part]) -> Result<(), String> {
+fn install_together(places: &RunnerPaths, parts: &[Part]) -> Result<(), String> {
     std::thread::scope(|scope| {
         let start = |part: &Part| {
             let part = *part;
@@ -61,7 +61,7 @@ fn install_together(places: &Places, parts: &[Part]) -> Result<(), String> {
     })
 }
 
-fn install_one(places: &Places, part: Part) -> Result<(), String> {
+fn install_one(places: &RunnerPaths, part: Part) -> Result<(), String> {
     let started = Instant::now();
     if step(places, part)? {
         let seconds = started.elapsed().as_secs_f64();
@@ -71,7 +71,7 @@ fn install_one(places: &Places, part: Part) -> Result<(), String> {
 }
 
 /// Installs a part if necessary. Returns whether it did.
-fn step(places: &Places, part: Part) -> Result<bool, String> {
+fn step(places: &RunnerPaths, part: Part) -> Result<bool, String> {
     match part {
         Part::Maven => maven(places),
         Part::Schemas => schemas(places),
@@ -86,7 +86,7 @@ fn step(places: &Places, part: Part) -> Result<bool, String> {
     }
 }
 
-fn maven(places: &Places) -> Result<bool, String> {
+fn maven(places: &RunnerPaths) -> Result<bool, String> {
     let source = places.clients.join("maven");
     let output = places.cache.join("maven");
     once(places, "maven", &[&source], |log| {
@@ -104,7 +104,7 @@ fn copy_jars(project: &Path, output: &Path, log: &Path) -> Result<(), String> {
         .run(log, LIMIT)
 }
 
-fn schemas(places: &Places) -> Result<bool, String> {
+fn schemas(places: &RunnerPaths) -> Result<bool, String> {
     let output = places.cache.join("schemas");
     let version = places.clients.join("maven/kafka/pom.xml");
     once(places, "schemas", &[&version], |log| {
@@ -125,7 +125,7 @@ fn schemas(places: &Places) -> Result<bool, String> {
     })
 }
 
-fn java(places: &Places, folder: &str, module: &str) -> Result<bool, String> {
+fn java(places: &RunnerPaths, folder: &str, module: &str) -> Result<bool, String> {
     let source = places.clients.join(folder);
     // A program can be compiled against several versions of the client.
     let name = if folder == "java" { module } else { folder };
@@ -137,7 +137,7 @@ fn java(places: &Places, folder: &str, module: &str) -> Result<bool, String> {
     })
 }
 
-fn flink(places: &Places) -> Result<bool, String> {
+fn flink(places: &RunnerPaths) -> Result<bool, String> {
     let source = places.clients.join("flink");
     let output = places.cache.join("flink");
     let shared = places.clients.join("java-report");
@@ -164,7 +164,7 @@ fn javac(sources: &[&Path], jars: &str, output: &Path, log: &Path) -> Result<(),
     compile.run(log, LIMIT)
 }
 
-fn python(places: &Places) -> Result<bool, String> {
+fn python(places: &RunnerPaths) -> Result<bool, String> {
     let source = places.clients.join("python/requirements.txt");
     let output = places.cache.join("python");
     once(places, "python", &[&source], |log| {
@@ -187,7 +187,7 @@ fn python(places: &Places) -> Result<bool, String> {
     })
 }
 
-fn node(places: &Places) -> Result<bool, String> {
+fn node(places: &RunnerPaths) -> Result<bool, String> {
     let source = places.clients.join("kafkajs");
     let output = places.cache.join("node");
     let lock = source.join("package-lock.json");
@@ -204,7 +204,7 @@ fn node(places: &Places) -> Result<bool, String> {
     })
 }
 
-fn go(places: &Places) -> Result<bool, String> {
+fn go(places: &RunnerPaths) -> Result<bool, String> {
     let source = places.clients.join("go");
     let output = places.cache.join("go");
     once(places, "go", &[&source], |log| {
@@ -212,7 +212,7 @@ fn go(places: &Places) -> Result<bool, String> {
     })
 }
 
-fn go_suites(places: &Places) -> Result<bool, String> {
+fn go_suites(places: &RunnerPaths) -> Result<bool, String> {
     let source = places.clients.join("go");
     let output = places.cache.join("go-suites");
     once(places, "go-suites", &[&source], |log| {
@@ -236,7 +236,7 @@ fn go_build(module: &Path, packages: &str, output: &Path, log: &Path) -> Result<
 }
 
 /// Checks that the system has a program, in any version.
-fn package(places: &Places, name: &str, version: &str) -> Result<bool, String> {
+fn package(places: &RunnerPaths, name: &str, version: &str) -> Result<bool, String> {
     let log = places.cache.join(format!("{name}.log"));
     let found = Invocation::new(name).arg(version).run(&log, LIMIT);
     found.map(|()| false).map_err(|_| {
@@ -246,7 +246,7 @@ fn package(places: &Places, name: &str, version: &str) -> Result<bool, String> {
 
 /// Runs `make`, unless the stamp shows that the sources have not changed.
 fn once(
-    places: &Places,
+    places: &RunnerPaths,
     name: &str,
     sources: &[&Path],
     make: impl FnOnce(&Path) -> Result<(), String>,

@@ -39,7 +39,7 @@ use std::process::ExitCode;
 
 use args::{Args, Command};
 use klamm_test_support::ports;
-use places::Places;
+use places::RunnerPaths;
 
 fn main() -> ExitCode {
     let args = match Args::parse(std::env::args().skip(1)) {
@@ -59,7 +59,7 @@ fn main() -> ExitCode {
 }
 
 fn install_all(args: &Args) -> ExitCode {
-    let places = Places::find(args);
+    let places = RunnerPaths::find(args);
     let groups = suite::selected(args);
     match install::install(&places, &suite::parts(&groups, args)) {
         Ok(()) => ExitCode::SUCCESS,
@@ -71,7 +71,7 @@ fn install_all(args: &Args) -> ExitCode {
 }
 
 fn run(args: &Args) -> ExitCode {
-    let places = Places::find(args);
+    let places = RunnerPaths::find(args);
     let groups = suite::selected(args);
     if groups.is_empty() && !suite::wants_own(args) {
         println!("no group matches; `list` prints all groups");

@@ -25,7 +25,7 @@ use self::session::Exchange;
 use self::users::{WORLDS, World};
 use crate::args::{Args, Target};
 use crate::install::Part;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::report::Report;
 
 /// The name for filters.
@@ -33,7 +33,7 @@ pub(crate) const NAME: &str = "permissions";
 pub(crate) const ABOUT: &str = "the responses to users with different ACLs equal Apache Kafka's";
 pub(crate) const PARTS: [Part; 2] = [Part::Maven, Part::Schemas];
 
-pub(crate) fn run(args: &Args, places: &Places, report: &mut Report) {
+pub(crate) fn run(args: &Args, places: &RunnerPaths, report: &mut Report) {
     let dir = places.run.join(NAME);
     let failures = report.failures();
     let started = Instant::now();
@@ -59,7 +59,7 @@ pub(crate) fn run(args: &Args, places: &Places, report: &mut Report) {
 type Exchanges = Vec<(Exchange, Exchange)>;
 
 /// Starts two brokers for each of [`WORLDS`] and sends all requests, to all of them at the same time.
-fn exchanges(target: Target, places: &Places, dir: &Path) -> Result<Exchanges, String> {
+fn exchanges(target: Target, places: &RunnerPaths, dir: &Path) -> Result<Exchanges, String> {
     let apis = APIS.iter().map(|api| (api.key.code(), api.key.name()));
     let schemas = Schemas::load(&places.cache.join("schemas/common/message"), apis)?;
     std::thread::scope(|scope| {
@@ -80,7 +80,7 @@ fn exchanges_in(
     world: &World,
     target: Target,
     schemas: &Schemas,
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
 ) -> Result<Exchanges, String> {
     let versions = APIS

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::args::{Args, Target};
 
 /// All paths that the test runner uses.
-pub(crate) struct Places {
+pub(crate) struct RunnerPaths {
     /// `tests/conformance/clients`.
     pub(crate) clients: PathBuf,
     /// Downloaded and compiled files, kept between runs.
@@ -17,7 +17,7 @@ pub(crate) struct Places {
     pub(crate) binary: PathBuf,
 }
 
-impl Places {
+impl RunnerPaths {
     pub(crate) fn find(args: &Args) -> Self {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
         let run = std::env::temp_dir().join(format!("klamm-conformance-{}", std::process::id()));

@@ -12,7 +12,7 @@ use self::kafka::SecuredKafka;
 use crate::args::Args;
 use crate::certificates::{Certificates, STORE_PASSWORD};
 use crate::install::Part;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::report::Report;
 use crate::security::{PASSWORD, USER};
 
@@ -44,7 +44,7 @@ const CHECKS: [Check; 11] = [
     ("tls/without-tls", without_tls),
 ];
 
-pub(crate) fn run(args: &Args, places: &Places, report: &mut Report) {
+pub(crate) fn run(args: &Args, places: &RunnerPaths, report: &mut Report) {
     let Some(filter) = args.check_filter(NAME) else {
         return;
     };

@@ -8,7 +8,7 @@ use std::time::Instant;
 use crate::args::{Args, Target};
 use crate::broker::{Broker, Setup};
 use crate::install::Part;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::process::Invocation;
 use crate::report::Report;
 use crate::security::Protocol;
@@ -19,7 +19,7 @@ pub(crate) struct Group {
     name: &'static str,
     about: &'static str,
     parts: &'static [Part],
-    program: fn(&Places, &str) -> Invocation,
+    program: fn(&RunnerPaths, &str) -> Invocation,
     setup: Setup<'static>,
     /// Whether the program is a client library's, and so has the checks that read [`busy`] logs.
     is_library: bool,
@@ -129,7 +129,7 @@ const fn group(
     name: &'static str,
     about: &'static str,
     parts: &'static [Part],
-    program: fn(&Places, &str) -> Invocation,
+    program: fn(&RunnerPaths, &str) -> Invocation,
 ) -> Group {
     Group {
         name,
@@ -146,7 +146,7 @@ const fn library(
     name: &'static str,
     about: &'static str,
     parts: &'static [Part],
-    program: fn(&Places, &str) -> Invocation,
+    program: fn(&RunnerPaths, &str) -> Invocation,
 ) -> Group {
     Group {
         is_library: true,
@@ -155,27 +155,27 @@ const fn library(
 }
 
 /// Checks that start their brokers themselves.
-struct Own {
+struct StandaloneChecks {
     name: &'static str,
     about: &'static str,
     parts: &'static [Part],
-    run: fn(&Args, &Places, &mut Report),
+    run: fn(&Args, &RunnerPaths, &mut Report),
 }
 
-const OWN: [Own; 3] = [
-    Own {
+const OWN: [StandaloneChecks; 3] = [
+    StandaloneChecks {
         name: comparison::NAME,
         about: comparison::ABOUT,
         parts: &comparison::PARTS,
         run: comparison::run,
     },
-    Own {
+    StandaloneChecks {
         name: secured::NAME,
         about: secured::ABOUT,
         parts: &secured::PARTS,
         run: secured::run,
     },
-    Own {
+    StandaloneChecks {
         name: permissions::NAME,
         about: permissions::ABOUT,
         parts: &permissions::PARTS,
@@ -183,7 +183,7 @@ const OWN: [Own; 3] = [
     },
 ];
 
-fn own(args: &Args) -> impl Iterator<Item = &'static Own> {
+fn own(args: &Args) -> impl Iterator<Item = &'static StandaloneChecks> {
     OWN.iter().filter(|own| args.wants(own.name))
 }
 
@@ -232,11 +232,11 @@ pub(crate) fn parts(groups: &[&Group], args: &Args) -> Vec<Part> {
 /// What a worker does next.
 enum Job {
     Group(&'static Group),
-    Own(&'static Own),
+    Own(&'static StandaloneChecks),
 }
 
 /// Runs the groups and the checks that start their brokers, `args.jobs` of them at a time.
-pub(crate) fn run(groups: &[&'static Group], args: &Args, places: &Places) -> Report {
+pub(crate) fn run(groups: &[&'static Group], args: &Args, places: &RunnerPaths) -> Report {
     // Those that start Apache Kafka take longest, so they come first.
     let own = own(args).map(Job::Own);
     let jobs: VecDeque<_> = own.chain(groups.iter().copied().map(Job::Group)).collect();
@@ -263,7 +263,7 @@ pub(crate) fn run(groups: &[&'static Group], args: &Args, places: &Places) -> Re
 
 /// Runs a group: starts a new broker, runs the client's checks, stops the broker, and reads its
 /// files with Kafka's tool.
-fn run_group(group: &Group, args: &Args, places: &Places, report: &mut Report) {
+fn run_group(group: &Group, args: &Args, places: &RunnerPaths, report: &mut Report) {
     let own_args = group
         .upstream
         .map(|security| upstream::args(args, security));
@@ -304,7 +304,7 @@ fn run_group(group: &Group, args: &Args, places: &Places, report: &mut Report) {
 fn client_checks(
     group: &Group,
     args: &Args,
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
     broker: &mut Broker,
     report: &mut Report,
@@ -324,19 +324,19 @@ fn client_checks(
     client::run(group.name, program, broker, &dir.join("client.log"), report);
 }
 
-fn java_client(places: &Places, group: &str) -> Invocation {
+fn java_client(places: &RunnerPaths, group: &str) -> Invocation {
     java(places, group, group, "ClientChecks")
 }
 
-fn java_tools(places: &Places, group: &str) -> Invocation {
+fn java_tools(places: &RunnerPaths, group: &str) -> Invocation {
     java(places, group, "tools", "ToolChecks")
 }
 
-fn acl_tools(places: &Places, _: &str) -> Invocation {
+fn acl_tools(places: &RunnerPaths, _: &str) -> Invocation {
     java(places, "kafka-tools", "tools", "AclChecks")
 }
 
-fn java_program(places: &Places, group: &str) -> Invocation {
+fn java_program(places: &RunnerPaths, group: &str) -> Invocation {
     java(
         places,
         group,
@@ -349,11 +349,11 @@ fn java_program(places: &Places, group: &str) -> Invocation {
     )
 }
 
-fn java(places: &Places, classes: &str, jars: &str, main: &str) -> Invocation {
+fn java(places: &RunnerPaths, classes: &str, jars: &str, main: &str) -> Invocation {
     Invocation::java(&places.class_path(classes, jars), 512, main)
 }
 
-fn python(places: &Places, group: &str) -> Invocation {
+fn python(places: &RunnerPaths, group: &str) -> Invocation {
     let file = places
         .clients
         .join("python")
@@ -364,7 +364,7 @@ fn python(places: &Places, group: &str) -> Invocation {
         .env("PYTHONUNBUFFERED", "1")
 }
 
-fn kafkajs(places: &Places, _: &str) -> Invocation {
+fn kafkajs(places: &RunnerPaths, _: &str) -> Invocation {
     Invocation::new("node")
         .arg(places.clients.join("kafkajs/checks.js"))
         .env(
@@ -374,6 +374,6 @@ fn kafkajs(places: &Places, _: &str) -> Invocation {
         .env("KAFKAJS_NO_PARTITIONER_WARNING", "1")
 }
 
-fn go(places: &Places, group: &str) -> Invocation {
+fn go(places: &RunnerPaths, group: &str) -> Invocation {
     Invocation::new(places.cache.join("go").join(group).to_string_lossy())
 }

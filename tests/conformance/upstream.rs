@@ -3,7 +3,7 @@
 
 use crate::args::Args;
 use crate::broker::Setup;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::process::Invocation;
 use crate::security::{Mechanism, Protocol};
 
@@ -29,12 +29,12 @@ pub(crate) const SARAMA_BROKERS: Setup<'static> = Setup {
     ..Setup::PLAIN
 };
 
-pub(crate) fn go_suite(places: &Places, group: &str) -> Invocation {
+pub(crate) fn go_suite(places: &RunnerPaths, group: &str) -> Invocation {
     Invocation::new(places.cache.join("go-suites/suites").to_string_lossy())
         .arg(group.trim_end_matches("-suite"))
 }
 
-pub(crate) fn flink(places: &Places, _: &str) -> Invocation {
+pub(crate) fn flink(places: &RunnerPaths, _: &str) -> Invocation {
     let folder = places.cache.join("flink");
     let class_path = format!("{0}/classes:{0}/flink/*", folder.display());
     Invocation::java(&class_path, 1024, "FlinkChecks")

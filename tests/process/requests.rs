@@ -111,7 +111,7 @@ pub(crate) struct Read {
 
 /// The result of a fetch.
 #[derive(Debug)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchResult {
     pub(crate) error: i16,
     pub(crate) high_watermark: i64,
     pub(crate) records: Vec<Read>,
@@ -178,7 +178,7 @@ impl Client {
         Ok(partitions.map(|partition| partition.error_code).collect())
     }
 
-    pub(crate) fn fetch(&mut self, topic: &str, partition: i32, from: i64) -> Fetched {
+    pub(crate) fn fetch(&mut self, topic: &str, partition: i32, from: i64) -> FetchResult {
         let wanted = FetchPartition::default()
             .with_partition(partition)
             .with_fetch_offset(from)
@@ -194,7 +194,7 @@ impl Client {
         let answer = self.call(FETCH_VERSION, &request);
         let partition = &answer.responses[0].partitions[0];
         let (records, next_offset) = records(partition.records.clone().unwrap_or_default(), from);
-        Fetched {
+        FetchResult {
             error: partition.error_code,
             high_watermark: partition.high_watermark,
             records,

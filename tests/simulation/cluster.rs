@@ -11,8 +11,8 @@ mod node;
 mod segments;
 mod world;
 
-use klamm_simulation::{Seeds, Tally, Trace, any_fails, lived_twice};
-use world::{Lived, Sabotage, World};
+use klamm_simulation::{Seeds, Tally, Trace, any_fails, run_twice};
+use world::{RunResult, Sabotage, World};
 
 /// Number of seeds in a normal run.
 const SEEDS: Seeds = Seeds {
@@ -23,27 +23,27 @@ const SEEDS: Seeds = Seeds {
 
 #[test]
 fn acknowledged_records_survive_and_replicas_become_equal() {
-    let lived = SEEDS.live(|seed, trace| live(seed, None, trace));
-    let sum = |of: fn(&Lived) -> u64| lived.iter().map(of).sum::<u64>();
-    let (records, changes) = (sum(|life| life.records), sum(|life| life.changes));
-    let tally = Tally::sum(lived.iter().map(|life| &life.tally));
+    let results = SEEDS.run(|seed, trace| run(seed, None, trace));
+    let sum = |of: fn(&RunResult) -> u64| results.iter().map(of).sum::<u64>();
+    let (records, changes) = (sum(|result| result.records), sum(|result| result.changes));
+    let tally = Tally::sum(results.iter().map(|result| &result.tally));
     println!("clusters: {tally}; {records} records acknowledged, {changes} changes of members");
-    let worlds = tally.lives();
+    let worlds = tally.runs();
     assert!(
         worlds < 10 || records > 20 * worlds,
         "little was acknowledged: {records}"
     );
-    let sleeps = sum(|life| life.sleeps);
+    let sleeps = sum(|result| result.sleeps);
     assert!(worlds < 10 || sleeps > 2 * worlds, "little sleep: {sleeps}");
     assert!(worlds < 10 || changes > worlds, "few changes: {changes}");
-    let copies = sum(|life| life.copies);
+    let copies = sum(|result| result.copies);
     assert!(worlds < 10 || copies > worlds / 10, "few copies: {copies}");
 }
 
 #[test]
 fn a_seed_gives_the_same_cluster_run_twice() {
     for seed in 0..3 {
-        lived_twice(seed, |seed, trace| live(seed, None, trace));
+        run_twice(seed, |seed, trace| run(seed, None, trace));
     }
 }
 
@@ -69,10 +69,10 @@ fn an_acknowledgement_by_the_leader_alone_is_noticed() {
 
 fn check_noticed(sabotage: Sabotage) {
     const WORLDS: u64 = 500;
-    let noticed = any_fails(WORLDS, |seed, trace| live(seed, Some(sabotage), trace));
+    let noticed = any_fails(WORLDS, |seed, trace| run(seed, Some(sabotage), trace));
     assert!(noticed, "{sabotage:?} went unnoticed in {WORLDS} worlds");
 }
 
-fn live(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> Lived {
-    World::new(seed, sabotage, trace).live()
+fn run(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> RunResult {
+    World::new(seed, sabotage, trace).run()
 }

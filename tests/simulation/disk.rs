@@ -5,7 +5,7 @@ use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_storage::disk::{DirEntry, DiskLock, Open, Space};
+use klamm_storage::disk::{DirEntry, DiskLock, OpenMode, Space};
 use klamm_storage::{Disk, DiskError, DiskFile, Mapping, MemDisk};
 
 /// A false report of the disk.
@@ -36,7 +36,7 @@ impl Disk for LyingDisk {
         self.disk.create_dir_all(path)
     }
 
-    fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>, DiskError> {
+    fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError> {
         if !path.to_string_lossy().contains(self.about) {
             return self.disk.open(path, open);
         }

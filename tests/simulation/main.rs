@@ -16,8 +16,8 @@ mod whole;
 mod workload;
 mod world;
 
-use klamm_simulation::{Seeds, Tally, any_fails, lived_twice};
-use world::Planted;
+use klamm_simulation::{Seeds, Tally, any_fails, run_twice};
+use world::PlantedFault;
 
 /// Number of seeds in a normal run.
 const SEEDS: Seeds = Seeds {
@@ -28,16 +28,16 @@ const SEEDS: Seeds = Seeds {
 
 #[test]
 fn no_acknowledged_record_is_lost_with_any_seed() {
-    let lived = SEEDS.live(|seed, trace| world::live(seed, None, trace));
-    println!("one broker: {}", Tally::sum(&lived));
+    let results = SEEDS.run(|seed, trace| world::run(seed, None, trace));
+    println!("one broker: {}", Tally::sum(&results));
 }
 
 #[test]
 fn a_seed_gives_the_same_run_twice() {
     let mut compacted = 0;
     for seed in 0..5 {
-        let life = lived_twice(seed, |seed, trace| world::live(seed, None, trace));
-        let swaps = life.iter().filter(|line| line.contains("swapped"));
+        let lines = run_twice(seed, |seed, trace| world::run(seed, None, trace));
+        let swaps = lines.iter().filter(|line| line.contains("swapped"));
         compacted += swaps.count();
     }
     assert!(compacted > 0, "something is compacted");
@@ -45,34 +45,34 @@ fn a_seed_gives_the_same_run_twice() {
 
 #[test]
 fn an_acknowledgement_before_the_write_is_noticed() {
-    check_noticed(Planted::AckBeforeWrite);
+    check_noticed(PlantedFault::AckBeforeWrite);
 }
 
 #[test]
 fn an_acknowledgement_before_the_flush_is_noticed_when_strict() {
-    check_noticed(Planted::AckBeforeFlush);
+    check_noticed(PlantedFault::AckBeforeFlush);
 }
 
 #[test]
 fn a_segment_that_was_never_synced_is_noticed() {
-    check_noticed(Planted::SegmentSyncIsALie);
+    check_noticed(PlantedFault::SegmentSyncIsALie);
 }
 
 #[test]
 fn a_journal_that_was_never_synced_is_noticed() {
-    check_noticed(Planted::JournalSyncIsALie);
+    check_noticed(PlantedFault::JournalSyncIsALie);
 }
 
 #[test]
 fn a_failed_fsync_that_is_ignored_is_noticed() {
-    check_noticed(Planted::FailedSyncIsForgotten);
+    check_noticed(PlantedFault::FailedSyncIsForgotten);
 }
 
 /// Checks that the simulation notices a planted fault. Otherwise its success would prove nothing.
-fn check_noticed(planted: Planted) {
+fn check_noticed(planted: PlantedFault) {
     let worlds = SEEDS.ordinary;
     let noticed = any_fails(worlds, |seed, trace| {
-        world::live(seed, Some(planted), trace);
+        world::run(seed, Some(planted), trace);
     });
     assert!(noticed, "{planted:?} went unnoticed in {worlds} worlds");
 }

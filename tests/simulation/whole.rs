@@ -48,7 +48,7 @@ mod wrong_archive;
 use std::rc::Rc;
 
 use faults::Pace;
-use klamm_simulation::{Random, Seeds, Tally, Trace, any_fails, lived_twice};
+use klamm_simulation::{Random, Seeds, Tally, Trace, any_fails, run_twice};
 use operator::transitions::{Transition, Transitions};
 use rules::{Rules, Sabotage};
 use settle::RunResult;
@@ -61,7 +61,7 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
         many: "KLAMM_WHOLE_SEEDS",
         ordinary: 20,
     };
-    let results = SEEDS.live(|seed, trace| run(seed, None, trace));
+    let results = SEEDS.run(|seed, trace| run(seed, None, trace));
     let sum = |of: fn(&RunResult) -> u64| results.iter().map(of).sum::<u64>();
     let acknowledged = sum(|result| result.acknowledged);
     let corrections = sum(|result| result.corrections);
@@ -74,7 +74,7 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
         sum(|result| result.commits),
         sum(|result| result.changes),
     );
-    let runs = tally.lives();
+    let runs = tally.runs();
     if runs >= SEEDS.ordinary {
         assert!(acknowledged > 20 * runs, "little was acknowledged");
         assert!(transactions > 2 * runs, "few transactions are committed");
@@ -90,7 +90,7 @@ fn a_broker_with_a_full_disk_lets_others_lead_and_votes() {
         ordinary: 3,
     };
     let results =
-        SEEDS.live(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_full_disk));
+        SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_full_disk));
     assert!(results.iter().all(|result| result.acknowledged > 20));
 }
 
@@ -101,7 +101,7 @@ fn transactions_keep_their_results_when_a_majority_loses_power() {
         many: "KLAMM_POWER_SEEDS",
         ordinary: 10,
     };
-    let results = SEEDS.live(|seed, trace| {
+    let results = SEEDS.run(|seed, trace| {
         let (mut rules, pace, random) = draw(seed, None);
         rules.loses_majority = true;
         World::run(
@@ -123,7 +123,7 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
     };
     /// With this many seeds, even the rare transitions have to occur.
     const THOROUGH: u64 = 60;
-    let results = SEEDS.live(operator::run);
+    let results = SEEDS.run(operator::run);
     let tally = Tally::sum(results.iter().map(|result| &result.tally));
     let transitions = Transitions::sum(results.iter().map(|result| &result.transitions));
     let acknowledged: u64 = results.iter().map(|result| result.acknowledged).sum();
@@ -132,9 +132,9 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
         .into_iter()
         .filter(|one| transitions.of(*one) == 0);
     let never: Vec<_> = never.collect();
-    if tally.lives() >= SEEDS.ordinary {
-        assert!(acknowledged > 20 * tally.lives(), "little was acknowledged");
-        let allowed = if tally.lives() < THOROUGH {
+    if tally.runs() >= SEEDS.ordinary {
+        assert!(acknowledged > 20 * tally.runs(), "little was acknowledged");
+        let allowed = if tally.runs() < THOROUGH {
             Transition::EXPECTED.len() * 2 / 3
         } else {
             0
@@ -150,7 +150,7 @@ fn no_record_is_archived_in_a_wrong_location() {
         many: "KLAMM_ARCHIVE_SEEDS",
         ordinary: 3,
     };
-    let results = SEEDS.live(|seed, trace| {
+    let results = SEEDS.run(|seed, trace| {
         let (rules, mut pace, random) = draw(seed, None);
         // A follower that lags would need a copy of the log.
         pace.lost_one_in = u64::MAX;
@@ -167,7 +167,7 @@ fn a_forced_election_survives_crashes_and_shuts_the_old_voters_out() {
         many: "KLAMM_FORCED_SEEDS",
         ordinary: 6,
     };
-    SEEDS.live(|seed, trace| World::run(draw(seed, None), trace, World::run_with_lost_voters));
+    SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_lost_voters));
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn forwarded_requests_of_different_clients_do_not_wait_for_each_other() {
 #[test]
 fn a_seed_gives_the_same_whole_run_twice() {
     for seed in 0..2 {
-        lived_twice(seed, |seed, trace| run(seed, None, trace));
+        run_twice(seed, |seed, trace| run(seed, None, trace));
     }
 }
 

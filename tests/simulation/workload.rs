@@ -15,7 +15,7 @@ pub(crate) struct Producer {
     pub(crate) partition: usize,
     identity: Option<Identity>,
     /// The unacknowledged batches, oldest first.
-    unacknowledged: VecDeque<Sent>,
+    unacknowledged: VecDeque<SentBatch>,
     /// How many of them the broker has accepted, as far as the producer knows.
     taken: usize,
     /// Whether the broker may have forgotten sequence numbers, because records were lost or
@@ -30,7 +30,7 @@ struct Identity {
 
 /// A batch with the numbers of its records, and its base offset when it was last sent.
 #[derive(Clone)]
-pub(crate) struct Sent {
+pub(crate) struct SentBatch {
     pub(crate) batch: RecordBatch,
     pub(crate) records: Vec<u64>,
     base: Option<i64>,
@@ -74,7 +74,7 @@ impl Producer {
         random: &mut Random,
         numbers: &mut Numbers,
         wall: Timestamp,
-    ) -> Option<Sent> {
+    ) -> Option<SentBatch> {
         if self.taken == self.unacknowledged.len() {
             if self.taken == IN_FLIGHT_MAX {
                 return None;
@@ -86,15 +86,20 @@ impl Producer {
     }
 
     /// A batch that was already sent, to simulate a duplicate.
-    pub(crate) fn again(&self, random: &mut Random) -> Option<Sent> {
-        let taken: Vec<&Sent> = self.unacknowledged.iter().take(self.taken).collect();
+    pub(crate) fn again(&self, random: &mut Random) -> Option<SentBatch> {
+        let taken: Vec<&SentBatch> = self.unacknowledged.iter().take(self.taken).collect();
         if taken.is_empty() || !self.is_idempotent() {
             return None;
         }
         Some(taken[random.place(&taken)].clone())
     }
 
-    fn compose(&mut self, random: &mut Random, numbers: &mut Numbers, wall: Timestamp) -> Sent {
+    fn compose(
+        &mut self,
+        random: &mut Random,
+        numbers: &mut Numbers,
+        wall: Timestamp,
+    ) -> SentBatch {
         let count = 1 + random.below(4) as usize;
         let mut builder = BatchBuilder::new();
         if let Some(identity) = &mut self.identity {
@@ -109,7 +114,7 @@ impl Producer {
             let key = key_of(*number).to_be_bytes();
             builder.append(wall, Some(&key), Some(&value), &[]);
         }
-        Sent {
+        SentBatch {
             batch: builder.build(),
             records,
             base: None,

@@ -19,7 +19,7 @@ use klamm_simulation::{Random, Tally, Trace};
 
 /// A fault in the simulation's own code, which some seed must reveal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Planted {
+pub(crate) enum PlantedFault {
     /// Producers are answered as soon as their batches are staged.
     AckBeforeWrite,
     /// With `flush.messages=1`, producers are answered as soon as their batches are written.
@@ -37,7 +37,7 @@ pub(crate) struct World {
     random: Random,
     trace: Trace,
     tally: Tally,
-    planted: Option<Planted>,
+    planted: Option<PlantedFault>,
     disk: MemDisk,
     configs: Vec<LogConfig>,
     /// For each partition, the end offset when its settings changed. Earlier records were not
@@ -49,13 +49,13 @@ pub(crate) struct World {
     oracles: Vec<Oracle>,
     producers: Vec<Producer>,
     numbers: Numbers,
-    pending: Vec<Pending>,
+    pending: Vec<WaitingProducer>,
     /// Whether the process has no file descriptor left, so that flushes are postponed.
     out_of_files: bool,
 }
 
 /// A producer that waits for an acknowledgement.
-struct Pending {
+struct WaitingProducer {
     producer: usize,
     partition: usize,
     end: i64,
@@ -69,7 +69,7 @@ const PRODUCERS: usize = 7;
 const EVENTS: u64 = 250;
 
 /// Runs the simulation. Panics if an invariant is violated.
-pub(crate) fn live(seed: u64, planted: Option<Planted>, trace: &Trace) -> Tally {
+pub(crate) fn run(seed: u64, planted: Option<PlantedFault>, trace: &Trace) -> Tally {
     let mut world = World::new(seed, planted, trace.clone());
     for _ in 0..EVENTS {
         world.event();
@@ -81,7 +81,7 @@ pub(crate) fn live(seed: u64, planted: Option<Planted>, trace: &Trace) -> Tally 
 }
 
 impl World {
-    fn new(seed: u64, planted: Option<Planted>, trace: Trace) -> Self {
+    fn new(seed: u64, planted: Option<PlantedFault>, trace: Trace) -> Self {
         let mut random = Random::new(seed);
         let mut numbers = Numbers::default();
         let configs = (0..PARTITIONS).map(|_| config(&mut random)).collect();

@@ -37,7 +37,7 @@ pub(crate) struct ArchiveView {
 
 /// The location of an offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Located {
+pub(crate) enum OffsetLocation {
     /// The offset is in this object.
     Object(ArchivedObject),
     /// The offset is in an object of this list, which must be read first.
@@ -129,19 +129,19 @@ impl ArchiveView {
     }
 
     /// The location of `offset`.
-    pub(crate) fn find(&mut self, offset: Offset) -> Located {
+    pub(crate) fn find(&mut self, offset: Offset) -> OffsetLocation {
         if offset < self.start || offset >= self.end {
-            return Located::Nowhere;
+            return OffsetLocation::Nowhere;
         }
         if let Some(object) = find_in(&self.recent, offset) {
-            return Located::Object(object.clone());
+            return OffsetLocation::Object(object.clone());
         }
         if let Some(object) = self.find_in_lists(offset) {
-            return Located::Object(object);
+            return OffsetLocation::Object(object);
         }
         match self.list_of(offset) {
-            Some(list) => Located::List(list.clone()),
-            None => Located::Nowhere,
+            Some(list) => OffsetLocation::List(list.clone()),
+            None => OffsetLocation::Nowhere,
         }
     }
 

@@ -78,8 +78,8 @@ mod tests {
 
     #[test]
     fn a_body_shorter_than_its_size_is_refused() {
-        struct Short;
-        impl ObjectBody for Short {
+        struct ShortBody;
+        impl ObjectBody for ShortBody {
             fn size_bytes(&self) -> u64 {
                 10
             }
@@ -87,7 +87,7 @@ mod tests {
                 Ok(Bytes::from_static(b"123"))
             }
         }
-        let read = read_piece(&Short, 0..10);
+        let read = read_piece(&ShortBody, 0..10);
         assert!(
             matches!(read, Err(StoreError::Unreadable { .. })),
             "{read:?}"

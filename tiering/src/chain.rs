@@ -17,7 +17,7 @@ use crate::object_store::{ListedObject, ObjectKey};
 
 /// The objects listed so far.
 #[derive(Debug, Default)]
-pub(crate) struct Listed {
+pub(crate) struct ObjectList {
     objects: BTreeMap<ObjectName, Halves>,
 }
 
@@ -55,7 +55,7 @@ impl Half {
     }
 }
 
-impl Listed {
+impl ObjectList {
     /// Adds a listed object, if it belongs to this partition. Returns whether it starts at or above
     /// `end`, in which case the rest of the listing is not needed.
     pub(crate) fn add(&mut self, group: GroupId, listed: &ListedObject, end: Offset) -> bool {
@@ -207,7 +207,7 @@ mod tests {
         ObjectName::new(Offset::new(base), Offset::new(end), LeaderEpoch(epoch), 1).unwrap()
     }
 
-    fn add(listed: &mut Listed, key: ObjectKey) {
+    fn add(listed: &mut ObjectList, key: ObjectKey) {
         let object = ListedObject {
             key,
             size_bytes: 10,
@@ -216,8 +216,8 @@ mod tests {
         listed.add(GROUP, &object, Offset::new(1000));
     }
 
-    fn listed(objects: &[(i64, i64, i32)]) -> Listed {
-        let mut listed = Listed::default();
+    fn listed(objects: &[(i64, i64, i32)]) -> ObjectList {
+        let mut listed = ObjectList::default();
         for object in objects {
             add(&mut listed, log_key(GROUP, &name(*object)));
             add(&mut listed, index_key(GROUP, &name(*object)));
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn check_hole(listed: &Listed, range: Range<i64>, hole: (i64, i64), half: Option<Half>) {
+    fn check_hole(listed: &ObjectList, range: Range<i64>, hole: (i64, i64), half: Option<Half>) {
         let range = Offset::new(range.start)..Offset::new(range.end);
         let expected = Hole {
             from: Offset::new(hole.0),
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn keys_of_other_writers_are_ignored() {
-        let mut listed = Listed::default();
+        let mut listed = ObjectList::default();
         let other = GroupId {
             partition: PartitionIndex(1),
             ..GROUP

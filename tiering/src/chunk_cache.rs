@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 
 use crate::lru::Lru;
 use crate::object_store::{ObjectKey, ObjectStore, StoreError};
-use crate::single_flight::{Flight, Landing, SingleFlight};
+use crate::single_flight::{Flight, InFlightGuard, SingleFlight};
 use chunk::CachedChunk;
 use files::Files;
 
@@ -62,7 +62,7 @@ const FETCHES_FREE_FOR_AHEAD: usize = FETCHES_MAX / 2;
 /// A chunk, identified by its object and its number.
 type ChunkId = (ObjectKey, u64);
 
-type Fetched = Result<Bytes, StoreError>;
+type ChunkResult = Result<Bytes, StoreError>;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl ChunkCache {
     }
 
     /// Reads the bytes in `range`; fewer if the object in the store is shorter.
-    pub(crate) async fn read(&self, object: ObjectRef<'_>, range: Range<u64>) -> Fetched {
+    pub(crate) async fn read(&self, object: ObjectRef<'_>, range: Range<u64>) -> ChunkResult {
         if !self.is_on() {
             return self.read_uncached(object, range).await;
         }
@@ -171,7 +171,7 @@ impl ChunkCache {
         Ok(bytes.freeze())
     }
 
-    async fn read_uncached(&self, object: ObjectRef<'_>, range: Range<u64>) -> Fetched {
+    async fn read_uncached(&self, object: ObjectRef<'_>, range: Range<u64>) -> ChunkResult {
         let _permit = self.fetching.acquire().await;
         self.fetches.fetch_add(1, Ordering::Relaxed);
         self.store.get_range(object.key, range).await
@@ -201,7 +201,7 @@ impl ChunkCache {
     }
 
     /// The bytes of `range` that are in this chunk.
-    async fn piece(&self, object: ObjectRef<'_>, chunk: u64, range: &Range<u64>) -> Fetched {
+    async fn piece(&self, object: ObjectRef<'_>, chunk: u64, range: &Range<u64>) -> ChunkResult {
         let part = self.part(chunk, range);
         let id = (object.key.clone(), chunk);
         if let Some(bytes) = self.disk.read(&id, part.clone()).await {
@@ -297,7 +297,12 @@ impl Disk {
     }
 
     /// Stores a chunk, unless another reader has found in the meantime that it is damaged.
-    async fn keep(&self, id: ChunkId, bytes: Bytes, landing: &Landing<ChunkId, Bytes, StoreError>) {
+    async fn keep(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+        landing: &InFlightGuard<ChunkId, Bytes, StoreError>,
+    ) {
         let size = bytes.len() as u64;
         let Some(files) = self.files.clone() else {
             return;
@@ -373,7 +378,7 @@ fn part_of(bytes: &Bytes, part: Range<usize>) -> Bytes {
     }
 }
 
-async fn landed(flight: Flight<Bytes, StoreError>) -> Fetched {
+async fn landed(flight: Flight<Bytes, StoreError>) -> ChunkResult {
     let outcome = flight.outcome().await;
     outcome.unwrap_or_else(|| {
         let reason = "the task that read it was cancelled".to_owned();

@@ -25,7 +25,7 @@ use crate::object_store::{
 };
 
 use listing::Listing;
-use place::{Place, listed, unavailable};
+use place::{StoreRoot, listed, unavailable};
 
 mod listing;
 mod place;
@@ -33,7 +33,7 @@ mod place;
 /// See the [module](self).
 #[derive(Clone, Debug)]
 pub struct DirStore {
-    place: Arc<Place>,
+    place: Arc<StoreRoot>,
 }
 
 impl DirStore {
@@ -43,14 +43,14 @@ impl DirStore {
     /// The directory cannot be created.
     pub fn open(root: &Path) -> io::Result<Self> {
         Ok(Self {
-            place: Arc::new(Place::open(root)?),
+            place: Arc::new(StoreRoot::open(root)?),
         })
     }
 
     /// Runs the work on a thread where waiting for the disk blocks nobody else.
     fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Place) -> Result<T, StoreError> + Send + 'static,
+        work: impl FnOnce(&StoreRoot) -> Result<T, StoreError> + Send + 'static,
     ) -> Completion<'static, T> {
         let place = self.place.clone();
         Box::pin(async move {

@@ -48,15 +48,15 @@ pub use object_store::{
     StoreError,
 };
 pub use partition_archive::{
-    ArchiveError, Expired, NotTheNext, PartitionArchive, PublishError, Removed, RetentionLimits,
-    Survivor,
+    ArchiveError, ExpiredObjects, PartitionArchive, PublishError, RemovedObjects, RetentionLimits,
+    SequenceError, Survivor,
 };
 pub use placeholder::{PLACEHOLDER_OFFSETS_MAX, placeholder};
-pub use probe::{Unfit, probe};
+pub use probe::{ProbeError, probe};
 pub use read_ahead::ReadAheadLimits;
 pub use reader::{ArchiveReadError, ArchiveReader, ArchiveReaderConfig, ArchivedRecords};
 pub use s3_settings::{InvalidS3Settings, S3Checksum, S3Encryption, S3Keys, S3Settings};
 pub use segment_index::{
-    AbortedSearch, INTERVAL_BYTES, OpenTransaction, OutOfOrder, PositionEntry, SegmentFacts,
+    AbortedSearch, BatchOrderError, INTERVAL_BYTES, OpenTransaction, PositionEntry, SegmentFacts,
     SegmentIndex, SegmentIndexBuilder, SegmentIndexError, TimeEntry,
 };

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use klamm_model::{LeaderEpoch, Offset, Timestamp};
 use klamm_storage::{EpochEntry, GroupId};
 
-use crate::archive_view::{ArchiveView, Located};
+use crate::archive_view::{ArchiveView, OffsetLocation};
 use crate::archived_object::{ArchivedObject, ObjectDetails};
 use crate::layout;
 use crate::manifest::{ArchiveOwner, ManifestError};
@@ -28,11 +28,11 @@ use crate::object_store::{ObjectKey, ObjectStore, StoreError};
 use crate::segment_index::{SegmentIndex, SegmentIndexError};
 
 pub use publish::PublishError;
-use publish::Published;
+use publish::PublishedHead;
 pub use recovery::Survivor;
 use requests::list_of;
 pub(crate) use requests::{create, index_of};
-pub use retention::{Expired, Removed, RetentionLimits};
+pub use retention::{ExpiredObjects, RemovedObjects, RetentionLimits};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub struct PartitionArchive {
     extended_to: Option<(Offset, LeaderEpoch)>,
     view: Mutex<ArchiveView>,
     /// Ensures that only one head is published at a time.
-    published: tokio::sync::Mutex<Published>,
+    published: tokio::sync::Mutex<PublishedHead>,
 }
 
 /// The reason why the contents of an archive cannot be determined.
@@ -91,7 +91,7 @@ fn of_half(half: Option<&ObjectKey>) -> String {
 /// The object does not start at the end of the archive, and so cannot be added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the object does not follow the archive end={end} base={base}")]
-pub struct NotTheNext {
+pub struct SequenceError {
     /// The end of the archive.
     pub end: Offset,
     /// The start of the object.
@@ -149,9 +149,9 @@ impl PartitionArchive {
     ///
     /// # Errors
     /// The object does not start at the end of the archive. Nothing has changed in this case.
-    pub fn add(&self, object: ArchivedObject, epochs: &[EpochEntry]) -> Result<(), NotTheNext> {
+    pub fn add(&self, object: ArchivedObject, epochs: &[EpochEntry]) -> Result<(), SequenceError> {
         let mut view = self.view();
-        let not_the_next = NotTheNext {
+        let not_the_next = SequenceError {
             end: view.end,
             base: object.base(),
         };
@@ -166,8 +166,8 @@ impl PartitionArchive {
     /// also mean that the offset is archived.
     pub fn find_now(&self, offset: Offset) -> Option<ArchivedObject> {
         match self.view().find(offset) {
-            Located::Object(object) => Some(object),
-            Located::List(_) | Located::Nowhere => None,
+            OffsetLocation::Object(object) => Some(object),
+            OffsetLocation::List(_) | OffsetLocation::Nowhere => None,
         }
     }
 
@@ -177,9 +177,9 @@ impl PartitionArchive {
     /// The required list cannot be read, and a listing cannot replace it.
     pub async fn find(&self, offset: Offset) -> Result<Option<ArchivedObject>, ArchiveError> {
         let named = match self.view().find(offset) {
-            Located::Object(object) => return Ok(Some(object)),
-            Located::Nowhere => return Ok(None),
-            Located::List(named) => named,
+            OffsetLocation::Object(object) => return Ok(Some(object)),
+            OffsetLocation::Nowhere => return Ok(None),
+            OffsetLocation::List(named) => named,
         };
         let list = list_of(&*self.store, &self.owner, &named).await?;
         let found = crate::archive_view::find_in(&list, offset).cloned();

@@ -15,7 +15,7 @@ const CONTENT: Bytes = Bytes::from_static(b"Klamm asks here whether conditions o
 
 /// The reason why a store cannot hold an archive.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
+pub enum ProbeError {
     /// The store ignores the conditions of writes.
     #[error(
         "the store ignores the conditions of writes, so brokers could overwrite each other's objects"
@@ -50,7 +50,7 @@ pub enum Unfit {
 ///
 /// # Errors
 /// The reason why the store is not reliable enough, or its error.
-pub async fn probe(store: &dyn ObjectStore) -> Result<(), Unfit> {
+pub async fn probe(store: &dyn ObjectStore) -> Result<(), ProbeError> {
     let [small, in_parts] = KEYS.map(|key| ObjectKey::new(key).expect("these are valid keys"));
     let create = || store.put_if_absent(&small, Arc::new(CONTENT));
     is_refused(create().await)?;
@@ -58,18 +58,18 @@ pub async fn probe(store: &dyn ObjectStore) -> Result<(), Unfit> {
     let other = ObjectTag("\"00000000000000000000000000000000\"".to_owned());
     let replaced = !is_refused(store.put_if_match(&small, &other, CONTENT).await)?;
     if created_twice || replaced {
-        return Err(Unfit::Overwrites);
+        return Err(ProbeError::Overwrites);
     }
     let create = || store.put_in_parts(&in_parts, Arc::new(CONTENT));
-    is_refused(create().await).map_err(Unfit::Parts)?;
-    if !is_refused(create().await).map_err(Unfit::Parts)? {
-        return Err(Unfit::OverwritesByParts);
+    is_refused(create().await).map_err(ProbeError::Parts)?;
+    if !is_refused(create().await).map_err(ProbeError::Parts)? {
+        return Err(ProbeError::OverwritesByParts);
     }
     let all = listed(store, None).await?;
     let rest = listed(store, Some(&small)).await?;
     match all == [small, in_parts.clone()] && rest == [in_parts] {
         true => Ok(()),
-        false => Err(Unfit::Listings),
+        false => Err(ProbeError::Listings),
     }
 }
 

@@ -24,7 +24,7 @@ use crate::partition_archive::ArchiveError;
 use crate::read_ahead::{ReadAheadLimits, Readers};
 use crate::segment_index::{AbortedSearch, INTERVAL_BYTES, SegmentIndex, SegmentIndexError};
 use indexes::Indexes;
-use walk::{Found, ReadRequest, Walked, Window};
+use walk::{BatchRun, ReadRequest, WalkResult, Window};
 
 /// The settings for reading archives.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,7 +158,7 @@ impl ArchiveReader {
             key: &key,
             bytes: object.bytes,
         };
-        let read = Reading {
+        let read = ObjectRead {
             cache: &self.cache,
             index: &index,
             object: object_ref,
@@ -267,15 +267,15 @@ impl ArchiveReader {
 }
 
 /// A read from one object.
-struct Reading<'a> {
+struct ObjectRead<'a> {
     cache: &'a ChunkCache,
     index: &'a SegmentIndex,
     object: ObjectRef<'a>,
 }
 
-impl Reading<'_> {
+impl ObjectRead<'_> {
     /// Finds the requested batches; `None` if the object has none.
-    async fn find(&self, wanted: ReadRequest) -> Result<Option<Found>, ArchiveReadError> {
+    async fn find(&self, wanted: ReadRequest) -> Result<Option<BatchRun>, ArchiveReadError> {
         let mut at = self.index.position_of(wanted.from);
         let mut bytes = INTERVAL_BYTES + wanted.bytes_max as u64;
         let mut is_read_again = false;
@@ -290,16 +290,18 @@ impl Reading<'_> {
                 bytes: &window,
             };
             match walked.walk(wanted) {
-                Walked::Found(found) => return Ok(Some(found)),
-                Walked::Nothing => return Ok(None),
-                Walked::Earlier(next) if !is_short => at = next,
-                Walked::Needs(next, needed) if !is_short => (at, bytes) = (next, needed.max(bytes)),
+                WalkResult::Found(found) => return Ok(Some(found)),
+                WalkResult::Nothing => return Ok(None),
+                WalkResult::Earlier(next) if !is_short => at = next,
+                WalkResult::Needs(next, needed) if !is_short => {
+                    (at, bytes) = (next, needed.max(bytes))
+                }
                 // The batch is valid as far as it goes, but the object ends too early.
-                Walked::Earlier(next) | Walked::Needs(next, _) if is_read_again => {
+                WalkResult::Earlier(next) | WalkResult::Needs(next, _) if is_read_again => {
                     return Err(self.corrupt(next.position));
                 }
-                Walked::Bad(position) if is_read_again => return Err(self.corrupt(position)),
-                Walked::Earlier(_) | Walked::Needs(..) | Walked::Bad(_) => {
+                WalkResult::Bad(position) if is_read_again => return Err(self.corrupt(position)),
+                WalkResult::Earlier(_) | WalkResult::Needs(..) | WalkResult::Bad(_) => {
                     is_read_again = true;
                     self.cache.forget(self.object, &range);
                 }
@@ -315,7 +317,7 @@ impl Reading<'_> {
     }
 }
 
-impl Found {
+impl BatchRun {
     fn into_records(self, object: &ArchivedObject) -> ArchivedRecords {
         let end = self.at.position + self.records.len() as u64;
         // There may be offsets after the last batch whose records were removed by compaction.

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use klamm_model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 use klamm_storage::{AbortedTransaction, EpochEntry};
 
-pub use builder::{INTERVAL_BYTES, OutOfOrder, SegmentIndexBuilder};
+pub use builder::{BatchOrderError, INTERVAL_BYTES, SegmentIndexBuilder};
 pub use codec::SegmentIndexError;
 
 /// See the [module](self).

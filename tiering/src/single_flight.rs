@@ -12,11 +12,11 @@ use tokio::sync::watch;
 
 /// Work in progress, by key.
 pub(crate) struct SingleFlight<K, T, E> {
-    running: Mutex<Running<K, T, E>>,
+    running: Mutex<FlightTable<K, T, E>>,
 }
 
 #[derive(Debug)]
-struct Running<K, T, E> {
+struct FlightTable<K, T, E> {
     next: u64,
     flights: BTreeMap<K, (u64, Outcome<T, E>)>,
 }
@@ -34,7 +34,7 @@ where
     E: Clone + Send + Sync + 'static,
 {
     pub(crate) fn new() -> Self {
-        let running = Running {
+        let running = FlightTable {
             next: 0,
             flights: BTreeMap::new(),
         };
@@ -51,7 +51,7 @@ where
         runtime: &Handle,
         key: &K,
         first: impl FnOnce() -> First,
-        then: impl FnOnce(T, Landing<K, T, E>) -> Then + Send + 'static,
+        then: impl FnOnce(T, InFlightGuard<K, T, E>) -> Then + Send + 'static,
     ) -> Flight<T, E>
     where
         First: Future<Output = Result<T, E>> + Send + 'static,
@@ -68,7 +68,7 @@ where
             .flights
             .insert(key.clone(), (number, receiver.clone()));
         drop(running);
-        let landing = Landing {
+        let landing = InFlightGuard {
             flights: self.clone(),
             key: key.clone(),
             number,
@@ -98,31 +98,31 @@ where
 }
 
 impl<K, T, E> SingleFlight<K, T, E> {
-    fn lock(&self) -> MutexGuard<'_, Running<K, T, E>> {
+    fn lock(&self) -> MutexGuard<'_, FlightTable<K, T, E>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Removes the work from the list when it is dropped, even after a panic or when the runtime ends.
-pub(crate) struct Landing<K: Ord, T, E> {
+pub(crate) struct InFlightGuard<K: Ord, T, E> {
     flights: Arc<SingleFlight<K, T, E>>,
     key: K,
     number: u64,
 }
 
-impl<K: Ord, T, E> Landing<K, T, E> {
+impl<K: Ord, T, E> InFlightGuard<K, T, E> {
     /// Whether the work was not removed with [`SingleFlight::forget`].
     pub(crate) fn is_expected(&self) -> bool {
         self.is_in(&self.flights.lock())
     }
 
-    fn is_in(&self, running: &Running<K, T, E>) -> bool {
+    fn is_in(&self, running: &FlightTable<K, T, E>) -> bool {
         let flight = running.flights.get(&self.key);
         flight.is_some_and(|(number, _)| *number == self.number)
     }
 }
 
-impl<K: Ord, T, E> Drop for Landing<K, T, E> {
+impl<K: Ord, T, E> Drop for InFlightGuard<K, T, E> {
     fn drop(&mut self) {
         let mut running = self.flights.lock();
         if self.is_in(&running) {
@@ -208,7 +208,7 @@ mod tests {
             let flights = Arc::new(Flights::new());
             let runtime = Handle::current();
             let (tell, told) = tokio::sync::oneshot::channel();
-            let then = |_, landing: Landing<_, _, _>| async move {
+            let then = |_, landing: InFlightGuard<_, _, _>| async move {
                 tell.send(landing.is_expected()).unwrap();
             };
             let first = flights.join(&runtime, &1, || async { Ok(1) }, then);

@@ -11,7 +11,7 @@ usage: cargo ci [--full] [--install] [--list] [STEP…]
   --list     print the steps";
 
 /// The requested action.
-pub(crate) enum Wanted {
+pub(crate) enum Action {
     /// Print the table of steps.
     List,
     Run(Plan),
@@ -26,12 +26,12 @@ pub(crate) struct Plan {
 }
 
 /// Parses the arguments. The error is the text to print.
-pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, String> {
+pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Action, String> {
     let mut names = Vec::new();
     let (mut scope, mut install) = (Scope::Short, false);
     for argument in arguments {
         match argument.as_str() {
-            "--list" => return Ok(Wanted::List),
+            "--list" => return Ok(Action::List),
             "--help" | "-h" => return Err(USAGE.to_owned()),
             "--full" => scope = Scope::Full,
             "--install" => install = true,
@@ -59,7 +59,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, S
     }
     let steps = STEPS.iter().filter(|step| names.contains(&step.name));
     let steps = steps.collect();
-    Ok(Wanted::Run(Plan { steps, install }))
+    Ok(Action::Run(Plan { steps, install }))
 }
 
 #[cfg(test)]
@@ -68,8 +68,8 @@ mod tests {
 
     fn names(line: &str) -> Vec<&'static str> {
         match parse(line.split_whitespace().map(str::to_owned)) {
-            Ok(Wanted::Run(plan)) => plan.steps.iter().map(|step| step.name).collect(),
-            Ok(Wanted::List) => vec!["--list"],
+            Ok(Action::Run(plan)) => plan.steps.iter().map(|step| step.name).collect(),
+            Ok(Action::List) => vec!["--list"],
             Err(problem) => panic!("{problem}"),
         }
     }

@@ -29,7 +29,7 @@ const QUEUED_LINES_MAX: usize = 1024;
 
 /// The result of a command.
 #[derive(Default)]
-pub(crate) struct Finished {
+pub(crate) struct CommandResult {
     /// Whether the command exited with 0 within its time limit.
     pub(crate) success: bool,
     pub(crate) tally: Tally,
@@ -65,7 +65,7 @@ pub(crate) fn words(line: &str) -> Command {
 
 /// Prints and runs a command, for at most `limit`. Steps run side by side, so each line begins with
 /// the name of its step.
-pub(crate) fn run(step: &'static str, mut command: Command, limit: Duration) -> Finished {
+pub(crate) fn run(step: &'static str, mut command: Command, limit: Duration) -> CommandResult {
     println!("{step} $ {}", typed(&command));
     let (output, writer) = std::io::pipe().expect("creating a pipe does not fail");
     let stdout = writer
@@ -94,7 +94,7 @@ pub(crate) fn run(step: &'static str, mut command: Command, limit: Duration) -> 
         }
         Err(error) => {
             println!("{step} | cannot be started: {error}");
-            Finished::default()
+            CommandResult::default()
         }
     }
 }
@@ -115,7 +115,7 @@ fn follow(
     mut child: Child,
     lines: &Receiver<String>,
     limit: Duration,
-) -> Finished {
+) -> CommandResult {
     let started = Instant::now();
     let mut last_sign = started;
     let mut exited: Option<Instant> = None;
@@ -175,7 +175,7 @@ fn cpu_time_if_ended(child: &Child) -> Option<Duration> {
 #[derive(Default)]
 struct Report {
     step: &'static str,
-    finished: Finished,
+    finished: CommandResult,
     failures: Vec<String>,
     /// Number of skipped tests, by their reason.
     skips: BTreeMap<String, usize>,
@@ -221,7 +221,7 @@ impl Report {
         true
     }
 
-    fn finish(self, success: bool) -> Finished {
+    fn finish(self, success: bool) -> CommandResult {
         if !success && self.finished.tally.is_empty() {
             // The command failed before any test ran. The unprinted lines may tell why.
             for line in self.held_back.iter().rev().take(5).rev() {
@@ -234,7 +234,7 @@ impl Report {
         };
         let skips = self.skips.iter();
         let skips = skips.map(|(reason, count)| format!("{count} skipped: {reason}"));
-        Finished {
+        CommandResult {
             success,
             notes: self.failures.iter().map(with_reason).chain(skips).collect(),
             ..self.finished

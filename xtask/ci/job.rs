@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::arguments::Plan;
-use crate::command::{self, Finished, words};
+use crate::command::{self, CommandResult, words};
 use crate::executables;
 use crate::outcome::Outcome;
 use crate::step::{Lane, Step, Work};
@@ -43,7 +43,7 @@ impl Job<'_> {
     }
 
     /// Runs a command with the priority and the time limit of the step's lane.
-    pub(crate) fn run(&self, command: Command) -> Finished {
+    pub(crate) fn run(&self, command: Command) -> CommandResult {
         let (command, minutes) = match self.step.lane {
             Lane::Main | Lane::Side => (command, 30),
             Lane::Background => (command::nice(&command), 180),

@@ -7,7 +7,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use crate::command::{Finished, root, run};
+use crate::command::{CommandResult, root, run};
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::pypi;
@@ -48,7 +48,7 @@ pub(crate) fn check(job: &Job) -> Outcome {
 }
 
 /// Whether the check found an advisory, as opposed to a database that could not be downloaded.
-fn found_an_advisory(finished: &Finished) -> bool {
+fn found_an_advisory(finished: &CommandResult) -> bool {
     finished
         .tail
         .iter()

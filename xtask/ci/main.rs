@@ -35,19 +35,19 @@ mod tally;
 use std::process::ExitCode;
 use std::time::Instant;
 
-use arguments::{Plan, Wanted};
+use arguments::{Action, Plan};
 use steps::STEPS;
 use tally::Tally;
 
 fn main() -> ExitCode {
     match arguments::parse(std::env::args().skip(1)) {
-        Ok(Wanted::List) => {
+        Ok(Action::List) => {
             for step in STEPS {
                 println!("{:<19} {:<8} {}", step.name, step.scope.label(), step.what);
             }
             ExitCode::SUCCESS
         }
-        Ok(Wanted::Run(plan)) => run(&plan),
+        Ok(Action::Run(plan)) => run(&plan),
         Err(problem) => {
             println!("{problem}");
             ExitCode::from(2)

@@ -3,7 +3,7 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
-use crate::command::Finished;
+use crate::command::CommandResult;
 use crate::tally::Tally;
 
 /// The result of a step, or of one of its commands.
@@ -42,17 +42,17 @@ impl Outcome {
     }
 
     /// The result of a command that counts as one check.
-    pub(crate) fn of_check(finished: Finished) -> Self {
+    pub(crate) fn of_check(finished: CommandResult) -> Self {
         let tally = Tally {
             passed: u64::from(finished.success),
             failed: u64::from(!finished.success),
             skipped: 0,
         };
-        Self::of(Finished { tally, ..finished })
+        Self::of(CommandResult { tally, ..finished })
     }
 
     /// The result of a command that runs tests. It fails if it ran none.
-    pub(crate) fn of_tests(finished: Finished) -> Self {
+    pub(crate) fn of_tests(finished: CommandResult) -> Self {
         let ran_none = finished.success && finished.tally.is_empty();
         let mut outcome = Self::of(finished);
         if ran_none {
@@ -62,7 +62,7 @@ impl Outcome {
     }
 
     /// The result of a command that may run tests.
-    pub(crate) fn of(finished: Finished) -> Self {
+    pub(crate) fn of(finished: CommandResult) -> Self {
         let mut outcome = Self {
             tally: finished.tally,
             notes: finished.notes,
@@ -111,10 +111,10 @@ impl AddAssign for Outcome {
 fn a_runner_fails_if_it_crashes_runs_nothing_or_skips_where_it_may_not() {
     let outcome = |success, line| {
         let tally = Tally::from_line(line).unwrap();
-        Outcome::of_tests(Finished {
+        Outcome::of_tests(CommandResult {
             success,
             tally,
-            ..Finished::default()
+            ..CommandResult::default()
         })
     };
     assert_eq!(outcome(false, "3 passed, 0 failed").tally.failed, 1);

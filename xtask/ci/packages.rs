@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::command::{Finished, run, words};
+use crate::command::{CommandResult, run, words};
 use crate::steps::PREREQUISITES;
 
 /// A Debian package, and a line of shell that succeeds if the machine has its contents, from any
@@ -68,7 +68,7 @@ pub(crate) fn missing<'a>(packages: impl Iterator<Item = &'a Package>) -> Vec<&'
 }
 
 /// Installs the missing packages, if this process runs as root. Returns the commands' results.
-pub(crate) fn install<'a>(packages: impl Iterator<Item = &'a Package>) -> Vec<Finished> {
+pub(crate) fn install<'a>(packages: impl Iterator<Item = &'a Package>) -> Vec<CommandResult> {
     let missing = missing(packages);
     if missing.is_empty() || !is_root() {
         return Vec::new();

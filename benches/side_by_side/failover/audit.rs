@@ -7,7 +7,7 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::Message as _;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use super::sender::{Acknowledged, Sent};
+use super::sender::{AcknowledgedMessage, SendResults};
 use crate::contestant::{Brokers, PARTITIONS};
 
 /// Time limit for reading the whole topic.
@@ -25,7 +25,11 @@ pub(super) struct Findings {
 }
 
 /// Reads the whole topic and compares it with the sent messages.
-pub(super) fn audit(brokers: &dyn Brokers, topic: &str, sent: &Sent) -> Result<Findings, String> {
+pub(super) fn audit(
+    brokers: &dyn Brokers,
+    topic: &str,
+    sent: &SendResults,
+) -> Result<Findings, String> {
     let consumer = consumer(brokers, topic)?;
     let deadline = Instant::now() + PATIENCE;
     let mut read = Vec::new();
@@ -50,7 +54,7 @@ pub(super) fn audit(brokers: &dyn Brokers, topic: &str, sent: &Sent) -> Result<F
 
 /// Compares acknowledged messages with those read. `read` contains their partitions and sequence
 /// numbers in the order of the log.
-fn compare(messages: u64, acknowledged: &[Acknowledged], read: &[(i32, u64)]) -> Findings {
+fn compare(messages: u64, acknowledged: &[AcknowledgedMessage], read: &[(i32, u64)]) -> Findings {
     let mut times = vec![0_u64; usize::try_from(messages).expect("it fits into memory")];
     let mut last = [None; PARTITIONS as usize];
     let mut findings = Findings::default();
@@ -62,7 +66,7 @@ fn compare(messages: u64, acknowledged: &[Acknowledged], read: &[(i32, u64)]) ->
         findings.out_of_order += u64::from(last.is_some_and(|last| last > sequence));
         *last = Some(sequence);
     }
-    let is_lost = |one: &&Acknowledged| {
+    let is_lost = |one: &&AcknowledgedMessage| {
         let index = usize::try_from(one.sequence).expect("it was sent");
         times[index] == 0
     };
@@ -96,7 +100,7 @@ mod tests {
 
     #[test]
     fn missing_duplicate_and_misplaced_messages_are_found() {
-        let acknowledged = |sequence| Acknowledged {
+        let acknowledged = |sequence| AcknowledgedMessage {
             partition: 0,
             sequence,
             at: Duration::ZERO,

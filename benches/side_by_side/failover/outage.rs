@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::sender::Acknowledged;
+use super::sender::AcknowledgedMessage;
 
 /// Returns the longest time between two acknowledgements of a partition that ended between `after`
 /// and `until`; `None` if there was no acknowledgement. Messages are due all the time, so the
 /// cluster causes any longer pause.
 pub(super) fn longest_silence(
-    acknowledged: &[Acknowledged],
+    acknowledged: &[AcknowledgedMessage],
     partition: i32,
     after: Duration,
     until: Duration,
@@ -34,7 +34,7 @@ mod tests {
         let ms = Duration::from_millis;
         let acknowledged: Vec<_> = [(0, 990), (1, 999), (0, 1_400), (0, 1_406), (0, 9_000)]
             .iter()
-            .map(|(partition, at)| Acknowledged {
+            .map(|(partition, at)| AcknowledgedMessage {
                 partition: *partition,
                 sequence: 0,
                 at: ms(*at),

@@ -27,7 +27,7 @@ const FLUSH: Duration = Duration::from_secs(60);
 
 /// An acknowledged message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Acknowledged {
+pub(super) struct AcknowledgedMessage {
     pub(super) partition: i32,
     pub(super) sequence: u64,
     /// Time of the acknowledgement, since the first message was due.
@@ -43,9 +43,9 @@ pub(super) struct Sender {
 }
 
 /// The results of all messages.
-pub(super) struct Sent {
+pub(super) struct SendResults {
     pub(super) messages: u64,
-    pub(super) acknowledged: Vec<Acknowledged>,
+    pub(super) acknowledged: Vec<AcknowledgedMessage>,
     pub(super) refused: u64,
 }
 
@@ -73,8 +73,9 @@ impl Sender {
     /// Whether every partition has acknowledged a message that was due after this moment.
     pub(super) fn all_acknowledge_since(&self, moment: Duration) -> bool {
         let notes = self.notes.acknowledged();
-        let since =
-            |acknowledged: &&Acknowledged| self.schedule.due_after(acknowledged.sequence) > moment;
+        let since = |acknowledged: &&AcknowledgedMessage| {
+            self.schedule.due_after(acknowledged.sequence) > moment
+        };
         // The newest acknowledgements are at the end. Those before the moment can be skipped.
         let recent = notes.iter().rev();
         let mut partitions: Vec<_> = recent
@@ -87,11 +88,11 @@ impl Sender {
         partitions.len() == PARTITIONS as usize
     }
 
-    pub(super) fn stop(self) -> Sent {
+    pub(super) fn stop(self) -> SendResults {
         self.stop.store(true, Ordering::Relaxed);
         let messages = self.thread.join().expect("it only sends");
         let acknowledged = std::mem::take(&mut *self.notes.acknowledged());
-        Sent {
+        SendResults {
             messages,
             acknowledged,
             refused: self.notes.refused.load(Ordering::Relaxed),
@@ -142,7 +143,7 @@ fn send(
 /// The results that the producer has received so far.
 struct Notes {
     origin: Instant,
-    acknowledged: Mutex<Vec<Acknowledged>>,
+    acknowledged: Mutex<Vec<AcknowledgedMessage>>,
     refused: AtomicU64,
 }
 
@@ -155,7 +156,7 @@ impl Notes {
         }
     }
 
-    fn acknowledged(&self) -> MutexGuard<'_, Vec<Acknowledged>> {
+    fn acknowledged(&self) -> MutexGuard<'_, Vec<AcknowledgedMessage>> {
         self.acknowledged
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -176,7 +177,7 @@ impl ProducerContext for Context {
             return;
         };
         let stamp = message.payload().unwrap_or_default().first_chunk();
-        notes.acknowledged().push(Acknowledged {
+        notes.acknowledged().push(AcknowledgedMessage {
             partition: message.partition(),
             sequence: u64::from_be_bytes(*stamp.expect("a message of ours")),
             at: Instant::now().saturating_duration_since(notes.origin),

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{RecordBatch, Timestamp};
 
-use super::{Load, Schedule, Seen};
+use super::{Load, MessageTimes, Schedule};
 use crate::contestant::Brokers;
 
 const PRODUCE: (i16, i16) = (0, 3);
@@ -53,7 +53,7 @@ impl Clients {
 }
 
 impl super::Clients for Clients {
-    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<Seen, String> {
+    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<MessageTimes, String> {
         let failed = |error: std::io::Error| format!("{}: {error}", self.topic);
         let answers = self.producer.stream.try_clone().map_err(failed)?;
         let counting = count_refusals(Connection { stream: answers }, schedule.total);
@@ -65,7 +65,7 @@ impl super::Clients for Clients {
             .join()
             .expect("the consumer only counts")
             .map_err(failed)?;
-        Ok(Seen {
+        Ok(MessageTimes {
             sent_late,
             arrived,
             refused: counting.join().expect("it only counts").map_err(failed)?,

@@ -12,7 +12,7 @@ use rdkafka::message::Message as _;
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::{Load, Schedule, Seen};
+use super::{Load, MessageTimes, Schedule};
 use crate::contestant::{Brokers, PARTITIONS};
 
 /// Time limit for creating the topic and connecting.
@@ -24,11 +24,11 @@ pub(super) struct Clients {
     producer: BaseProducer<CountFailures>,
     consumer: BaseConsumer,
     failures: Arc<AtomicU64>,
-    pub(super) shortened: Shortened,
+    pub(super) shortened: ScheduleOverride,
 }
 
 /// A shorter schedule, which replaces that of a running load as soon as it is set.
-pub(super) type Shortened = Arc<OnceLock<Schedule>>;
+pub(super) type ScheduleOverride = Arc<OnceLock<Schedule>>;
 
 impl Clients {
     pub(super) fn new(brokers: &dyn Brokers, load: &Load) -> Result<Self, String> {
@@ -40,13 +40,13 @@ impl Clients {
             consumer: consumer(brokers, &begin_at)?,
             producer,
             failures,
-            shortened: Shortened::default(),
+            shortened: ScheduleOverride::default(),
         })
     }
 }
 
 impl super::Clients for Clients {
-    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<Seen, String> {
+    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<MessageTimes, String> {
         let consuming = consume(self.consumer, schedule, Arc::clone(&self.shortened));
         let sent_late = produce(
             &self.producer,
@@ -56,7 +56,7 @@ impl super::Clients for Clients {
             size_bytes,
         );
         let arrived = consuming.join().expect("the consumer only counts")?;
-        Ok(Seen {
+        Ok(MessageTimes {
             sent_late,
             arrived,
             refused: self.failures.load(Ordering::Relaxed),
@@ -70,7 +70,7 @@ fn produce(
     producer: &BaseProducer<CountFailures>,
     topic: &str,
     schedule: Schedule,
-    shortened: &Shortened,
+    shortened: &ScheduleOverride,
     size_bytes: usize,
 ) -> Vec<Option<Duration>> {
     let current = || shortened.get().unwrap_or(&schedule);
@@ -115,7 +115,7 @@ fn produce(
 fn consume(
     consumer: BaseConsumer,
     schedule: Schedule,
-    shortened: Shortened,
+    shortened: ScheduleOverride,
 ) -> JoinHandle<Result<Vec<Option<Duration>>, String>> {
     std::thread::spawn(move || {
         let mut arrived = schedule.places();

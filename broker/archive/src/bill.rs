@@ -22,10 +22,10 @@ const GET_DOLLARS: f64 = 0.0004 / 1000.0;
 
 /// The request counters at the end of each of the last hours.
 #[derive(Debug, Default)]
-pub(super) struct Hours(RefCell<VecDeque<Reading>>);
+pub(super) struct Hours(RefCell<VecDeque<CountsSample>>);
 
 #[derive(Debug, Default)]
-struct Reading {
+struct CountsSample {
     at: Instant,
     all: Counts,
     topics: BTreeMap<TopicId, Counts>,
@@ -37,7 +37,7 @@ impl Hours {
         let mut readings = self.0.borrow_mut();
         if readings.is_empty() {
             // At the start, no requests had been made.
-            readings.push_back(Reading::default());
+            readings.push_back(CountsSample::default());
         }
         if readings
             .back()
@@ -45,7 +45,7 @@ impl Hours {
         {
             return;
         }
-        readings.push_back(Reading {
+        readings.push_back(CountsSample {
             at: now,
             all: requests.all(),
             topics: requests.of_topics(),
@@ -68,14 +68,14 @@ impl Hours {
         topic: TopicId,
     ) -> Option<Value> {
         let asked = requests.of_topic(topic);
-        let then = |reading: &Reading| reading.topics.get(&topic).copied().unwrap_or_default();
+        let then = |reading: &CountsSample| reading.topics.get(&topic).copied().unwrap_or_default();
         (asked != Counts::default()).then(|| self.of(now, asked, then))
     }
 
     /// Returns the requests since the start (`asked`), and the monthly cost at the average rate of
     /// the last whole hours. During the first hour, the cost assumes no further requests until its
     /// end.
-    fn of(&self, now: Instant, asked: Counts, then: impl Fn(&Reading) -> Counts) -> Value {
+    fn of(&self, now: Instant, asked: Counts, then: impl Fn(&CountsSample) -> Counts) -> Value {
         let readings = self.0.borrow();
         let (in_hours, hours) = match (readings.front(), readings.back()) {
             (Some(first), Some(last)) if first.at < last.at => {

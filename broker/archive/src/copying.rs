@@ -12,13 +12,13 @@ use klamm_model::archive::ArchiveState;
 use klamm_model::{Offset, Timestamp};
 use klamm_storage::{EpochEntry, Export, ExportError, ExportReader};
 use klamm_tiering::{
-    ArchiveError, ArchivedObject, Crc64Nvme, Crc64NvmeDigest, INTERVAL_BYTES, ObjectBody,
-    ObjectDetails, ObjectKey, ObjectName, ObjectStore, ObjectTag, OpenTransaction, OutOfOrder,
+    ArchiveError, ArchivedObject, BatchOrderError, Crc64Nvme, Crc64NvmeDigest, INTERVAL_BYTES,
+    ObjectBody, ObjectDetails, ObjectKey, ObjectName, ObjectStore, ObjectTag, OpenTransaction,
     PartitionArchive, SegmentIndex, SegmentIndexBuilder, StoreError, holds, layout, placeholder,
 };
 use tokio::runtime::Handle;
 
-use super::Opened;
+use super::OpenArchive;
 use crate::Archiver;
 
 /// Why an object was not written.
@@ -29,7 +29,7 @@ pub(super) enum CopyError {
     Export(#[from] ExportError),
     /// The headers of batches contradict each other.
     #[error(transparent)]
-    OutOfOrder(#[from] OutOfOrder),
+    OutOfOrder(#[from] BatchOrderError),
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     #[error(transparent)]
@@ -40,7 +40,7 @@ pub(super) enum CopyError {
 }
 
 /// An object that exists in the store.
-pub(super) struct Copied {
+pub(super) struct CopiedObject {
     pub(super) object: ArchivedObject,
     pub(super) epochs: Vec<EpochEntry>,
 }
@@ -48,11 +48,11 @@ pub(super) struct Copied {
 /// Writes the object that `state` plans, unless it exists already.
 pub(super) async fn copy(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<Partition>,
     objects: &Arc<PartitionArchive>,
     state: ArchiveState,
-) -> Result<Copied, CopyError> {
+) -> Result<CopiedObject, CopyError> {
     let plan = state.plan().expect("there is a plan to carry out");
     let range = state.end()..plan.end;
     let name = ObjectName::new(range.start, range.end, plan.epoch, state.plan_number());
@@ -81,7 +81,7 @@ pub(super) async fn copy(
 
 /// The index of the object before `base`; `None` if there is none.
 async fn previous_index(
-    archive: &Opened,
+    archive: &OpenArchive,
     objects: &Arc<PartitionArchive>,
     base: Offset,
 ) -> Result<Option<SegmentIndex>, ArchiveError> {
@@ -130,7 +130,7 @@ impl Segment {
         Ok(Self {
             name,
             index: index.finish(name.end(), aborted, producers),
-            records: Arc::new(Paced { records, pace }),
+            records: Arc::new(PacedBody { records, pace }),
             checksum: checksum.finish(),
         })
     }
@@ -153,7 +153,7 @@ impl Segment {
         self,
         store: &dyn ObjectStore,
         objects: &PartitionArchive,
-    ) -> Result<Copied, CopyError> {
+    ) -> Result<CopiedObject, CopyError> {
         let details = ObjectDetails::of(&self.index, Some(self.checksum.to_string()));
         let object = ArchivedObject {
             name: self.name,
@@ -175,7 +175,7 @@ impl Segment {
         {
             return Err(CopyError::Taken(key));
         }
-        Ok(Copied {
+        Ok(CopiedObject {
             object,
             epochs: self.index.epochs().to_vec(),
         })
@@ -199,12 +199,12 @@ struct Pace {
 }
 
 /// A body of records that is read at the permitted pace.
-struct Paced {
+struct PacedBody {
     records: Export,
     pace: Pace,
 }
 
-impl ObjectBody for Paced {
+impl ObjectBody for PacedBody {
     fn size_bytes(&self) -> u64 {
         self.records.size_bytes()
     }

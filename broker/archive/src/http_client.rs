@@ -26,7 +26,7 @@ pub struct WebAnswer {
 }
 
 /// A pending response, or an error message.
-pub type Asked = Pin<Box<dyn Future<Output = Result<WebAnswer, String>> + Send>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<WebAnswer, String>> + Send>>;
 
 /// Sends a request, and follows redirects. Always completes, because there is a timeout.
-pub type WebClient = fn(WebRequest) -> Asked;
+pub type WebClient = fn(WebRequest) -> ResponseFuture;

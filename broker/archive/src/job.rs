@@ -33,7 +33,7 @@ enum State {
 
 /// Why a job was not started.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotBegun {
+pub enum JobStartError {
     /// Only the controller runs this job, and this broker is not the controller.
     #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
     NotController,
@@ -50,9 +50,9 @@ pub fn begin<T: 'static, E: std::fmt::Display>(
     owner: &Rc<T>,
     job: fn(&T) -> &Job,
     work: impl Future<Output = Result<Value, E>> + 'static,
-) -> Result<Value, NotBegun> {
+) -> Result<Value, JobStartError> {
     match job(owner).is_running() {
-        true => Err(NotBegun::UnderWay),
+        true => Err(JobStartError::UnderWay),
         false => Ok(begin_another(owner, job, work)),
     }
 }

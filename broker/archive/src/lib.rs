@@ -46,7 +46,7 @@ use std::sync::Arc;
 use klamm_data_plane::background::Background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::tasks::Running;
+use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_data_plane::throttle::Throttle;
 use klamm_model::{Instant, Offset};
 use klamm_settings::{ArchiveConfig, ArchivePlace};
@@ -83,7 +83,7 @@ pub struct Archiver {
     pub open_bucket: BucketOpener,
     /// Runs the store's futures.
     pub runtime: Handle,
-    opened: RefCell<Option<Rc<Opened>>>,
+    opened: RefCell<Option<Rc<OpenArchive>>>,
     is_opening: Cell<bool>,
     /// Notified when the next attempt to open the archive should not wait.
     reopening: Notify,
@@ -112,7 +112,7 @@ pub struct Archiver {
 }
 
 /// An archive that belongs to this cluster and passed the checks.
-pub struct Opened {
+pub struct OpenArchive {
     /// The object store. It counts its requests, because requests cost money.
     pub store: Arc<dyn ObjectStore>,
     reader: Arc<ArchiveReader>,
@@ -189,7 +189,7 @@ impl Archiver {
     }
 
     /// Returns the archive if it is open.
-    pub fn opened(&self) -> Option<Rc<Opened>> {
+    pub fn opened(&self) -> Option<Rc<OpenArchive>> {
         self.opened.borrow().clone()
     }
 
@@ -198,7 +198,7 @@ impl Archiver {
         &self,
         future: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        Running(self.runtime.spawn(future)).ended().await
+        AbortOnDrop(self.runtime.spawn(future)).ended().await
     }
 
     /// Sets how many bytes per second may be written to the archive and read from it.
@@ -245,13 +245,13 @@ fn report_on_led(archiver: &Archiver, topic: &str, mut rows: Vec<Value>) -> Valu
     rows.into()
 }
 
-impl Opened {
+impl OpenArchive {
     /// Runs a future of the store on the store's threads. Dropping the returned future cancels it.
     pub async fn run<T: Send + 'static>(
         &self,
         future: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        let running = Running(self.runtime.spawn(future));
+        let running = AbortOnDrop(self.runtime.spawn(future));
         running.ended().await
     }
 

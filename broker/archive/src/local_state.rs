@@ -12,7 +12,7 @@ use klamm_table::TableSchema;
 use klamm_tiering::{ArchiveError, ArchiveOwner, PartitionArchive};
 use serde_json::{Value, json};
 
-use super::Opened;
+use super::OpenArchive;
 use super::completeness::Moments;
 use super::reading::FailedReads;
 use super::task_status::TaskStatus;
@@ -47,26 +47,26 @@ pub struct LocalState {
     /// The last plan for the table that this broker has made.
     pub(super) table_plan: RefCell<Option<OwnPlan>>,
     /// The last manifest that this broker wrote.
-    pub(super) published: Cell<Option<Published>>,
+    pub(super) published: Cell<Option<PublishedManifest>>,
     /// When we last searched for expired and unreferenced objects.
     pub(super) reviewed: Cell<Option<Instant>>,
     reviews: Cell<u32>,
     /// Consecutive failed reads by consumers.
     pub(super) reads_failed: FailedReads,
     /// The last records found that can never be read.
-    unreadable: RefCell<Option<Unreadable>>,
+    unreadable: RefCell<Option<UnreadableRange>>,
 }
 
 /// Records that are damaged or missing in the archive.
 #[derive(Debug)]
-struct Unreadable {
+struct UnreadableRange {
     offset: Offset,
     reason: String,
 }
 
 /// Time and offsets of a manifest that this broker wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Published {
+pub(super) struct PublishedManifest {
     pub(super) at: Instant,
     pub(super) epoch: LeaderEpoch,
     pub(super) start: Offset,
@@ -88,7 +88,8 @@ impl LocalState {
 
     /// Remembers that records cannot be read, for the status page.
     pub(super) fn note_unreadable(&self, offset: Offset, reason: String) {
-        self.unreadable.replace(Some(Unreadable { offset, reason }));
+        self.unreadable
+            .replace(Some(UnreadableRange { offset, reason }));
     }
 
     /// Clears the unreadable record if a reader received these offsets.
@@ -160,7 +161,7 @@ impl ArchivedPartition {
     /// If the store cannot list them.
     pub(super) async fn archived_objects(
         &self,
-        archive: &Opened,
+        archive: &OpenArchive,
         through: Offset,
     ) -> Result<Arc<PartitionArchive>, ArchiveError> {
         let known = &self.local;

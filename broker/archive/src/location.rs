@@ -23,7 +23,7 @@ use klamm_tiering::{ArchiveMark, ArchiveMarkError, ObjectStore, StoreError, arch
 use tokio::task::JoinSet;
 
 use crate::opening::{OpenError, connect};
-use crate::{Archiver, Opened};
+use crate::{Archiver, OpenArchive};
 
 /// How long another broker may take to look for a token.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -112,7 +112,10 @@ impl Archiver {
 }
 
 /// Checks that an open archive is still the cluster's. If it is not, it is closed until it is again.
-pub(crate) async fn confirm(archiver: &Rc<Archiver>, archive: &Opened) -> Result<(), OpenError> {
+pub(crate) async fn confirm(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+) -> Result<(), OpenError> {
     let mark = archiver.read_mark(&archive.store).await?;
     let checked = check_mark(&archiver.shard, mark);
     checked.map(drop).inspect_err(|error| archiver.close(error))

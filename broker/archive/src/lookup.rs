@@ -8,7 +8,7 @@ use klamm_protocol::ErrorCode;
 use klamm_storage::TimestampOffset;
 use klamm_tiering::{ArchiveError, ArchiveReadError};
 
-use super::Opened;
+use super::OpenArchive;
 use super::local_state::ArchivedPartition;
 use crate::Archiver;
 
@@ -57,7 +57,7 @@ enum LookupError {
 }
 
 async fn look_up(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
     timestamp: Timestamp,
 ) -> Result<Option<TimestampOffset>, LookupError> {

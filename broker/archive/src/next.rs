@@ -23,7 +23,7 @@ pub struct Situation {
     /// `remote.storage.enable`.
     pub is_enabled: bool,
     /// `remote.log.copy.disable`.
-    pub copies_nothing_more: bool,
+    pub copy_disabled: bool,
     /// Whether records have waited for the maximum time.
     pub is_due: bool,
 }
@@ -77,7 +77,7 @@ impl Situation {
             return Step::Write;
         }
         match self.closed {
-            _ if self.copies_nothing_more => Step::Rest,
+            _ if self.copy_disabled => Step::Rest,
             Some(closed) => Step::Plan(closed),
             None if self.is_due && self.committed > end => Step::Plan(self.committed),
             None => Step::Rest,
@@ -115,7 +115,7 @@ mod tests {
             committed: at(30),
             closed: None,
             is_enabled: true,
-            copies_nothing_more: false,
+            copy_disabled: false,
             is_due: false,
         }
     }
@@ -146,7 +146,7 @@ mod tests {
         let planned = Situation {
             state,
             closed: Some(at(20)),
-            copies_nothing_more: true,
+            copy_disabled: true,
             ..usual()
         };
         assert_eq!(planned.next(), Step::Write);
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn nothing_more_is_planned_if_the_topic_says_so() {
         let closed = Situation {
-            copies_nothing_more: true,
+            copy_disabled: true,
             closed: Some(at(20)),
             is_due: true,
             ..usual()

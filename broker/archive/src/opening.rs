@@ -15,11 +15,11 @@ use klamm_settings::{ArchivePlace, BrokerConfig};
 use klamm_storage::{Disk, FileDisk};
 use klamm_tiering::{
     ArchiveMarkError, ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, DirStore,
-    InvalidS3Settings, ObjectStore, ReadAheadLimits, S3Settings, StoreError, Unfit, claim_archive,
-    probe,
+    InvalidS3Settings, ObjectStore, ProbeError, ReadAheadLimits, S3Settings, StoreError,
+    claim_archive, probe,
 };
 
-use super::Opened;
+use super::OpenArchive;
 use super::counting_store::CountingStore;
 use crate::Archiver;
 use crate::location::{self, WrongLocation};
@@ -53,7 +53,7 @@ pub enum OpenError {
     Settings(#[from] InvalidS3Settings),
     /// The store lacks a capability that the archive needs.
     #[error(transparent)]
-    Unfit(#[from] Unfit),
+    Unfit(#[from] ProbeError),
     /// The archive belongs to another cluster or a newer version, or its mark cannot be read.
     #[error(transparent)]
     Mark(#[from] ArchiveMarkError),
@@ -105,7 +105,7 @@ impl Archiver {
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Stops using an archive that is no longer mounted, or that another cluster has taken over.
-pub(crate) fn check_when_due(archiver: &Rc<Archiver>, archive: &Rc<Opened>) {
+pub(crate) fn check_when_due(archiver: &Rc<Archiver>, archive: &Rc<OpenArchive>) {
     let checked = &archiver.checked_at;
     let now = archiver.shard.clock.now();
     if checked
@@ -190,7 +190,7 @@ async fn untested_store(
     Ok(Arc::new(CountingStore::new(store, requests)))
 }
 
-async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<Opened, OpenError> {
+async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArchive, OpenError> {
     let shard = &archiver.shard;
     let (store, mark) = match archiver.connect().await? {
         Some(store) => (Some(store.clone()), archiver.read_mark(&store).await?),
@@ -227,7 +227,7 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<Opened, 
         )
     });
     let (reader, cache_bytes_max) = opening.await;
-    Ok(Opened {
+    Ok(OpenArchive {
         store,
         cache_bytes_max,
         reader: Arc::new(reader),

@@ -20,7 +20,7 @@ use klamm_tiering::{
     archive_mark,
 };
 
-use super::Opened;
+use super::OpenArchive;
 use super::local_state::ArchivedPartition;
 use crate::{Archiver, location};
 
@@ -55,7 +55,7 @@ impl FailedReads {
 
 /// A consumer's request.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted {
+pub struct ArchiveFetch {
     /// First offset to read, which is in the archive.
     pub from: Offset,
     /// Maximum size of the batches in bytes; the first batch may exceed it.
@@ -68,7 +68,7 @@ pub struct Wanted {
 
 /// Batches from the archive.
 #[derive(Debug)]
-pub struct Archived {
+pub struct ArchivedBatches {
     /// Whole batches of one object, and the offset at which to continue.
     pub records: ArchivedRecords,
     /// Aborted transactions that the consumer has to skip; empty unless it reads committed records
@@ -84,8 +84,8 @@ pub struct Archived {
 pub async fn read(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,
-    wanted: Wanted,
-) -> Result<Option<Archived>, ErrorCode> {
+    wanted: ArchiveFetch,
+) -> Result<Option<ArchivedBatches>, ErrorCode> {
     let partition = &archiver.partition(partition);
     archiver.open_when_needed();
     // If the throttle takes longer than the client waits, the response is empty.
@@ -201,10 +201,10 @@ impl From<StoreError> for ReadError {
 }
 
 async fn read_from(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
-    wanted: Wanted,
-) -> Result<Archived, ReadError> {
+    wanted: ArchiveFetch,
+) -> Result<ArchivedBatches, ReadError> {
     let objects = partition
         .archived_objects(archive, wanted.from.plus(1))
         .await?;
@@ -231,7 +231,7 @@ async fn read_from(
                 true => aborted(&reader, &objects, range).await?,
                 false => Vec::new(),
             };
-            Ok(Archived { records, aborted })
+            Ok(ArchivedBatches { records, aborted })
         })
         .await
 }

@@ -16,7 +16,7 @@ use klamm_tiering::{ArchiveError, PartitionArchive, layout};
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
 use crate::step_error::StepError;
-use crate::{Archiver, Opened};
+use crate::{Archiver, OpenArchive};
 
 /// How long an order to keep the disks lasts: until every leader has looked at its partitions.
 const ORDER_TIME: Duration = Duration::from_secs(600);
@@ -84,7 +84,7 @@ impl Archiver {
 /// was just resolved: the caller has to begin again.
 pub(crate) async fn matching_objects(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     state: ArchiveState,
 ) -> Result<Option<Arc<PartitionArchive>>, StepError> {

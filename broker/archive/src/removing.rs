@@ -14,7 +14,7 @@ use klamm_tiering::{ObjectKey, RetentionLimits};
 
 use super::agreement::agree_to_begin_at;
 use super::step_error::StepError;
-use super::{Opened, table};
+use super::{OpenArchive, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
@@ -36,7 +36,7 @@ pub(super) fn is_due(archiver: &Archiver, partition: &ArchivedPartition) -> bool
 /// Removes objects that exceed the retention time or size.
 pub(super) async fn review(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), StepError> {
     let Some(state) = partition.driver().archive() else {
@@ -82,7 +82,7 @@ pub(super) fn is_behind(partition: &ArchivedPartition) -> bool {
 /// Unloads the removed objects, and deletes them later.
 pub(super) async fn catch_up(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), StepError> {
     let Some(state) = partition.driver().archive() else {

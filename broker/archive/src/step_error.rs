@@ -1,6 +1,6 @@
 //! Why a step of the archive worker fails.
 
-use klamm_tiering::{ArchiveError, NotTheNext, PublishError};
+use klamm_tiering::{ArchiveError, PublishError, SequenceError};
 
 use super::copying::CopyError;
 use crate::opening::OpenError;
@@ -20,5 +20,5 @@ pub(super) enum StepError {
     #[error(transparent)]
     Publish(#[from] PublishError),
     #[error(transparent)]
-    NotTheNext(#[from] NotTheNext),
+    NotTheNext(#[from] SequenceError),
 }

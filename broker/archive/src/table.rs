@@ -35,7 +35,7 @@ use klamm_tiering::{ObjectKey, StoreError};
 
 pub use self::definition::definition;
 use self::earlier::OwnPlan;
-use self::files::Made;
+use self::files::PlanOutput;
 pub use self::files::TABLE_CHECKS;
 pub(super) use self::files::aborted;
 use self::files::config as config_of;
@@ -45,9 +45,9 @@ pub use self::plans::{Plans, plans};
 pub(super) use self::records::batches;
 pub use self::registry::Registry;
 use self::registry::RegistryError;
-use super::Opened;
+use super::OpenArchive;
 use super::agreement::{agree, is_settled};
-use super::task_status::{TaskStatus, Tended};
+use super::task_status::{TaskGuard, TaskStatus};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::location;
@@ -136,7 +136,7 @@ pub(crate) fn end(driver: &PartitionDriver) -> Offset {
 /// Starts to write rows if enough records are waiting, or have waited for long enough.
 pub(super) fn tend_when_due(
     archiver: &Rc<Archiver>,
-    archive: &Rc<Opened>,
+    archive: &Rc<OpenArchive>,
     partition: &Rc<ArchivedPartition>,
 ) {
     let now = archiver.shard.clock.now();
@@ -145,7 +145,7 @@ pub(super) fn tend_when_due(
     if !(is_due || needs_counts) || duty(partition).is_put_off(now) {
         return;
     }
-    if let Some(tended) = Tended::begin(partition, duty) {
+    if let Some(tended) = TaskGuard::begin(partition, duty) {
         let (archiver, archive, partition) = (archiver.clone(), archive.clone(), partition.clone());
         tasks::spawn(tend(archiver, archive, partition, is_due, tended));
     }
@@ -174,10 +174,10 @@ fn is_due(partition: &ArchivedPartition, now: Instant) -> bool {
 
 async fn tend(
     archiver: Rc<Archiver>,
-    archive: Rc<Opened>,
+    archive: Rc<OpenArchive>,
     partition: Rc<ArchivedPartition>,
     is_due: bool,
-    _tended: Tended,
+    _tended: TaskGuard,
 ) {
     let _turn = archiver.table_turns.acquire().await;
     let caught_up = async {
@@ -196,7 +196,7 @@ async fn tend(
 /// Writes rows, plan after plan, until the table has caught up.
 async fn catch_up(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let wanted = partition.driver().decided_offset();
@@ -214,7 +214,7 @@ async fn catch_up(
 /// leader.
 async fn advance(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
     // While the archive catches up, a change is almost always pending.
@@ -247,14 +247,14 @@ async fn advance(
     };
     location::confirm(archiver, archive).await?;
     match files::write(archiver, archive, partition, state, part).await? {
-        Made::Files(name, audit, last_error) => {
+        PlanOutput::Files(name, audit, last_error) => {
             let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
             counts::change(archive, partition, name.base(), add).await?;
             location::confirm(archiver, archive).await?;
             Ok(note_written(archiver, partition, state, part, audit).await)
         }
-        Made::LeadsNoMore => Ok(false),
-        Made::NeedsColumns(schema) => Ok(plan(archiver, partition, |epoch| TablePart {
+        PlanOutput::LeadsNoMore => Ok(false),
+        PlanOutput::NeedsColumns(schema) => Ok(plan(archiver, partition, |epoch| TablePart {
             epoch,
             schema,
             ..part

@@ -120,20 +120,20 @@ impl TaskStatus {
 }
 
 /// Selects one of a partition's tasks.
-type Which = fn(&ArchivedPartition) -> &TaskStatus;
+type TaskSelector = fn(&ArchivedPartition) -> &TaskStatus;
 
 /// Marks a task as running until this is dropped.
-pub(super) struct Tended(Rc<ArchivedPartition>, Which);
+pub(super) struct TaskGuard(Rc<ArchivedPartition>, TaskSelector);
 
-impl Tended {
+impl TaskGuard {
     /// Returns `None` if the task is already running.
-    pub(super) fn begin(partition: &Rc<ArchivedPartition>, which: Which) -> Option<Self> {
+    pub(super) fn begin(partition: &Rc<ArchivedPartition>, which: TaskSelector) -> Option<Self> {
         let is_free = !which(partition).is_tended.replace(true);
         is_free.then(|| Self(partition.clone(), which))
     }
 }
 
-impl Drop for Tended {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         self.1(&self.0).is_tended.set(false);
     }

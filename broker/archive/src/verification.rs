@@ -18,9 +18,9 @@ use klamm_tiering::{
 };
 use serde_json::{Value, json};
 
-use super::job::{self, NotBegun};
+use super::job::{self, JobStartError};
 use super::table::{Plans, cut_plans};
-use super::{Opened, led_partitions, reading, report_on_led, table};
+use super::{OpenArchive, led_partitions, reading, report_on_led, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::Difference;
@@ -46,7 +46,7 @@ enum VerificationError {
 
 /// Starts to verify the partitions of a topic that are led here. Fails if a verification is
 /// running.
-pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, NotBegun> {
+pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartError> {
     archiver.open_when_needed();
     job::begin(
         archiver,
@@ -70,7 +70,7 @@ async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, Verifica
 /// Returns the files of each partition's table, and the offset that they must reach.
 async fn tables(
     archiver: &Archiver,
-    archive: &Opened,
+    archive: &OpenArchive,
     topic: &str,
 ) -> Result<BTreeMap<PartitionIndex, (Offset, Plans)>, VerificationError> {
     let partitions =
@@ -91,7 +91,7 @@ async fn tables(
 }
 
 /// Reads without a cache, because the content of the store is what counts.
-fn reader(archiver: &Archiver, archive: &Opened) -> ArchiveReader {
+fn reader(archiver: &Archiver, archive: &OpenArchive) -> ArchiveReader {
     let config = ArchiveReaderConfig {
         cache: ChunkCacheConfig {
             directory: archiver.shard.config().identity.log_dirs[0].join(DIRECTORY),
@@ -108,7 +108,7 @@ fn reader(archiver: &Archiver, archive: &Opened) -> ArchiveReader {
 }
 
 async fn of_partition(
-    archive: &Opened,
+    archive: &OpenArchive,
     reader: &Arc<ArchiveReader>,
     partition: &Rc<ArchivedPartition>,
     table: Option<(Offset, Plans)>,
@@ -122,7 +122,7 @@ async fn of_partition(
         topic: partition.id().topic.clone(),
         group: partition.group(),
     };
-    let mut found = Found::default();
+    let mut found = ObjectFindings::default();
     let pieces = match partition.archived_objects(archive, range.end).await {
         Ok(objects) => {
             let newer = objects
@@ -232,7 +232,7 @@ fn hole(missing: &Range<Offset>) -> String {
 }
 
 #[derive(Default)]
-struct Found {
+struct ObjectFindings {
     bytes: u64,
     damages: Vec<String>,
 }
@@ -260,7 +260,7 @@ async fn read_all(
     store: &dyn ObjectStore,
     reader: &ArchiveReader,
     objects: &PartitionArchive,
-    found: &mut Found,
+    found: &mut ObjectFindings,
 ) -> Result<(), VerificationError> {
     let Range { start, end } = objects.range();
     let mut at = start;

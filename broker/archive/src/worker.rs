@@ -11,11 +11,11 @@ use klamm_partition::PartitionDriver;
 use super::agreement::{agree, agree_to_begin_at, is_settled};
 use super::completeness::Moment;
 use super::copying::{self, CopyError};
-use super::local_state::Published;
+use super::local_state::PublishedManifest;
 use super::next::{Situation, Step};
 use super::step_error::StepError;
-use super::task_status::{TaskStatus, Tended};
-use super::{Opened, location, opening, pressure, removing, table};
+use super::task_status::{TaskGuard, TaskStatus};
+use super::{OpenArchive, location, opening, pressure, removing, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
@@ -60,7 +60,7 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
         if log(&partition).is_put_off(now) || is_idle(archiver, &partition) {
             continue;
         }
-        if let Some(tended) = Tended::begin(&partition, log) {
+        if let Some(tended) = TaskGuard::begin(&partition, log) {
             tasks::spawn(tend(archiver.clone(), archive, partition, tended));
         }
     }
@@ -121,7 +121,7 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
         committed,
         closed: driver.log().closed_segment_end(end, committed),
         is_enabled: config.remote.is_enabled,
-        copies_nothing_more: config.remote.copies_nothing_more,
+        copy_disabled: config.remote.copy_disabled,
         // Nobody knows how long the records of earlier leaders have waited.
         is_due: waits_for >= interval || end < driver.epoch_start(),
     };
@@ -130,9 +130,9 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
 
 async fn tend(
     archiver: Rc<Archiver>,
-    archive: Rc<Opened>,
+    archive: Rc<OpenArchive>,
     partition: Rc<ArchivedPartition>,
-    _tended: Tended,
+    _tended: TaskGuard,
 ) {
     // While a table catches up, a change is almost always pending.
     while is_settled(&partition).await {
@@ -151,7 +151,7 @@ async fn tend(
 /// whether there may be more to do.
 async fn tend_once(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
     let mut is_written = false;
@@ -190,7 +190,7 @@ async fn tend_once(
 /// Writes the planned object, and has the group agree that it exists.
 async fn write_planned(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
     let Some(state) = partition.driver().archive() else {
@@ -253,7 +253,7 @@ fn wants_publishing(archiver: &Archiver, partition: &ArchivedPartition) -> bool 
 
 async fn publish(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), StepError> {
     let (state, epoch) = {
@@ -269,7 +269,7 @@ async fn publish(
     archive
         .run(async move { objects.publish(epoch).await })
         .await?;
-    partition.local().published.set(Some(Published {
+    partition.local().published.set(Some(PublishedManifest {
         at: archiver.shard.clock.now(),
         epoch,
         start: state.start(),

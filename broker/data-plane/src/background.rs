@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
-use klamm_storage::{PopulateTicket, Populated};
+use klamm_storage::{PopulateDone, PopulateTicket};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Semaphore;
 
@@ -80,17 +80,17 @@ impl Background {
 
     /// Loads the cold data of several reads into memory at the same time, and returns the results
     /// in the same order. The caller passes them on to the logs.
-    pub async fn populate_all(&self, tickets: Vec<PopulateTicket>) -> Vec<Populated> {
+    pub async fn populate_all(&self, tickets: Vec<PopulateTicket>) -> Vec<PopulateDone> {
         let mut running: Vec<_> = tickets
             .into_iter()
-            .map(|ticket| Running::Pending(Box::pin(self.populate(ticket))))
+            .map(|ticket| JoinedFuture::Pending(Box::pin(self.populate(ticket))))
             .collect();
         poll_fn(|context| {
             let mut all_done = true;
             for one in &mut running {
-                if let Running::Pending(future) = one {
+                if let JoinedFuture::Pending(future) = one {
                     match future.as_mut().poll(context) {
-                        Poll::Ready(populated) => *one = Running::Done(populated),
+                        Poll::Ready(populated) => *one = JoinedFuture::Done(populated),
                         Poll::Pending => all_done = false,
                     }
                 }
@@ -103,14 +103,14 @@ impl Background {
         })
         .await;
         let done = running.into_iter().map(|one| match one {
-            Running::Done(populated) => populated,
-            Running::Pending(_) => unreachable!("all were awaited"),
+            JoinedFuture::Done(populated) => populated,
+            JoinedFuture::Pending(_) => unreachable!("all were awaited"),
         });
         done.collect()
     }
 
     /// Loads the cold data of a read into memory. The caller passes the result on to the log.
-    pub async fn populate(&self, ticket: PopulateTicket) -> Populated {
+    pub async fn populate(&self, ticket: PopulateTicket) -> PopulateDone {
         let permit = self.populating.acquire().await;
         let populated = self.run(move || ticket.run()).await;
         drop(permit);
@@ -147,7 +147,7 @@ impl Background {
 }
 
 /// One of several futures that are awaited together.
-enum Running<F> {
+enum JoinedFuture<F> {
     Pending(Pin<Box<F>>),
-    Done(Populated),
+    Done(PopulateDone),
 }

@@ -104,7 +104,7 @@ pub struct Health {
 
 /// Why the broker is not live or not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unhealthy {
+pub enum HealthProblem {
     /// See [`Phase::Starting`].
     #[error("the broker is starting: its partitions are not open yet")]
     Starting,
@@ -201,11 +201,11 @@ impl Health {
         self.disks.store(disks as u8, Ordering::Release);
     }
 
-    fn disks(&self) -> Result<(), Unhealthy> {
+    fn disks(&self) -> Result<(), HealthProblem> {
         match DiskHealth::ALL[usize::from(self.disks.load(Ordering::Acquire))] {
             DiskHealth::Sound => Ok(()),
-            DiskHealth::Full => Err(Unhealthy::DiskFull),
-            DiskHealth::Failed => Err(Unhealthy::DiskFailed),
+            DiskHealth::Full => Err(HealthProblem::DiskFull),
+            DiskHealth::Failed => Err(HealthProblem::DiskFailed),
         }
     }
 
@@ -226,28 +226,28 @@ impl Health {
     }
 
     /// Succeeds unless the broker hangs and should be restarted.
-    pub fn live(&self, now: Instant) -> Result<(), Unhealthy> {
+    pub fn live(&self, now: Instant) -> Result<(), HealthProblem> {
         let age = self.heartbeat_age(now);
         match self.phase() {
-            phase if phase.serves() && age > HEARTBEAT_AGE_MAX => Err(Unhealthy::Stuck { age }),
+            phase if phase.serves() && age > HEARTBEAT_AGE_MAX => Err(HealthProblem::Stuck { age }),
             _ => Ok(()),
         }
     }
 
     /// Succeeds if clients should connect to this broker, and a rolling restart may continue with
     /// the next one.
-    pub fn ready(&self, now: Instant) -> Result<(), Unhealthy> {
+    pub fn ready(&self, now: Instant) -> Result<(), HealthProblem> {
         match self.phase() {
-            Phase::Starting => Err(Unhealthy::Starting),
-            Phase::SeeksCluster => Err(Unhealthy::SeeksCluster),
-            Phase::SeeksController => Err(Unhealthy::SeeksController),
-            Phase::Stopping => Err(Unhealthy::Stopping),
-            Phase::FoundLostCluster => Err(Unhealthy::FoundLostCluster),
-            Phase::SeeksLostCluster => Err(Unhealthy::SeeksLostCluster),
-            Phase::BehindArchive => Err(Unhealthy::BehindArchive),
-            Phase::LacksController => Err(Unhealthy::LacksController),
-            Phase::OpensReplicas => Err(Unhealthy::OpensReplicas),
-            Phase::CatchingUp => Err(Unhealthy::CatchingUp),
+            Phase::Starting => Err(HealthProblem::Starting),
+            Phase::SeeksCluster => Err(HealthProblem::SeeksCluster),
+            Phase::SeeksController => Err(HealthProblem::SeeksController),
+            Phase::Stopping => Err(HealthProblem::Stopping),
+            Phase::FoundLostCluster => Err(HealthProblem::FoundLostCluster),
+            Phase::SeeksLostCluster => Err(HealthProblem::SeeksLostCluster),
+            Phase::BehindArchive => Err(HealthProblem::BehindArchive),
+            Phase::LacksController => Err(HealthProblem::LacksController),
+            Phase::OpensReplicas => Err(HealthProblem::OpensReplicas),
+            Phase::CatchingUp => Err(HealthProblem::CatchingUp),
             Phase::Running => self.live(now).and_then(|()| self.disks()),
         }
     }
@@ -273,23 +273,23 @@ mod tests {
     fn a_stuck_data_plane_is_reported_only_while_it_should_serve() {
         let health = Health::new(at(0));
         assert_eq!(health.live(at(600)), Ok(()), "recovery may take its time");
-        assert_eq!(health.ready(at(1)), Err(Unhealthy::Starting));
+        assert_eq!(health.ready(at(1)), Err(HealthProblem::Starting));
         health.enter(Phase::FoundLostCluster);
-        assert_eq!(health.ready(at(1)), Err(Unhealthy::FoundLostCluster));
+        assert_eq!(health.ready(at(1)), Err(HealthProblem::FoundLostCluster));
         health.enter(Phase::CatchingUp);
-        assert_eq!(health.ready(at(1)), Err(Unhealthy::CatchingUp));
+        assert_eq!(health.ready(at(1)), Err(HealthProblem::CatchingUp));
         health.enter(Phase::Running);
         health.beat(at(600));
         assert_eq!(health.live(at(605)), Ok(()));
         assert_eq!(health.ready(at(605)), Ok(()));
         let age = Duration::from_secs(6);
-        assert_eq!(health.live(at(606)), Err(Unhealthy::Stuck { age }));
-        assert_eq!(health.ready(at(606)), Err(Unhealthy::Stuck { age }));
+        assert_eq!(health.live(at(606)), Err(HealthProblem::Stuck { age }));
+        assert_eq!(health.ready(at(606)), Err(HealthProblem::Stuck { age }));
         health.beat(at(606));
         assert_eq!(health.ready(at(607)), Ok(()));
         let disks = [
-            (DiskHealth::Full, Err(Unhealthy::DiskFull)),
-            (DiskHealth::Failed, Err(Unhealthy::DiskFailed)),
+            (DiskHealth::Full, Err(HealthProblem::DiskFull)),
+            (DiskHealth::Failed, Err(HealthProblem::DiskFailed)),
             (DiskHealth::Sound, Ok(())),
         ];
         for (disk, expected) in disks {
@@ -299,7 +299,7 @@ mod tests {
         }
         health.enter(Phase::Stopping);
         health.enter(Phase::Running);
-        assert_eq!(health.ready(at(607)), Err(Unhealthy::Stopping));
+        assert_eq!(health.ready(at(607)), Err(HealthProblem::Stopping));
         assert_eq!(health.live(at(700)), Ok(()), "so may closing");
     }
 }

@@ -25,7 +25,7 @@ use crate::background::Background;
 use crate::entropy;
 use crate::writer::Writer;
 use moving::Moves;
-use placed::Placed;
+use placed::Placements;
 
 /// Disk space reserved on each disk, so that the broker can still write its own metadata when the
 /// disk is full.
@@ -39,7 +39,7 @@ pub struct LogDirs {
     dirs: Vec<Arc<LogDir>>,
     /// One writer for each directory.
     writers: Vec<Rc<Writer>>,
-    placed: RefCell<Placed>,
+    placed: RefCell<Placements>,
     /// Partitions that may lack acknowledged records after the machine lost power.
     recovering: RefCell<BTreeSet<TopicPartition>>,
     checkpointing: tokio::sync::Mutex<()>,
@@ -122,7 +122,7 @@ impl LogDirs {
             None => first_log,
         };
         let mut dirs: Vec<Arc<LogDir>> = Vec::with_capacity(paths.len());
-        let mut placed = Placed::new(paths.len());
+        let mut placed = Placements::new(paths.len());
         for (number, path) in paths.iter().enumerate() {
             let identity = LogDirIdentity {
                 cluster_id: owner.cluster_id.clone(),

@@ -8,11 +8,11 @@ use klamm_metadata::{
 };
 use klamm_model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 use klamm_partition::assignment::first_members;
-use klamm_partition::unclean::{self, Settled};
+use klamm_partition::unclean::{self, ElectionAftermath};
 use klamm_partition::{CopyFrom, DriverParams, OpenError, PartitionDriver};
 use klamm_replication::{EntryId, Members, ReplicaId, UncleanElection};
 use klamm_settings::BrokerConfig;
-use klamm_storage::{CopyError, Log, LogConfig, Offline, OpenLogError};
+use klamm_storage::{CopyError, Log, LogConfig, OfflineError, OpenLogError};
 
 use crate::background::Background;
 use crate::clock::Clock;
@@ -34,14 +34,14 @@ pub enum OpenPartitionError {
     Driver(#[from] OpenError),
     /// The log cannot be synced.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
     /// A copy cannot take the log's place.
     #[error(transparent)]
     Copy(#[from] CopyError),
 }
 
 /// A partition that should be opened.
-pub struct Wanted {
+pub struct PartitionToOpen {
     /// The name of the partition's topic, and its number.
     pub id: TopicPartition,
     /// Distinguishes the topic from earlier ones with the same name.
@@ -61,7 +61,7 @@ pub struct Wanted {
     pub unclean_election: Option<UncleanElection>,
 }
 
-impl Wanted {
+impl PartitionToOpen {
     /// The replica id and its last unclean election. If either changes, the replica needs another
     /// log.
     pub(crate) fn identity(&self) -> (ReplicaId, Option<UncleanElection>) {
@@ -87,7 +87,7 @@ impl Opener<'_> {
     /// Opens partitions and starts their elections. Logs are opened, recovered and synced in
     /// parallel in the background, where the filesystem merges their fsyncs. The elections share
     /// one fsync of each journal.
-    pub async fn open(&self, wanted: Vec<Wanted>) -> Vec<Rc<Partition>> {
+    pub async fn open(&self, wanted: Vec<PartitionToOpen>) -> Vec<Rc<Partition>> {
         let opening: Vec<_> = wanted
             .into_iter()
             .map(|wanted| {
@@ -122,21 +122,21 @@ impl Opener<'_> {
     /// the existing one, or a new one in its place.
     async fn apply_unclean_election(
         &self,
-        wanted: &Wanted,
+        wanted: &PartitionToOpen,
         mut log: Log,
     ) -> Result<Log, OpenPartitionError> {
         let Some(election) = &wanted.unclean_election else {
             return Ok(log);
         };
         match unclean::settle(&mut log, wanted.replica, election)? {
-            Settled::GoesOn => Ok(log),
-            Settled::GoesOnAlone => {
+            ElectionAftermath::GoesOn => Ok(log),
+            ElectionAftermath::GoesOnAlone => {
                 tracing::error!(partition = %wanted.id, offset = %log.log_end_offset(),
                     "unclean election: this replica continues alone with the log that it has; \
                      records that only others had from this offset on are lost");
                 Ok(log)
             }
-            Settled::IsGivenUp { lost_from } => {
+            ElectionAftermath::IsGivenUp { lost_from } => {
                 self.report_given_up(&wanted.id, &log, lost_from);
                 log.retire();
                 drop(log);
@@ -157,7 +157,7 @@ impl Opener<'_> {
     }
 
     /// Replaces a discarded log with a new one, which the leader will fill.
-    async fn replace_log(&self, wanted: &Wanted) -> Result<Log, OpenPartitionError> {
+    async fn replace_log(&self, wanted: &PartitionToOpen) -> Result<Log, OpenPartitionError> {
         let discarded = vec![(wanted.id.clone(), wanted.topic_id)];
         for (_, files) in self.dirs.delete_logs(self.background, discarded).await {
             let files = files?;
@@ -170,7 +170,7 @@ impl Opener<'_> {
         self.background.run(move || open_log(open, now)).await
     }
 
-    fn start(&self, wanted: Wanted, log: Log) -> Result<Partition, OpenPartitionError> {
+    fn start(&self, wanted: PartitionToOpen, log: Log) -> Result<Partition, OpenPartitionError> {
         for damage in log.damages() {
             tracing::error!(partition = %wanted.id, file = %damage.file.display(),
                 position = damage.position, first_offset = %damage.first_offset,
@@ -313,10 +313,10 @@ pub(crate) fn wanted(
     index: PartitionIndex,
     broker: BrokerId,
     config: &Rc<TopicConfig>,
-) -> Option<Wanted> {
+) -> Option<PartitionToOpen> {
     let partition = topic.partition(index)?;
     let replica = ReplicaId::new(partition.replica_on(broker)?)?;
-    Some(Wanted {
+    Some(PartitionToOpen {
         id: TopicPartition::new(topic.name.clone(), index),
         topic_id: topic.id,
         config: config.clone(),
@@ -373,7 +373,7 @@ pub(crate) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         index_interval_bytes: topic.index_interval_bytes,
         retention_ms: or_unlimited(topic.local_retention_ms()),
         retention_bytes: or_unlimited(topic.local_retention_bytes()),
-        keeps_until_archived: topic.remote.is_enabled && !topic.remote.copies_nothing_more,
+        keeps_until_archived: topic.remote.is_enabled && !topic.remote.copy_disabled,
         delete_old_segments: topic.cleanup_policy.delete,
         flush_messages: topic.flush_messages.map_or(i64::MAX, signed),
         flush_ms: topic.flush_ms.map_or(i64::MAX, signed),

@@ -23,7 +23,7 @@ use klamm_metadata::TopicConfig;
 use klamm_model::{
     BrokerId, Instant, LeaderEpoch, Offset, RecordBatch, Timestamp, TopicId, TopicPartition,
 };
-use klamm_partition::{AppendOrigin, Outcome, PartitionDriver, StageError, Staged};
+use klamm_partition::{AppendOrigin, Outcome, PartitionDriver, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
 use klamm_replication::{JournalTicket, Members, ReplicaId};
 use klamm_storage::GroupId as Group;
@@ -32,7 +32,7 @@ use tokio::sync::Notify;
 
 use self::acks::{AckPoint, AckTarget, Acks};
 use self::holders::Holders;
-use self::in_sync::InSync;
+use self::in_sync::InSyncTracker;
 use self::load::Load;
 use self::waiters::Waiters;
 pub use self::waiters::{News, Waiter};
@@ -65,7 +65,7 @@ pub struct Partition {
     traffic: Arc<TopicTraffic>,
     load: Load,
     acks: Acks,
-    in_sync: RefCell<InSync>,
+    in_sync: RefCell<InSyncTracker>,
     /// Number of truncations that removed acknowledged records since the last call of
     /// `take_losses`.
     losses: Cell<u64>,
@@ -327,7 +327,7 @@ impl Partition {
         &self,
         batch: RecordBatch,
         origin: AppendOrigin,
-    ) -> Result<Staged, StageError> {
+    ) -> Result<StagedBatch, StageError> {
         self.driver.borrow_mut().stage(batch, origin)
     }
 
@@ -335,11 +335,12 @@ impl Partition {
     pub(crate) fn acknowledge_when(
         &self,
         when: AckWhen,
-        staged: &Staged,
+        staged: &StagedBatch,
         target: Rc<dyn AckTarget>,
         part: usize,
     ) {
-        let (Staged::Appended { last_offset, .. } | Staged::Duplicate { last_offset, .. }) = staged;
+        let (StagedBatch::Appended { last_offset, .. }
+        | StagedBatch::Duplicate { last_offset, .. }) = staged;
         let end = last_offset.plus(1);
         if when == AckWhen::Synced {
             self.driver.borrow_mut().sync_staged();
@@ -350,10 +351,10 @@ impl Partition {
             AckWhen::Visible => AckPoint::Visible(end),
             AckWhen::Held if !self.asks_for_more_than_majority(&driver) => AckPoint::Visible(end),
             AckWhen::Held => AckPoint::Held(match staged {
-                Staged::Appended { index, .. } => *index,
+                StagedBatch::Appended { index, .. } => *index,
                 // The log index of a duplicate's original is not known, but it is not above this
                 // one.
-                Staged::Duplicate { .. } => driver.staged_index(),
+                StagedBatch::Duplicate { .. } => driver.staged_index(),
             }),
             AckWhen::Synced => AckPoint::Synced(end),
         };

@@ -33,20 +33,22 @@ use tokio::sync::Notify;
 
 use self::encryption::Encryption;
 use self::fitness::Fitness;
-use self::incoming::Incoming;
+use self::incoming::IncomingConnection;
 use self::leaders::Leaders;
 use self::link::Link;
 use self::socket::LinkError;
-use self::unregistered::Unregistered;
-use self::wire::{Cause, Greeting, Levels, Purpose, Refused, Welcome};
+use self::unregistered::Exclusion;
+use self::wire::{Cause, Greeting, GreetingAcceptance, GreetingRefusal, Levels, Purpose};
 use crate::partition::holders::METADATA_GROUP;
 
-pub(crate) use self::fitness::{Unfit, UnfitReplicas};
+pub(crate) use self::fitness::{UnfitReplicas, Unfitness};
 pub use self::leaders::Leader;
 pub use self::link::LinkState;
-pub use self::request::{AdminRequest, AdminResponse, Answer, Enlist, Mark, Request, Settle};
+pub use self::request::{
+    AdminRequest, AdminResponse, Answer, Enlist, Mark, Request, SettleRequest,
+};
 pub use self::unregistered::already_running;
-pub use self::wire::{Address, Group, Led};
+pub use self::wire::{Address, Group, LeaderAnnouncement};
 
 /// How long to expect a new leader after one was lost. Elections take tens of milliseconds.
 pub(crate) const SUCCESSION_TIME: Duration = Duration::from_secs(1);
@@ -76,12 +78,12 @@ pub struct Peers {
     own: Introduction,
     encryption: Rc<Encryption>,
     links: RefCell<BTreeMap<BrokerId, Rc<Link>>>,
-    incoming: RefCell<BTreeMap<BrokerId, Rc<Incoming>>>,
+    incoming: RefCell<BTreeMap<BrokerId, Rc<IncomingConnection>>>,
     leaders: RefCell<Leaders>,
     fitness: Fitness,
     /// The brokers that are no longer reachable, and since when.
     lost: RefCell<BTreeMap<BrokerId, Instant>>,
-    unregistered: Unregistered,
+    unregistered: Exclusion,
     /// Until this time, partitions without a leader may get one at any moment.
     leaders_expected_until: Cell<Instant>,
     /// Notified when a leader becomes known, or a connection is made or lost.
@@ -99,7 +101,7 @@ impl Peers {
             leaders: RefCell::default(),
             fitness: Fitness::default(),
             lost: RefCell::default(),
-            unregistered: Unregistered::default(),
+            unregistered: Exclusion::default(),
             leaders_expected_until: Cell::new(Instant::START),
             changed: Notify::new(),
         }
@@ -281,7 +283,8 @@ impl Peers {
     /// sleep.
     fn drop_older_than(&self, link: &Link) {
         let mut all = self.incoming.borrow_mut();
-        let is_older = |incoming: &Rc<Incoming>| Some(incoming.incarnation) != link.incarnation();
+        let is_older =
+            |incoming: &Rc<IncomingConnection>| Some(incoming.incarnation) != link.incarnation();
         if let Some(incoming) = all
             .get(&link.broker())
             .filter(|incoming| is_older(incoming))
@@ -300,7 +303,11 @@ impl Peers {
 
     /// Call when a broker has connected. The new connection replaces its earlier one. Returns
     /// `false` if this broker is already connected to the same process.
-    pub(crate) fn incoming_link(&self, broker: BrokerId, incoming: &Rc<Incoming>) -> bool {
+    pub(crate) fn incoming_link(
+        &self,
+        broker: BrokerId,
+        incoming: &Rc<IncomingConnection>,
+    ) -> bool {
         let before = self.incoming.borrow_mut().insert(broker, incoming.clone());
         // The broker sends its list of unfit replicas again, unless its version does not know that
         // message.
@@ -319,7 +326,11 @@ impl Peers {
 
     /// Call when a connection that a broker made has ended. Returns `false` if a newer one has
     /// replaced it.
-    pub(crate) fn incoming_link_ended(&self, broker: BrokerId, ended: &Rc<Incoming>) -> bool {
+    pub(crate) fn incoming_link_ended(
+        &self,
+        broker: BrokerId,
+        ended: &Rc<IncomingConnection>,
+    ) -> bool {
         let mut all = self.incoming.borrow_mut();
         let is_current = all
             .get(&broker)
@@ -393,7 +404,7 @@ impl Peers {
 
     /// Notes that this broker leads partitions, or that their in-sync replicas have changed. The
     /// next [`flush`](Self::flush) tells all other brokers.
-    pub(crate) fn lead(&self, mut led: Vec<Led>) {
+    pub(crate) fn lead(&self, mut led: Vec<LeaderAnnouncement>) {
         led.retain(|led| self.note_leader(self.own.broker, led));
         if led.is_empty() {
             return;
@@ -405,7 +416,7 @@ impl Peers {
 
     /// Saves a broker's report that it leads a partition. Returns `false` if that was known, or is
     /// outdated.
-    pub fn note_leader(&self, broker: BrokerId, led: &Led) -> bool {
+    pub fn note_leader(&self, broker: BrokerId, led: &LeaderAnnouncement) -> bool {
         let is_news = self.leaders.borrow_mut().note_leader(broker, led);
         if is_news {
             self.changed.notify_waiters();
@@ -479,8 +490,8 @@ impl Peers {
     }
 
     /// The answer that accepts a greeting. `now` determines how long this process has been up.
-    pub fn welcome(&self, greeting: &Greeting, now: Instant) -> Welcome {
-        Welcome {
+    pub fn welcome(&self, greeting: &Greeting, now: Instant) -> GreetingAcceptance {
+        GreetingAcceptance {
             level: greeting.level(),
             cluster_id: self.own.cluster_id.clone(),
             broker: Some(self.own.broker),
@@ -496,16 +507,16 @@ impl Peers {
         &self,
         image: &MetadataImage,
         greeting: &Greeting,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), GreetingRefusal> {
         let own = &self.own;
         if !greeting.cluster_id.is_empty() && greeting.cluster_id != own.cluster_id {
-            return Err(Refused::because(format!(
+            return Err(GreetingRefusal::because(format!(
                 "this broker belongs to cluster {}, but the connecting one to cluster {}: its klamm.seed.brokers or its log.dirs belong to another cluster",
                 own.cluster_id, greeting.cluster_id
             )));
         }
         if let Some(expected) = greeting.expected.filter(|expected| *expected != own.broker) {
-            return Err(Refused::because(format!(
+            return Err(GreetingRefusal::because(format!(
                 "this is broker {}, not broker {}: if it has replaced broker {} at this address, run `klamm cluster remove {} --dead`; otherwise klamm.peer.advertised of one of them is wrong",
                 own.broker.0, expected.0, expected.0, expected.0
             )));
@@ -514,13 +525,13 @@ impl Peers {
             return Ok(());
         };
         if greeting.purpose != Purpose::Requests && broker == own.broker {
-            return Err(Refused::because(format!(
+            return Err(GreetingRefusal::because(format!(
                 "broker {} already exists, and is this one: two brokers have the same node.id, or the same data",
                 broker.0
             )));
         }
         if image.is_removed(broker) {
-            return Err(Refused {
+            return Err(GreetingRefusal {
                 reason: unregistered::removed(broker),
                 cause: Cause::Removal,
             });
@@ -529,7 +540,7 @@ impl Peers {
     }
 
     /// Whether another running process has the ID and the cluster of this broker.
-    pub fn is_duplicate(&self, welcome: &Welcome) -> bool {
+    pub fn is_duplicate(&self, welcome: &GreetingAcceptance) -> bool {
         let own = &self.own;
         welcome.cluster_id == own.cluster_id
             && welcome.broker == Some(own.broker)
@@ -539,7 +550,7 @@ impl Peers {
     /// Refuses a process that connects as a broker which is already running: its data was copied,
     /// and a second broker started with the copy. A restarted broker is not mistaken for a copy,
     /// since its previous process no longer answers.
-    pub async fn refuse_duplicate(&self, greeting: &Greeting) -> Result<(), Refused> {
+    pub async fn refuse_duplicate(&self, greeting: &Greeting) -> Result<(), GreetingRefusal> {
         let connects = matches!(greeting.purpose, Purpose::Link | Purpose::Bulk);
         let Some(link) = greeting.broker.and_then(|broker| self.link(broker)) else {
             return Ok(());
@@ -555,7 +566,7 @@ impl Peers {
         };
         let asked = tokio::time::timeout(DUPLICATE_CHECK_TIMEOUT, link.ask(&request)).await;
         match asked {
-            Ok(Some(Answer::Done)) if link.incarnation() == known => Err(Refused {
+            Ok(Some(Answer::Done)) if link.incarnation() == known => Err(GreetingRefusal {
                 reason: already_running(link.broker(), &link.address()),
                 cause: Cause::Removal,
             }),

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use crate::clock::Clock;
 
 /// A request with a deadline.
-pub trait Delayed {
+pub trait DelayedRequest {
     /// Called when the deadline has passed.
     fn expire(self: Rc<Self>);
 }
@@ -25,15 +25,15 @@ pub type Ticket = (Instant, u64);
 /// All deadlines of the shard.
 #[derive(Default)]
 pub struct Purgatory {
-    entries: RefCell<BTreeMap<Ticket, Rc<dyn Delayed>>>,
+    entries: RefCell<BTreeMap<Ticket, Rc<dyn DelayedRequest>>>,
     next: Cell<u64>,
     sleeping_until: Cell<Option<Instant>>,
     earlier: Notify,
 }
 
 impl Purgatory {
-    /// Calls [`Delayed::expire`] at `deadline`, unless [`remove`](Self::remove)d before.
-    pub fn insert(&self, deadline: Instant, delayed: Rc<dyn Delayed>) -> Ticket {
+    /// Calls [`DelayedRequest::expire`] at `deadline`, unless [`remove`](Self::remove)d before.
+    pub fn insert(&self, deadline: Instant, delayed: Rc<dyn DelayedRequest>) -> Ticket {
         let ticket = (deadline, self.next.get());
         self.next.set(ticket.1 + 1);
         self.entries.borrow_mut().insert(ticket, delayed);
@@ -58,8 +58,8 @@ impl Purgatory {
     }
 
     /// Runs forever, and passes entries to `work` when they are due. `work` has to call
-    /// [`Delayed::expire`] on each of them.
-    pub async fn run(&self, clock: Clock, work: impl Fn(Vec<Rc<dyn Delayed>>)) {
+    /// [`DelayedRequest::expire`] on each of them.
+    pub async fn run(&self, clock: Clock, work: impl Fn(Vec<Rc<dyn DelayedRequest>>)) {
         loop {
             let due = self.take_due(clock.now());
             if !due.is_empty() {
@@ -82,7 +82,7 @@ impl Purgatory {
         }
     }
 
-    fn take_due(&self, now: Instant) -> Vec<Rc<dyn Delayed>> {
+    fn take_due(&self, now: Instant) -> Vec<Rc<dyn DelayedRequest>> {
         let mut entries = self.entries.borrow_mut();
         let mut due = Vec::new();
         while let Some(entry) = entries.first_entry() {
@@ -103,7 +103,7 @@ mod tests {
 
     struct Flag(Cell<bool>);
 
-    impl Delayed for Flag {
+    impl DelayedRequest for Flag {
         fn expire(self: Rc<Self>) {
             self.0.set(true);
         }

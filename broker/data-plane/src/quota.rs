@@ -41,13 +41,13 @@ pub struct QuotaManager {
     generation: Cell<u64>,
     sensors: RefCell<Sensors>,
     /// The request that the thread is working on.
-    running: RefCell<Option<Running>>,
+    running: RefCell<Option<RunningRequest>>,
     serials: Cell<u64>,
 }
 
 /// A request that the thread is working on, from taking the request until handing it on.
 #[derive(Debug)]
-struct Running {
+struct RunningRequest {
     serial: u64,
     client: Rc<QuotaClient>,
     /// Time before this is already recorded.
@@ -56,7 +56,7 @@ struct Running {
 
 /// A request that is subject to quotas, until its response is sent.
 #[derive(Debug)]
-pub struct Metered {
+pub struct MeteredRequest {
     client: Rc<QuotaClient>,
     serial: u64,
 }
@@ -114,15 +114,15 @@ impl QuotaManager {
     // ---- Requests, and the time they take ----
 
     /// Called when the thread takes a request of this client, at `begun`.
-    pub fn begin(&self, client: Rc<QuotaClient>, begun: Instant) -> Metered {
+    pub fn begin(&self, client: Rc<QuotaClient>, begun: Instant) -> MeteredRequest {
         let serial = self.serials.get();
         self.serials.set(serial + 1);
-        self.running.replace(Some(Running {
+        self.running.replace(Some(RunningRequest {
             serial,
             client: client.clone(),
             since: begun,
         }));
-        Metered { client, serial }
+        MeteredRequest { client, serial }
     }
 
     /// Called when the thread moves on to other work. Records the remaining time of the request.
@@ -134,7 +134,7 @@ impl QuotaManager {
     }
 
     /// Excludes the request from `request_percentage`.
-    pub fn exempt(&self, metered: &Metered) {
+    pub fn exempt(&self, metered: &MeteredRequest) {
         let mut running = self.running.borrow_mut();
         if is_running(&running, metered) {
             running.take();
@@ -142,7 +142,7 @@ impl QuotaManager {
     }
 
     /// Records time that was spent on a response after its throttle time was computed.
-    pub fn sent(&self, metered: &Metered, decided: Instant, now: Instant) {
+    pub fn sent(&self, metered: &MeteredRequest, decided: Instant, now: Instant) {
         // While the thread still works on the request, `end` will record the time.
         if !is_running(&self.running.borrow(), metered) {
             self.note_time(&metered.client, now.since(decided), now);
@@ -152,7 +152,7 @@ impl QuotaManager {
     /// Called when the request is about to be answered. Records the time spent on it so far, and
     /// returns the resulting throttle. Like Kafka's `ClientRequestQuotaManager`, limits the
     /// throttle to one sample of the window.
-    pub fn answering(&self, metered: &Metered, now: Instant) -> Option<Throttle> {
+    pub fn answering(&self, metered: &MeteredRequest, now: Instant) -> Option<Throttle> {
         let mut running = self.running.borrow_mut();
         let spent = match &mut *running {
             Some(running) if running.serial == metered.serial => {
@@ -184,7 +184,12 @@ impl QuotaManager {
     // ---- Bytes ----
 
     /// Records bytes that the client has produced, and returns the resulting throttle.
-    pub fn produced(&self, metered: &Metered, bytes: usize, now: Instant) -> Option<Throttle> {
+    pub fn produced(
+        &self,
+        metered: &MeteredRequest,
+        bytes: usize,
+        now: Instant,
+    ) -> Option<Throttle> {
         let key = QuotaKey::ProducerByteRate;
         self.charge(&metered.client, key, bytes as f64, now)
     }
@@ -198,7 +203,7 @@ impl QuotaManager {
     /// throttled afterwards. (With Kafka, the client would request it forever.)
     pub fn fetching(
         &self,
-        metered: &Metered,
+        metered: &MeteredRequest,
         bytes: usize,
         answering: Option<Throttle>,
         now: Instant,
@@ -222,7 +227,7 @@ impl QuotaManager {
 
     /// Bytes that a fetch may return without exceeding the quota on its own
     /// (`maxValueInQuotaWindow`); `None` means no limit.
-    pub fn fetch_bytes_max(&self, metered: &Metered) -> Option<usize> {
+    pub fn fetch_bytes_max(&self, metered: &MeteredRequest) -> Option<usize> {
         let quota = metered.client.quota(QuotaKey::ConsumerByteRate)?;
         let bytes = quota.limit * self.window.burst().as_secs_f64();
         // The cast saturates.
@@ -271,7 +276,7 @@ impl QuotaManager {
     }
 }
 
-fn is_running(running: &Option<Running>, metered: &Metered) -> bool {
+fn is_running(running: &Option<RunningRequest>, metered: &MeteredRequest) -> bool {
     let serial = running.as_ref().map(|running| running.serial);
     serial == Some(metered.serial)
 }

@@ -36,7 +36,7 @@ use std::time::Duration;
 use klamm_metadata::record::ListenerAddress;
 use klamm_metadata::{MetadataImage, TopicConfig};
 use klamm_model::{BrokerId, Instant, LeaderEpoch, Offset, RecordBatch, Timestamp};
-use klamm_partition::{AppendOrigin, Outcome, StageError, Staged};
+use klamm_partition::{AppendOrigin, Outcome, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
 use klamm_settings::{AuthorizerConfig, BrokerConfig};
 use klamm_storage::log_dir::DeleteLogTicket;
@@ -47,7 +47,7 @@ use self::clocks::Clocks;
 use self::copy_throttles::CopyThrottles;
 use self::disks::Disks;
 use self::events::{Events, PartitionEvent};
-use self::hosting::Hosting;
+use self::hosting::HostingState;
 use self::journals::Journals;
 use self::lost_cluster::LostCluster;
 use self::ticks::Ticks;
@@ -63,7 +63,7 @@ use crate::opening::{self, Opener};
 use crate::partition::acks::AckTarget;
 use crate::partition::holders::broker_of_metadata_replica;
 use crate::partition::{AckWhen, Leadership, Partition};
-use crate::peer::{Led, Peers, SUCCESSION_TIME};
+use crate::peer::{LeaderAnnouncement, Peers, SUCCESSION_TIME};
 use crate::purgatory::Purgatory;
 use crate::tasks;
 
@@ -82,7 +82,7 @@ pub struct Shard {
     /// What all client connections share.
     pub net: Rc<NetShared>,
     /// Which partitions are being opened or replaced.
-    pub hosting: Hosting,
+    pub hosting: HostingState,
     /// Whether clients have to wait until the topics of a lost cluster are recovered.
     pub lost_cluster: LostCluster,
     /// Requests that wait for a deadline.
@@ -171,7 +171,7 @@ impl Shard {
             unsynced: RefCell::default(),
             removing_files: Mutex::default(),
             ticks: Ticks::default(),
-            hosting: Hosting::default(),
+            hosting: HostingState::default(),
             lost_cluster: LostCluster::default(),
         }
     }
@@ -331,7 +331,7 @@ impl Shard {
 
     /// Starts an epoch led by this broker. Reachable replicas that were in sync with the previous
     /// leader count as in sync.
-    fn begin_in_sync(&self, partition: &Partition, epoch: LeaderEpoch) -> Led {
+    fn begin_in_sync(&self, partition: &Partition, epoch: LeaderEpoch) -> LeaderAnnouncement {
         let before = self.peers.in_sync(partition.group());
         let was_in = |broker: &BrokerId| {
             let before = before.as_ref();
@@ -434,7 +434,7 @@ impl Shard {
         origin: AppendOrigin,
         when: AckWhen,
         target: Option<(Rc<dyn AckTarget>, usize)>,
-    ) -> Result<Staged, StageError> {
+    ) -> Result<StagedBatch, StageError> {
         let records = batch
             .next_offset()
             .since(batch.base_offset())
@@ -443,7 +443,7 @@ impl Shard {
         let staged = partition
             .stage(batch, origin)
             .inspect_err(|error| self.handle_refusal(partition, error))?;
-        if let Staged::Appended { .. } = staged {
+        if let StagedBatch::Appended { .. } = staged {
             partition.traffic().appended.add(records, bytes);
             partition.load().add_in(bytes);
             self.counters().appended.add(records, bytes);
@@ -474,7 +474,8 @@ impl Shard {
                 Some((target, 0)),
             )
             .map_err(|error| crate::partition::errors::of_stage(&error))?;
-        let (Staged::Appended { last_offset, .. } | Staged::Duplicate { last_offset, .. }) = staged;
+        let (StagedBatch::Appended { last_offset, .. }
+        | StagedBatch::Duplicate { last_offset, .. }) = staged;
         receiver
             .await
             .unwrap_or(Err(ErrorCode::UnknownServerError))?;

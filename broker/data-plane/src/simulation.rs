@@ -18,7 +18,7 @@ use klamm_model::Timestamp;
 use tokio::io::ReadBuf;
 
 /// A connection attempt.
-pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Rc<dyn SimulatedSocket>>>>>;
+pub type ConnectFuture = Pin<Box<dyn Future<Output = io::Result<Rc<dyn SimulatedSocket>>>>>;
 
 /// The machine of one simulated broker.
 pub trait SimulatedMachine {
@@ -29,7 +29,7 @@ pub trait SimulatedMachine {
     fn fill_random(&self, bytes: &mut [u8]);
 
     /// Connects to another broker.
-    fn connect(&self, host: &str, port: u16) -> Connecting;
+    fn connect(&self, host: &str, port: u16) -> ConnectFuture;
 
     /// How long the next work takes that is given to the background threads with this name.
     fn background_time(&self, threads: &str) -> Duration;

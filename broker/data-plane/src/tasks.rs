@@ -34,9 +34,9 @@ impl Drop for AbortOnPanic {
 }
 
 /// A task on any thread that is cancelled when this is dropped.
-pub struct Running<T>(pub JoinHandle<T>);
+pub struct AbortOnDrop<T>(pub JoinHandle<T>);
 
-impl<T> Running<T> {
+impl<T> AbortOnDrop<T> {
     /// Waits for the task. A panic in it is passed on to the caller.
     pub async fn ended(mut self) -> T {
         match (&mut self.0).await {
@@ -49,7 +49,7 @@ impl<T> Running<T> {
     }
 }
 
-impl<T> Drop for Running<T> {
+impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }

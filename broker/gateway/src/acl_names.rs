@@ -3,7 +3,7 @@
 use klamm_metadata::acl::{Operation, PatternType, Permission, ResourceType};
 
 /// A part of an ACL.
-pub trait Named: Copy + std::fmt::Debug + 'static {
+pub trait AclTerm: Copy + std::fmt::Debug + 'static {
     /// All values.
     const VALUES: &[Self];
 
@@ -29,19 +29,19 @@ pub trait Named: Copy + std::fmt::Debug + 'static {
     }
 }
 
-impl Named for Operation {
+impl AclTerm for Operation {
     const VALUES: &[Self] = &Self::ALL;
 }
 
-impl Named for PatternType {
+impl AclTerm for PatternType {
     const VALUES: &[Self] = &Self::ALL;
 }
 
-impl Named for Permission {
+impl AclTerm for Permission {
     const VALUES: &[Self] = &Self::ALL;
 }
 
-impl Named for ResourceType {
+impl AclTerm for ResourceType {
     const VALUES: &[Self] = &Self::ALL;
 }
 

@@ -16,7 +16,7 @@ use klamm_metadata::acl::{Authorizer, Operation, Resource};
 use klamm_model::{BrokerId, Principal};
 
 pub(crate) use self::cookie::Cookie;
-use crate::acl_names::Named;
+use crate::acl_names::AclTerm;
 use crate::error::ApiError;
 use crate::gateway::{Gateway, not_serving};
 use crate::host::{ClusterState, LoginError};
@@ -212,7 +212,7 @@ impl Caller {
     pub(crate) fn operations(&self, resource: Resource<'_>) -> Vec<String> {
         let all = resource.resource_type.operations().iter().copied();
         let allowed = all.filter(|operation| self.may(*operation, resource));
-        allowed.map(Named::name).collect()
+        allowed.map(AclTerm::name).collect()
     }
 
     /// Asks an anonymous caller to log in instead of refusing it, if it can.

@@ -39,13 +39,13 @@ pub(crate) enum ApiError {
     #[error("{0}")]
     Unavailable(String),
     #[error(transparent)]
-    Unreachable(#[from] Unreachable),
+    Unreachable(#[from] UnreachableBroker),
 }
 
 /// A broker has not responded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("broker {} is unreachable: {reason}", broker.0)]
-pub(crate) struct Unreachable {
+pub(crate) struct UnreachableBroker {
     pub(crate) broker: BrokerId,
     pub(crate) reason: String,
 }
@@ -128,7 +128,7 @@ impl ApiError {
     }
 }
 
-impl Unreachable {
+impl UnreachableBroker {
     pub(crate) fn disconnected(broker: BrokerId) -> Self {
         let reason = DISCONNECTED.to_owned();
         Self { broker, reason }

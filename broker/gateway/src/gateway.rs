@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::clock::Clock;
-use klamm_data_plane::tasks::Running;
+use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_search::Schemas;
 use tokio::sync::{Mutex, Semaphore};
 
@@ -46,7 +46,7 @@ impl Gateway {
 pub(crate) async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
-    Running(tokio::task::spawn_blocking(work)).ended().await
+    AbortOnDrop(tokio::task::spawn_blocking(work)).ended().await
 }
 
 /// The error while the data plane does not respond.

@@ -15,29 +15,33 @@ use klamm_settings::AuthorizerConfig;
 pub const DISCONNECTED: &str = "it is down, or cut off from this broker";
 
 /// A result that the broker has yet to provide.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+pub type HostFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// The broker, as seen from the gateway's thread. Errors that are texts say why a broker cannot be
 /// reached.
 pub trait Host: Send {
     /// The current state of the cluster; `None` if the data plane has stopped.
-    fn cluster(&self) -> Pending<'_, Option<ClusterState>>;
+    fn cluster(&self) -> HostFuture<'_, Option<ClusterState>>;
 
     /// The number of records that this broker has appended as a leader. It does not wake the data plane.
     fn appended_records(&self) -> u64;
 
     /// Checks a password or token. A refusal is logged, and delayed as on other listeners.
-    fn log_in(&self, login: HttpLogin, address: IpAddr) -> Pending<'_, Result<Login, LoginError>>;
+    fn log_in(
+        &self,
+        login: HttpLogin,
+        address: IpAddr,
+    ) -> HostFuture<'_, Result<Login, LoginError>>;
 
     /// Opens a connection for Kafka requests, each of which has its client in front.
-    fn connect(&self, broker: BrokerId) -> Pending<'_, Result<DetachedChannel, String>>;
+    fn connect(&self, broker: BrokerId) -> HostFuture<'_, Result<DetachedChannel, String>>;
 
     /// Has a request answered as the admin port of a broker would.
     fn ask_admin(
         &self,
         broker: BrokerId,
         request: AdminRequest,
-    ) -> Pending<'_, Result<AdminResponse, String>>;
+    ) -> HostFuture<'_, Result<AdminResponse, String>>;
 }
 
 /// A snapshot of a broker's view of its cluster.

@@ -5,5 +5,7 @@ pub(crate) mod proxy;
 pub(crate) mod response;
 mod web_guard;
 
-pub use self::connection::{Accepted, ConnectionError, NEEDS_HTTPS, Peer, Socket, accept};
+pub use self::connection::{
+    AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Socket, accept,
+};
 pub use self::web_guard::{Rejection, WebGuard};

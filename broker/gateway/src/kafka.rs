@@ -17,10 +17,10 @@ use klamm_protocol::client::ClientRequest;
 use klamm_protocol::messages::{self, text_of};
 use serde_json::Value;
 
-pub(crate) use self::fetch::{Fetched, Isolation};
+pub(crate) use self::fetch::{FetchedPartition, Isolation};
 pub(crate) use self::offsets::{Bounds, Lookup, Position};
 pub(crate) use self::topics::{Partition, PartitionId, Topic};
-use crate::error::Unreachable;
+use crate::error::UnreachableBroker;
 use crate::gateway::Gateway;
 
 /// The name of the gateway in logs and quotas.
@@ -40,7 +40,7 @@ pub(crate) struct Kafka {
     own: BrokerId,
     pub(crate) client: ForwardedClient,
     /// The brokers whose parts are missing. They are not asked for further parts.
-    unreachable: RefCell<BTreeMap<BrokerId, Unreachable>>,
+    unreachable: RefCell<BTreeMap<BrokerId, UnreachableBroker>>,
 }
 
 impl Kafka {
@@ -57,7 +57,7 @@ impl Kafka {
     pub(crate) async fn call_any<R: ClientRequest>(
         &self,
         request: &R,
-    ) -> Result<R::Response, Unreachable> {
+    ) -> Result<R::Response, UnreachableBroker> {
         self.call(self.own, request).await
     }
 
@@ -66,7 +66,7 @@ impl Kafka {
         &self,
         broker: BrokerId,
         request: &R,
-    ) -> Result<R::Response, Unreachable> {
+    ) -> Result<R::Response, UnreachableBroker> {
         self.call_within(CALL_TIME, broker, request).await
     }
 
@@ -89,19 +89,22 @@ impl Kafka {
     }
 
     /// Notes that a broker's part is missing.
-    pub(crate) fn note(&self, error: Unreachable) {
+    pub(crate) fn note(&self, error: UnreachableBroker) {
         self.unreachable.borrow_mut().insert(error.broker, error);
     }
 
     /// Why a broker's part is missing, if it is.
-    pub(crate) fn failure_of(&self, broker: BrokerId) -> Option<Unreachable> {
+    pub(crate) fn failure_of(&self, broker: BrokerId) -> Option<UnreachableBroker> {
         self.unreachable.borrow().get(&broker).cloned()
     }
 
     /// The brokers whose parts are missing, for a response.
     pub(crate) fn unreachable(&self) -> Value {
         let unreachable = self.unreachable.borrow();
-        unreachable.values().map(Unreachable::to_json).collect()
+        unreachable
+            .values()
+            .map(UnreachableBroker::to_json)
+            .collect()
     }
 
     async fn call_within<R: ClientRequest>(
@@ -109,7 +112,7 @@ impl Kafka {
         time: Duration,
         broker: BrokerId,
         request: &R,
-    ) -> Result<R::Response, Unreachable> {
+    ) -> Result<R::Response, UnreachableBroker> {
         let Gateway { pool, host, .. } = &*self.gateway;
         let exchange = async {
             let mut frame = wire::frame();
@@ -129,11 +132,11 @@ pub(crate) async fn within<T>(
     time: Duration,
     broker: BrokerId,
     response: impl Future<Output = Result<T, String>>,
-) -> Result<T, Unreachable> {
+) -> Result<T, UnreachableBroker> {
     let response = tokio::time::timeout(time, response).await;
     let late = || Err(format!("no response within {} s", time.as_secs()));
     let response = response.unwrap_or_else(|_| late());
-    response.map_err(|reason| Unreachable { broker, reason })
+    response.map_err(|reason| UnreachableBroker { broker, reason })
 }
 
 /// A topic's name in the type of requests.

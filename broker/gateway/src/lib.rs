@@ -27,7 +27,7 @@ pub mod http;
 mod input;
 mod pool;
 
-pub use host::{ClusterState, DISCONNECTED, Host, Login, LoginError, Pending};
+pub use host::{ClusterState, DISCONNECTED, Host, HostFuture, Login, LoginError};
 pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};
 pub use server::{Config, start};
 pub use sessions::Anonymous;

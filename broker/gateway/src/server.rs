@@ -21,7 +21,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use klamm_data_plane::background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::net::handshakes::TlsListener;
-use klamm_data_plane::tasks::Running;
+use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_metadata::acl;
 use klamm_search::Schemas;
 use socket2::SockRef;
@@ -34,7 +34,8 @@ use crate::gateway::Gateway;
 use crate::host::Host;
 use crate::http::response::{self, Response};
 use crate::http::{
-    self, Accepted, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard, proxy,
+    self, AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard,
+    proxy,
 };
 use crate::pool::Pool;
 use crate::sessions::Anonymous;
@@ -140,7 +141,7 @@ struct Server {
 }
 
 struct Connection {
-    task: Running<()>,
+    task: AbortOnDrop<()>,
     /// Whether a request for data has succeeded on it.
     has_user: Rc<Cell<bool>>,
 }
@@ -168,7 +169,7 @@ impl Server {
         let has_user = Rc::new(Cell::new(false));
         let (server, noted) = (self.clone(), has_user.clone());
         // Not spawned with `tasks`: a panic here must not end the process.
-        let task = Running(tokio::task::spawn_local(async move {
+        let task = AbortOnDrop(tokio::task::spawn_local(async move {
             if let Err(error) = server.serve(stream, &noted).await {
                 tracing::debug!(%error, "a connection to the console has ended");
             }
@@ -182,7 +183,7 @@ impl Server {
         let accepting = http::accept(stream, self.tls.as_deref());
         let accepted = tokio::time::timeout(HANDSHAKE_TIME, accepting).await;
         match accepted.map_err(io::Error::from)?? {
-            Accepted::Ready(socket, peer) => {
+            AcceptedConnection::Ready(socket, peer) => {
                 serve_requests(socket, |request| {
                     // With HTTP/1.0, as nginx speaks by default, a stream ends with its connection.
                     // Only a reset tells the client that it is incomplete. Without lingering, the
@@ -195,7 +196,7 @@ impl Server {
                 .await?;
                 Ok(tcp.set_linger(None)?)
             }
-            Accepted::WithoutTls(socket) => {
+            AcceptedConnection::WithoutTls(socket) => {
                 let refusal =
                     || response::whole(StatusCode::BAD_REQUEST, "text/plain", NEEDS_HTTPS);
                 serve_requests(socket, async |_| refusal()).await

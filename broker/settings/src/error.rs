@@ -59,7 +59,7 @@ pub enum SettingsError {
     Invalid(#[from] ConfigError),
     /// A value, or a combination of values, that cannot work.
     #[error(transparent)]
-    Impossible(#[from] Impossible),
+    Impossible(#[from] SettingsConflict),
 }
 
 /// A name that is no setting.
@@ -76,7 +76,7 @@ pub struct UnknownSetting {
 
 /// Values that cannot work, alone or together.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum Impossible {
+pub enum SettingsConflict {
     /// A listener is not in the form `NAME://host:port`.
     #[error("a listener must look like PLAINTEXT://host:9092 setting={setting} value={text}")]
     Listener {

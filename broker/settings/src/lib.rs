@@ -15,7 +15,7 @@
 
 use std::sync::Arc;
 
-use klamm_metadata::setting::{CONNECTION_LIMITS, Setting, Standing};
+use klamm_metadata::setting::{CONNECTION_LIMITS, Setting, SupportLevel};
 use klamm_metadata::{BrokerLayers, ConfigSource, Configs, MetadataImage, ResourceKind};
 use klamm_model::BrokerId;
 mod error;
@@ -36,7 +36,7 @@ mod variables;
 #[cfg(test)]
 mod tests;
 
-pub use error::{Impossible, SettingsError, UnknownSetting};
+pub use error::{SettingsConflict, SettingsError, UnknownSetting};
 pub use initial_users::{InitialUsers, InitialUsersError};
 pub use klamm_identity::tls::ClientTls;
 pub use page::settings_page;
@@ -45,7 +45,7 @@ use resolve::checked_log_level;
 pub use security::{
     AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,
 };
-use source::Gathered;
+use source::GatheredSettings;
 pub use source::{Sources, process_environment, read_store, read_text};
 pub use table::BROKER_SETTINGS;
 pub use typed::{
@@ -72,7 +72,7 @@ impl BrokerConfig {
     /// # Errors
     /// Some setting is wrong. The message says what to change; the process should not start.
     pub fn load(sources: &Sources) -> Result<Self, SettingsError> {
-        let Gathered {
+        let GatheredSettings {
             given,
             written,
             ignored,
@@ -198,11 +198,11 @@ impl BrokerConfig {
     /// The warning for setting `name`, if it has no effect.
     pub fn why_without_effect(&self, name: &str) -> Option<String> {
         let reason = match BROKER_SETTINGS.get(name) {
-            Some(row) => match row.standing {
-                Standing::Ignored(reason) => reason,
+            Some(row) => match row.support {
+                SupportLevel::Ignored(reason) => reason,
                 _ if table::is_security(row) => scope::why_without_effect(self, name)?,
                 _ if name.starts_with("listener.name.") => self.why_not_for_listener(row, name)?,
-                Standing::Served | Standing::DefaultOnly(_) => return None,
+                SupportLevel::Served | SupportLevel::DefaultOnly(_) => return None,
             },
             None => {
                 let nearest = BROKER_SETTINGS.nearest(name);

@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use super::{Impossible, Listener, SecurityConfig};
+use super::{Listener, SecurityConfig, SettingsConflict};
 
 /// The settings that define the listeners.
 #[derive(Clone, Copy, Debug)]
@@ -61,8 +61,8 @@ impl ListenerSettings<'_> {
     /// protocol.
     pub(super) fn resolve(
         self,
-        security: impl Fn(&str, Protocol) -> Result<SecurityConfig, Impossible>,
-    ) -> Result<Vec<Listener>, Impossible> {
+        security: impl Fn(&str, Protocol) -> Result<SecurityConfig, SettingsConflict>,
+    ) -> Result<Vec<Listener>, SettingsConflict> {
         let endpoints = self.endpoints("listeners", self.listeners)?;
         let advertised = match self.advertised {
             Some(given) => self.endpoints("advertised.listeners", given)?,
@@ -72,10 +72,12 @@ impl ListenerSettings<'_> {
             .iter()
             .find(|a| endpoints.iter().all(|e| e.name != a.name))
         {
-            return Err(Impossible::AdvertisedWithoutListener(stray.name.clone()));
+            return Err(SettingsConflict::AdvertisedWithoutListener(
+                stray.name.clone(),
+            ));
         }
         if endpoints.is_empty() {
-            return Err(Impossible::NoListener);
+            return Err(SettingsConflict::NoListener);
         }
         let listeners = endpoints.into_iter().map(|endpoint| {
             let named = || advertised.iter().filter(|told| told.name == endpoint.name);
@@ -84,7 +86,7 @@ impl ListenerSettings<'_> {
             // Clients cannot connect to a wildcard address.
             let unspecified = matches!(told.host.as_str(), "0.0.0.0" | "::");
             if unspecified && self.advertised.is_some() {
-                return Err(Impossible::AdvertisedEveryAddress(told.name.clone()));
+                return Err(SettingsConflict::AdvertisedEveryAddress(told.name.clone()));
             }
             let (advertised_host, advertised_port) = (told.host.clone(), told.port);
             let advertised_host = if unspecified {
@@ -109,10 +111,10 @@ impl ListenerSettings<'_> {
         self,
         setting: &'static str,
         given: &[String],
-    ) -> Result<Vec<Endpoint>, Impossible> {
+    ) -> Result<Vec<Endpoint>, SettingsConflict> {
         let mut endpoints: Vec<Endpoint> = Vec::new();
         for text in given {
-            let malformed = || Impossible::Listener {
+            let malformed = || SettingsConflict::Listener {
                 setting,
                 text: text.clone(),
             };
@@ -126,7 +128,7 @@ impl ListenerSettings<'_> {
                 other.name == endpoint.name && !are_ipv4_and_ipv6(&other.host, &endpoint.host)
             };
             if endpoints.iter().any(has_same_name) {
-                return Err(Impossible::ListenerTwice {
+                return Err(SettingsConflict::ListenerTwice {
                     setting,
                     name: endpoint.name,
                 });
@@ -137,14 +139,14 @@ impl ListenerSettings<'_> {
                 && endpoint.port != 0
                 && endpoints.iter().any(has_same_address)
             {
-                return Err(Impossible::PortTwice(endpoint.port));
+                return Err(SettingsConflict::PortTwice(endpoint.port));
             }
             endpoints.push(endpoint);
         }
         Ok(endpoints)
     }
 
-    fn protocol(self, name: &str) -> Result<Protocol, Impossible> {
+    fn protocol(self, name: &str) -> Result<Protocol, SettingsConflict> {
         let pairs = self
             .protocols
             .split(',')
@@ -153,8 +155,8 @@ impl ListenerSettings<'_> {
             .filter(|(of, _)| of.eq_ignore_ascii_case(name))
             .map(|(_, p)| p);
         let protocol = protocols.next_back();
-        let protocol = protocol.ok_or_else(|| Impossible::NoProtocol(name.to_owned()))?;
-        Protocol::from_name(protocol).ok_or_else(|| Impossible::Protocol {
+        let protocol = protocol.ok_or_else(|| SettingsConflict::NoProtocol(name.to_owned()))?;
+        Protocol::from_name(protocol).ok_or_else(|| SettingsConflict::Protocol {
             name: name.to_owned(),
             protocol: protocol.to_owned(),
         })

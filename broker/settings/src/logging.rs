@@ -15,7 +15,7 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 pub use self::loggers::LoggerError;
-use crate::{DiagnosticsConfig, Impossible, LogFormat, checked_log_level};
+use crate::{DiagnosticsConfig, LogFormat, SettingsConflict, checked_log_level};
 
 /// Changes the log level at runtime. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ pub struct LogControl {
 pub enum LogLevelError {
     /// The level is malformed.
     #[error(transparent)]
-    Level(#[from] Impossible),
+    Level(#[from] SettingsConflict),
     /// The logger or its level does not exist.
     #[error(transparent)]
     Logger(#[from] LoggerError),
@@ -108,7 +108,7 @@ impl LogControl {
         let level = checked_log_level(level)?;
         let filter: Targets = level
             .parse()
-            .map_err(|_| Impossible::LogLevel(level.clone()))?;
+            .map_err(|_| SettingsConflict::LogLevel(level.clone()))?;
         self.filter.reload(loggers::filter(filter))?;
         self.level
             .lock()

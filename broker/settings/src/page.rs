@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use klamm_metadata::setting::{Effect, Setting, Standing, Table, Unit};
+use klamm_metadata::setting::{Effect, Setting, SupportLevel, Table, Unit};
 use klamm_metadata::topic_config::OBSOLETE_SETTINGS;
 use klamm_metadata::{CLIENT_METRICS_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS};
 
@@ -131,14 +131,16 @@ fn default(row: &Setting) -> String {
 }
 
 fn sentence(row: &Setting) -> String {
-    match row.standing {
-        Standing::Ignored(reason) if reason == row.sentence => format!("No effect: {reason}."),
-        Standing::Ignored(reason) => format!("{} *No effect: {reason}.*", row.sentence),
-        Standing::DefaultOnly(reason) if reason == row.sentence => format!("Refused: {reason}."),
-        Standing::DefaultOnly(reason) => {
+    match row.support {
+        SupportLevel::Ignored(reason) if reason == row.sentence => format!("No effect: {reason}."),
+        SupportLevel::Ignored(reason) => format!("{} *No effect: {reason}.*", row.sentence),
+        SupportLevel::DefaultOnly(reason) if reason == row.sentence => {
+            format!("Refused: {reason}.")
+        }
+        SupportLevel::DefaultOnly(reason) => {
             format!("{} *Only the default is accepted: {reason}.*", row.sentence)
         }
-        Standing::Served => row.sentence.to_owned(),
+        SupportLevel::Served => row.sentence.to_owned(),
     }
 }
 

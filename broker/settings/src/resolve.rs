@@ -23,7 +23,7 @@ use super::typed::{
     LogConfig, LogFormat, PeerSecurity, ProduceValidation, ProducerConfig, QuotaConfig,
     ThrottleConfig, TopicCreationConfig, WriterMode,
 };
-use super::{Impossible, InitialUsers, SecurityConfig, Settings};
+use super::{InitialUsers, SecurityConfig, Settings, SettingsConflict};
 
 /// Finds values in the layers. A name without a row is a bug in Klamm.
 struct Resolver<'a> {
@@ -34,7 +34,7 @@ struct Resolver<'a> {
 pub(super) fn resolve(
     settings: &Settings,
     layers: BrokerLayers<'_>,
-) -> Result<BrokerConfig, Impossible> {
+) -> Result<BrokerConfig, SettingsConflict> {
     resolve_with(settings, layers, listeners(layers)?)
 }
 
@@ -42,7 +42,7 @@ pub(super) fn resolve(
 type Listeners = (Vec<Listener>, Option<AdminListener>, HttpListeners);
 
 /// Resolves the listeners.
-pub(super) fn listeners(layers: BrokerLayers<'_>) -> Result<Listeners, Impossible> {
+pub(super) fn listeners(layers: BrokerLayers<'_>) -> Result<Listeners, SettingsConflict> {
     let resolver = Resolver { layers };
     let listeners = resolver.listeners()?;
     let admin = resolver.admin(&listeners)?;
@@ -55,7 +55,7 @@ pub(super) fn resolve_with(
     settings: &Settings,
     layers: BrokerLayers<'_>,
     (listeners, admin, http): Listeners,
-) -> Result<BrokerConfig, Impossible> {
+) -> Result<BrokerConfig, SettingsConflict> {
     let r = Resolver { layers };
     let archive = r.archive()?;
     let topic_defaults = TopicConfig::defaults(&layers)
@@ -89,13 +89,13 @@ pub(super) fn resolve_with(
 }
 
 impl Resolver<'_> {
-    fn identity(&self) -> Result<IdentityConfig, Impossible> {
+    fn identity(&self) -> Result<IdentityConfig, SettingsConflict> {
         let fixed = self.layers.fixed;
         if let (Some(node), Some(broker)) = (fixed.get("node.id"), fixed.get("broker.id"))
             && node.trim() != broker.trim()
         {
             let (node, broker) = (node.clone(), broker.clone());
-            return Err(Impossible::TwoNodeIds { node, broker });
+            return Err(SettingsConflict::TwoNodeIds { node, broker });
         }
         let node_id = self.optional("node.id").map(|value| BrokerId(int(&value)));
         let rack = self.optional("broker.rack").map(|value| value.to_string());
@@ -113,7 +113,7 @@ impl Resolver<'_> {
         })
     }
 
-    fn log_dirs(&self) -> Result<Vec<PathBuf>, Impossible> {
+    fn log_dirs(&self) -> Result<Vec<PathBuf>, SettingsConflict> {
         let dirs = match self.optional("log.dirs") {
             Some(Value::List(dirs)) => dirs,
             _ => vec![self.text("log.dir")],
@@ -122,12 +122,12 @@ impl Resolver<'_> {
         unique.sort_unstable();
         unique.dedup();
         if dirs.is_empty() || unique.len() < dirs.len() || dirs.iter().any(String::is_empty) {
-            return Err(Impossible::LogDirs(dirs.join(",")));
+            return Err(SettingsConflict::LogDirs(dirs.join(",")));
         }
         Ok(dirs.into_iter().map(PathBuf::from).collect())
     }
 
-    fn listeners(&self) -> Result<Vec<Listener>, Impossible> {
+    fn listeners(&self) -> Result<Vec<Listener>, SettingsConflict> {
         let advertised = self
             .optional("advertised.listeners")
             .map(|_| self.list("advertised.listeners"));
@@ -171,10 +171,13 @@ impl Resolver<'_> {
         }
     }
 
-    fn cluster(&self, of_clients: &[super::Listener]) -> Result<Option<ClusterConfig>, Impossible> {
+    fn cluster(
+        &self,
+        of_clients: &[super::Listener],
+    ) -> Result<Option<ClusterConfig>, SettingsConflict> {
         let address = |setting, text: &str| {
             let parsed = host_and_port(text).map(|(host, port)| (host.to_owned(), port));
-            parsed.ok_or_else(|| Impossible::PeerAddress {
+            parsed.ok_or_else(|| SettingsConflict::PeerAddress {
                 setting,
                 text: text.to_owned(),
             })
@@ -214,7 +217,7 @@ impl Resolver<'_> {
         &self,
         host: &str,
         of_clients: &[super::Listener],
-    ) -> Result<PeerSecurity, Impossible> {
+    ) -> Result<PeerSecurity, SettingsConflict> {
         let text = |name| self.optional(name).map(|value| value.to_string());
         let secrets = text("klamm.cluster.secret").filter(|secrets| !secrets.is_empty());
         let secrets = secrets.map(|secrets| ClusterSecrets::parse(&secrets));
@@ -223,14 +226,16 @@ impl Resolver<'_> {
             (Some("open"), _) => Ok(PeerSecurity::Open),
             (Some("accept"), Some(secrets)) => Ok(PeerSecurity::Accept(secrets)),
             (_, Some(secrets)) => Ok(PeerSecurity::Require(secrets)),
-            (Some(mode), None) => Err(Impossible::NoClusterSecret(mode.to_owned())),
+            (Some(mode), None) => Err(SettingsConflict::NoClusterSecret(mode.to_owned())),
             (None, None) => {
                 let is_secured = |one: &&super::Listener| one.security != SecurityConfig::default();
                 match of_clients.iter().find(is_secured) {
-                    Some(clients) if !is_loopback(host) => Err(Impossible::OpenPeerListener {
-                        peers: self.text("klamm.peer.listener"),
-                        clients: clients.name.clone(),
-                    }),
+                    Some(clients) if !is_loopback(host) => {
+                        Err(SettingsConflict::OpenPeerListener {
+                            peers: self.text("klamm.peer.listener"),
+                            clients: clients.name.clone(),
+                        })
+                    }
                     _ => Ok(PeerSecurity::Open),
                 }
             }
@@ -312,14 +317,14 @@ impl Resolver<'_> {
         }
     }
 
-    fn admin(&self, of_clients: &[Listener]) -> Result<Option<AdminListener>, Impossible> {
+    fn admin(&self, of_clients: &[Listener]) -> Result<Option<AdminListener>, SettingsConflict> {
         const NAME: &str = "klamm.admin.listener";
         let text = self.text(NAME);
         if text.is_empty() {
             return Ok(None);
         }
         let Some((host, port)) = host_and_port(&text) else {
-            return Err(Impossible::AdminListener(text));
+            return Err(SettingsConflict::AdminListener(text));
         };
         Ok(Some(AdminListener {
             host: host.to_owned(),
@@ -330,18 +335,18 @@ impl Resolver<'_> {
         }))
     }
 
-    fn http(&self, of_clients: &[Listener]) -> Result<HttpListeners, Impossible> {
+    fn http(&self, of_clients: &[Listener]) -> Result<HttpListeners, SettingsConflict> {
         const NAME: &str = "klamm.http.listeners";
         let address = |text: String| match host_and_port(&text) {
             Some((host, port)) => Ok((host.to_owned(), port)),
-            None => Err(Impossible::HttpListener(text)),
+            None => Err(SettingsConflict::HttpListener(text)),
         };
         let addresses = self.list(NAME).into_iter().map(address);
         let proxy = |text: String| {
             let is_address = text.contains('/') || text.parse::<std::net::IpAddr>().is_ok();
             let host = klamm_metadata::acl::Host::parse(&text).ok();
             host.filter(|_| is_address)
-                .ok_or(Impossible::TrustedProxy(text))
+                .ok_or(SettingsConflict::TrustedProxy(text))
         };
         let proxies = self
             .list("klamm.http.trusted.proxies")
@@ -356,7 +361,7 @@ impl Resolver<'_> {
         })
     }
 
-    fn diagnostics(&self) -> Result<DiagnosticsConfig, Impossible> {
+    fn diagnostics(&self) -> Result<DiagnosticsConfig, SettingsConflict> {
         let log_level = checked_log_level(&self.text("klamm.log.level"))?;
         let log_format = match self.text("klamm.log.format").as_str() {
             "json" => LogFormat::Json,
@@ -454,7 +459,7 @@ pub(super) fn name_of_listener(listener: &str, name: &str) -> String {
 }
 
 /// Checks a log level, or levels by module, and returns it in lower case without spaces.
-pub(crate) fn checked_log_level(text: &str) -> Result<String, Impossible> {
+pub(crate) fn checked_log_level(text: &str) -> Result<String, SettingsConflict> {
     const LEVELS: &[&str] = &["off", "error", "warn", "info", "debug", "trace"];
     let text = text.to_ascii_lowercase();
     let parts: Vec<&str> = text.split(',').map(str::trim).collect();
@@ -463,7 +468,7 @@ pub(crate) fn checked_log_level(text: &str) -> Result<String, Impossible> {
         LEVELS.contains(&level)
     };
     if !parts.iter().all(is_level) {
-        return Err(Impossible::LogLevel(text.trim().to_owned()));
+        return Err(SettingsConflict::LogLevel(text.trim().to_owned()));
     }
     Ok(parts.join(","))
 }

@@ -13,7 +13,7 @@ use klamm_identity::tls::ClientAuth;
 
 use crate::resolve::name_of_listener;
 use crate::{
-    ADMIN_LISTENER, BROKER_SETTINGS, BrokerConfig, HTTP_LISTENER, Impossible, SecurityConfig,
+    ADMIN_LISTENER, BROKER_SETTINGS, BrokerConfig, HTTP_LISTENER, SecurityConfig, SettingsConflict,
 };
 use crate::{table, variables};
 
@@ -80,13 +80,13 @@ enum Outcome {
 }
 
 /// Refuses security settings that could never apply.
-pub(super) fn check(config: &BrokerConfig) -> Result<(), Impossible> {
+pub(super) fn check(config: &BrokerConfig) -> Result<(), SettingsConflict> {
     for name in config.settings.given().keys() {
         if BROKER_SETTINGS.get(name).is_some_and(table::is_security)
             && let Outcome::Misplaced(reason) = outcome(config, name)
         {
             let setting = name.clone();
-            return Err(Impossible::Misplaced { setting, reason });
+            return Err(SettingsConflict::Misplaced { setting, reason });
         }
     }
     Ok(())

@@ -59,7 +59,7 @@ const OF_IMAGES: [&str; 13] = [
 
 /// The settings from all sources.
 #[derive(Debug, Default)]
-pub(super) struct Gathered {
+pub(super) struct GatheredSettings {
     /// The name and value of each setting.
     pub(super) given: Configs,
     /// The same with the values as they were written, which may refer to secrets.
@@ -78,7 +78,7 @@ pub fn process_environment() -> Vec<(String, String)> {
 
 /// The sources, merged.
 #[derive(Default)]
-struct Merged<'a> {
+struct MergedSources<'a> {
     written: Configs,
     /// The variable and the file of each setting whose value is in a file.
     secrets: BTreeMap<String, (&'a str, &'a str)>,
@@ -86,7 +86,7 @@ struct Merged<'a> {
     unknown: Vec<UnknownSetting>,
 }
 
-impl Merged<'_> {
+impl MergedSources<'_> {
     fn insert(&mut self, key: &str, value: &str, place: impl FnOnce() -> String) {
         if BROKER_SETTINGS.get(key).is_some() {
             self.written.insert(key.to_owned(), value.to_owned());
@@ -103,7 +103,7 @@ impl Merged<'_> {
 
 impl Sources {
     /// Collects the given settings under their own names. Checks the names, but not the values.
-    pub(super) fn gather(&self) -> Result<Gathered, SettingsError> {
+    pub(super) fn gather(&self) -> Result<GatheredSettings, SettingsError> {
         let file = self.file.as_deref().map_or(Ok(Vec::new()), read)?;
         let merged = self.merge(&file, &self.names(&file)?)?;
         if !merged.unknown.is_empty() {
@@ -114,7 +114,7 @@ impl Sources {
             let secret = self.secret(&setting, variable, file)?;
             given.insert(setting, secret);
         }
-        Ok(Gathered {
+        Ok(GatheredSettings {
             given,
             written: merged.written,
             ignored: merged.ignored,
@@ -137,8 +137,8 @@ impl Sources {
         Ok(names)
     }
 
-    fn merge(&self, file: &[Line], names: &[String]) -> Result<Merged<'_>, SettingsError> {
-        let mut merged = Merged::default();
+    fn merge(&self, file: &[Line], names: &[String]) -> Result<MergedSources<'_>, SettingsError> {
+        let mut merged = MergedSources::default();
         let path = self.file.as_deref().unwrap_or(Path::new("")).display();
         for (key, value, line) in file {
             merged.insert(key, value, || format!("{path}:{line}"));
@@ -290,7 +290,7 @@ fn is_of_an_image(rest: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn environment(variable: &str) -> Result<Gathered, String> {
+    fn environment(variable: &str) -> Result<GatheredSettings, String> {
         let (variable, value) = variable.split_once('=').unwrap_or((variable, "v"));
         let environment = vec![(variable.to_owned(), value.to_owned())];
         let sources = Sources {
@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn a_variable_names_one_setting() {
         let check = |variable: &str, expected: Option<&str>| {
-            let Gathered { given, ignored, .. } = environment(variable).expect(variable);
+            let GatheredSettings { given, ignored, .. } = environment(variable).expect(variable);
             assert!(ignored.is_empty(), "{variable}");
             let given: Vec<_> = given.keys().map(String::as_str).collect();
             assert_eq!(
@@ -345,7 +345,7 @@ mod tests {
             "KLAMM_JMX_PORT=9101",
             "KLAMM_CLUSTER_ID=MkU3OEVBNTcwNTJENDM2Qk",
         ] {
-            let Gathered { given, ignored, .. } = environment(variable).expect(variable);
+            let GatheredSettings { given, ignored, .. } = environment(variable).expect(variable);
             assert!(given.is_empty(), "{variable}: {given:?}");
             let name = variable.split('=').next().expect("it has one");
             assert_eq!(ignored, [name], "{variable}");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_metadata::setting::Standing;
+use klamm_metadata::setting::SupportLevel;
 use klamm_metadata::{ConfigResource, MetadataRecord, TOPIC_SETTINGS};
 
 use super::*;
@@ -33,7 +33,7 @@ fn every_setting_has_a_description_a_valid_default_and_a_unique_name() {
         assert!(!row.sentence.is_empty(), "{} has no sentence", row.name);
         assert!(names.insert(row.name), "{} has two rows", row.name);
         let _ = row.default_value();
-        if let Standing::DefaultOnly(reason) | Standing::Ignored(reason) = row.standing {
+        if let SupportLevel::DefaultOnly(reason) | SupportLevel::Ignored(reason) = row.support {
             assert!(!reason.is_empty(), "{} has no reason", row.name);
         }
     }
@@ -49,8 +49,8 @@ fn defaults_of_topic_settings_match_their_broker_settings() {
                 assert_eq!(synonym.convert(of_broker), of_topic, "{}", topic.name);
             }
             assert_eq!(
-                std::mem::discriminant(&topic.standing),
-                std::mem::discriminant(&broker.standing),
+                std::mem::discriminant(&topic.support),
+                std::mem::discriminant(&broker.support),
                 "{} and {} disagree",
                 topic.name,
                 broker.name

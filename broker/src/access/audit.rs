@@ -27,7 +27,7 @@ use klamm_settings::{ADMIN_LISTENER, HTTP_LISTENER};
 use tokio::sync::{Mutex, Notify};
 
 use self::entry::{Access, Client, Entry, Event};
-use self::pending::Pending;
+use self::pending::PendingEntries;
 use super::Rights;
 
 /// How long entries are collected.
@@ -45,7 +45,7 @@ pub(crate) struct AuditLog {
     counters: Arc<Counters>,
     /// The names of the listeners, and last that of the admin port.
     listeners: Vec<String>,
-    pending: RefCell<Pending>,
+    pending: RefCell<PendingEntries>,
     added: Notify,
     /// Held while lines are written, so that they keep their order.
     writing: Mutex<()>,

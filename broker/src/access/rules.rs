@@ -6,7 +6,7 @@
 
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::messages::text_of;
-use klamm_protocol::{ErrorCode, Refusable, Request, Response};
+use klamm_protocol::{ErrorCode, RefusableRequest, Request, Response};
 
 use super::Rights;
 
@@ -17,7 +17,7 @@ enum Need<'a> {
     /// Permissions for what the request names, which its handler checks.
     OfItems,
     /// This operation on the cluster.
-    OnCluster(Operation, &'a dyn Refusable),
+    OnCluster(Operation, &'a dyn RefusableRequest),
 }
 
 fn need_of(request: &Request) -> Need<'_> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use klamm_archive::http_client::{WebClient, WebRequest};
 use klamm_data_plane::clock::Clock;
-use klamm_data_plane::tasks::{self, Running};
+use klamm_data_plane::tasks::{self, AbortOnDrop};
 use klamm_identity::oauth::{Jwks, JwksRefresh, UnknownKeyFetch};
 use klamm_settings::IdentityProvider;
 use tokio::runtime::Handle;
@@ -108,7 +108,7 @@ impl Provider {
                 // `file:/path`, or `file:///path` with an empty host.
                 let path = path.strip_prefix("//").unwrap_or(path).to_owned();
                 let reading = self.runtime.spawn_blocking(move || read(&path));
-                Running(reading)
+                AbortOnDrop(reading)
                     .ended()
                     .await
                     .map_err(|error| error.to_string())?
@@ -119,7 +119,7 @@ impl Provider {
                     user_info: None,
                     tls: self.config.tls.clone(),
                 }));
-                let answer = Running(asking).ended().await?;
+                let answer = AbortOnDrop(asking).ended().await?;
                 if answer.status != 200 {
                     return Err(format!("the answer has status {}", answer.status));
                 }

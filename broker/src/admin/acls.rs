@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use hyper::StatusCode;
 use klamm_data_plane::shard::Shard;
-use klamm_gateway::acl_names::{Named, check_operation};
+use klamm_gateway::acl_names::{AclTerm, check_operation};
 use klamm_metadata::acl::{Authorizer, CLUSTER_NAME, Operation, Resource, ResourceType};
 use klamm_model::Principal;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ pub(super) async fn check(subject: &Subject, query: &str) -> Answer {
     match Attempt::parse(query) {
         Ok(attempt) => {
             let decide = |broker: Rc<Broker>| async move { attempt.decide(&broker.shard) };
-            state_response(subject.questions.ask(decide).await)
+            state_response(subject.data_plane.ask(decide).await)
         }
         Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),
     }

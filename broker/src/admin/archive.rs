@@ -6,7 +6,7 @@ use std::rc::Rc;
 use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use klamm_archive::Archiver;
-use klamm_archive::job::NotBegun;
+use klamm_archive::job::JobStartError;
 use klamm_archive::table::{self, redriving};
 use klamm_archive::{status, verification};
 use klamm_model::{Timestamp, TopicId};
@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::Subject;
 use super::routes::{Answer, Body, JSON, answer, text};
 use crate::broker::Broker;
-use crate::recovery::{self, Deleted, Order};
+use crate::recovery::{self, DeletedTopicSelector, Order};
 
 /// Returns the state of one kind of job: of its last run, or of the run with a number.
 pub(super) type StateOf = fn(&Broker, Option<u64>) -> Value;
@@ -32,7 +32,7 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 /// `GET /archive`: the archive status of the partitions that this broker leads.
 pub(super) async fn show(subject: &Subject) -> Answer {
     let found = subject
-        .questions
+        .data_plane
         .ask(|broker| async move { status::take(&broker.archiver).await });
     match found.await {
         Some(status) => answer(StatusCode::OK, JSON, format!("{status}\n")),
@@ -50,7 +50,7 @@ pub(super) async fn recover(subject: &Subject, query: &str) -> Answer {
         );
     };
     let begun = subject
-        .questions
+        .data_plane
         .ask(move |broker| async move { recovery::begin(&broker.recovery, order) });
     job_response(begun.await)
 }
@@ -68,21 +68,21 @@ fn order(query: &str) -> Option<Order> {
         Some("true") => Some(true),
         Some(_) => None,
     };
-    let (is_trial, is_fresh, is_list) = (flag("trial")?, flag("fresh")?, flag("deleted")?);
+    let (dry_run, is_fresh, is_list) = (flag("trial")?, flag("fresh")?, flag("deleted")?);
     if flag("keep_disks")? {
         let accepts_loss = flag("accept_loss")?;
-        let is_alone = !is_trial && !is_fresh && !is_list && given.is_empty();
+        let is_alone = !dry_run && !is_fresh && !is_list && given.is_empty();
         return is_alone.then_some(Order::KeepDisks { accepts_loss });
     }
     let topic = given.remove("topic").map(str::to_owned);
     let id = given.remove("id");
     let at = given.remove("at");
     let is_of_topic = id.is_some() || at.is_some();
-    let order = match (topic, is_trial, is_fresh, is_list) {
-        (None, is_trial, false, false) if !is_of_topic => Order::Cluster { is_trial },
+    let order = match (topic, dry_run, is_fresh, is_list) {
+        (None, dry_run, false, false) if !is_of_topic => Order::Cluster { dry_run },
         (None, false, true, false) if !is_of_topic => Order::StartFresh,
         (topic, false, false, true) if !is_of_topic => Order::ListDeleted { topic },
-        (Some(topic), false, false, false) => Order::Undelete(Deleted {
+        (Some(topic), false, false, false) => Order::Undelete(DeletedTopicSelector {
             topic,
             id: id.map(|id| TopicId::parse(id).ok_or(())).transpose().ok()?,
             at: at.map(str::parse).transpose().ok()?.map(Timestamp),
@@ -106,15 +106,15 @@ pub(super) async fn redrive(subject: &Subject, query: &str) -> Answer {
 async fn begin(
     subject: &Subject,
     query: &str,
-    begin: fn(&Rc<Archiver>, String) -> Result<Value, NotBegun>,
+    begin: fn(&Rc<Archiver>, String) -> Result<Value, JobStartError>,
 ) -> Answer {
     let Some(topic) = query.strip_prefix("topic=").map(str::to_owned) else {
         return text(StatusCode::BAD_REQUEST, "name the topic with ?topic=NAME\n");
     };
-    let begun = subject.questions.ask(move |broker| async move {
+    let begun = subject.data_plane.ask(move |broker| async move {
         match broker.shard.image().topic(&topic) {
             Some(_) => begin(&broker.archiver, topic),
-            None => Err(NotBegun::NoTopic(topic)),
+            None => Err(JobStartError::NoTopic(topic)),
         }
     });
     job_response(begun.await)
@@ -128,18 +128,18 @@ pub(super) async fn state(subject: &Subject, state: StateOf, query: &str) -> Ans
         None => None,
     };
     let asked = subject
-        .questions
+        .data_plane
         .ask(move |broker| async move { state(&broker, number) });
     state_response(asked.await)
 }
 
-fn job_response(begun: Option<Result<Value, NotBegun>>) -> Answer {
+fn job_response(begun: Option<Result<Value, JobStartError>>) -> Answer {
     match begun {
         Some(Err(reason)) => {
             let status = match reason {
-                NotBegun::NotController => StatusCode::MISDIRECTED_REQUEST,
-                NotBegun::NoTopic(_) => StatusCode::NOT_FOUND,
-                NotBegun::UnderWay => StatusCode::CONFLICT,
+                JobStartError::NotController => StatusCode::MISDIRECTED_REQUEST,
+                JobStartError::NoTopic(_) => StatusCode::NOT_FOUND,
+                JobStartError::UnderWay => StatusCode::CONFLICT,
             };
             text(status, format!("{reason}\n"))
         }
@@ -170,7 +170,7 @@ pub(super) async fn define(subject: &Subject, topic: &str, query: &str) -> Answe
     };
     let is_of_errors = value("errors") == Some("true");
     let topic = topic.to_owned();
-    let defined = subject.questions.ask(move |broker| async move {
+    let defined = subject.data_plane.ask(move |broker| async move {
         table::definition(&broker.archiver, &topic, engine, is_of_errors).await
     });
     match defined.await {
@@ -213,13 +213,10 @@ mod tests {
 
     #[test]
     fn recovery_orders_with_unknown_or_conflicting_parameters_are_refused() {
-        assert!(matches!(
-            order(""),
-            Some(Order::Cluster { is_trial: false })
-        ));
+        assert!(matches!(order(""), Some(Order::Cluster { dry_run: false })));
         assert!(matches!(
             order("trial=true"),
-            Some(Order::Cluster { is_trial: true })
+            Some(Order::Cluster { dry_run: true })
         ));
         assert!(matches!(order("fresh=true"), Some(Order::StartFresh)));
         let listed = order("deleted=true&topic=a");

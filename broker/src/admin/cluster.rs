@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use http_body_util::{BodyExt, Limited};
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{Method, StatusCode};
-use klamm_data_plane::health::{Phase, Unhealthy};
+use klamm_data_plane::health::{HealthProblem, Phase};
 use klamm_model::BrokerId;
 use klamm_operations::{Code, Query, Reason, Rejection, Response, Verdict};
 use serde_json::{Map, Value};
 
 use super::Subject;
-use super::entrance::Client;
+use super::access_check::Client;
 use super::route::NoRoute;
 use super::routes::{Answer, Body, JSON, answer};
 use crate::operations::{commands, forcing};
@@ -157,17 +157,18 @@ async fn respond(
     let body = body.map_err(|_| malformed("the body is incomplete, or longer than 4 MiB"))?;
     // The data plane takes no questions before it serves, or while it hangs. It does while it stops.
     let (health, now) = (&subject.health, subject.clock.now());
-    let unknown = |why: Unhealthy| Rejection::new(Code::NotReported, format!("{why}; ask another"));
+    let unknown =
+        |why: HealthProblem| Rejection::new(Code::NotReported, format!("{why}; ask another"));
     if !health.phase().serves() && health.phase() != Phase::Stopping {
         health.ready(now).map_err(unknown)?;
     }
     health.live(now).map_err(unknown)?;
     let own = subject
-        .questions
+        .data_plane
         .ask(|broker| async move { broker.shard.node_id });
-    let own = own.await.ok_or_else(|| unknown(Unhealthy::Stopping))?;
+    let own = own.await.ok_or_else(|| unknown(HealthProblem::Stopping))?;
     let request = Request::read(route, own, Parameters::of(query)?, &body.to_bytes())?;
-    let responded = subject.questions.ask(move |broker| async move {
+    let responded = subject.data_plane.ask(move |broker| async move {
         match request {
             Request::Query(query) => broker.operations.answer(query).await,
             Request::ForceElection { accepts_loss } => {
@@ -189,7 +190,9 @@ async fn respond(
             }
         }
     });
-    responded.await.ok_or_else(|| unknown(Unhealthy::Stopping))
+    responded
+        .await
+        .ok_or_else(|| unknown(HealthProblem::Stopping))
 }
 
 /// The beginning of a command, for the audit log. A reassignment can take megabytes.

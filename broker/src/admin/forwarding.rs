@@ -12,7 +12,7 @@ use klamm_data_plane::peer::{self, AdminRequest};
 use klamm_model::BrokerId;
 
 use super::Subject;
-use super::entrance::Client;
+use super::access_check::Client;
 use super::route::Route;
 use super::routes::{Answer, Body, JSON, answer, text};
 
@@ -34,7 +34,7 @@ pub(super) async fn target(subject: &Subject, route: Route<'_>, body: &Body) -> 
     if !is_for_controller || matches!(body, Either::Right(_)) {
         return None;
     }
-    let controller = subject.questions.ask(async |broker| {
+    let controller = subject.data_plane.ask(async |broker| {
         let controller = broker.controller.reachable();
         controller.filter(|id| *id != broker.shard.node_id)
     });
@@ -61,7 +61,7 @@ pub(super) async fn forward(
         body: body.to_bytes(),
     }));
     let asked = subject
-        .questions
+        .data_plane
         .ask_while_connected(move |broker| async move {
             broker.shard.peers.ask(controller, &request).await
         });

@@ -13,7 +13,7 @@ use crate::broker::Broker;
 pub(super) async fn show(subject: &Subject) -> Answer {
     let copy = async |broker: Rc<Broker>| (broker.shard.node_id, broker.latencies.borrow().clone());
     let shown = subject
-        .questions
+        .data_plane
         .ask(copy)
         .await
         .map(|(broker, mut history)| {

@@ -7,8 +7,8 @@ use klamm_metadata::{Refusal, ReplayState};
 use serde_json::Value;
 
 use super::Subject;
+use super::access_check::{Client, PermissionDenial};
 use super::archive::state_response;
-use super::entrance::{Client, Denied};
 use super::route::Permission;
 use super::routes::{Answer, Body, text};
 use crate::broker::Broker;
@@ -19,9 +19,9 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// `GET /replays`: all replays.
 pub(super) async fn list(subject: &Subject) -> Answer {
-    let questions = &subject.questions;
+    let data_plane = &subject.data_plane;
     state_response(
-        questions
+        data_plane
             .ask(|broker| async move { replays::list(&broker.replays) })
             .await,
     )
@@ -36,14 +36,16 @@ pub(super) async fn create(subject: &Subject, client: Client, body: Body) -> Ans
         );
     };
     let request = String::from_utf8_lossy(&body.to_bytes()).into_owned();
-    let questions = &subject.questions;
-    let created = questions.ask(move |broker| async move {
+    let data_plane = &subject.data_plane;
+    let created = data_plane.ask(move |broker| async move {
         let topics = match replays::topics_of(&broker.replays, &request) {
             Ok(topics) => topics,
             Err(error) => return Ok(Err(error)),
         };
         check_topics(&broker, &client, topics)?;
-        Ok::<_, Denied>(replays::create(&broker.replays, &request, &client.principal).await)
+        Ok::<_, PermissionDenial>(
+            replays::create(&broker.replays, &request, &client.principal).await,
+        )
     });
     match created.await {
         Some(Ok(created)) => answer(Some(created)),
@@ -53,7 +55,11 @@ pub(super) async fn create(subject: &Subject, client: Client, body: Body) -> Ans
 }
 
 /// Checks the permissions that the client would need to copy the records itself.
-fn check_topics(broker: &Broker, client: &Client, topics: ReplayTopics) -> Result<(), Denied> {
+fn check_topics(
+    broker: &Broker,
+    client: &Client,
+    topics: ReplayTopics,
+) -> Result<(), PermissionDenial> {
     let on_topic = |operation, topic| client.check(broker, Permission::OnTopic(operation, topic));
     on_topic(Operation::Read, topics.source)?;
     let Some(target) = topics.target else {
@@ -82,7 +88,7 @@ pub(super) async fn change(subject: &Subject, path: &str) -> Answer {
         }
     };
     let name = name.to_owned();
-    let changed = subject.questions.ask(move |broker| async move {
+    let changed = subject.data_plane.ask(move |broker| async move {
         match state {
             Some(state) => replays::set_state(&broker.replays, &name, state).await,
             None => replays::cancel(&broker.replays, &name).await,

@@ -8,11 +8,11 @@ use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
-use klamm_data_plane::health::Unhealthy;
+use klamm_data_plane::health::HealthProblem;
 use klamm_data_plane::process::ProcessStats;
 use klamm_gateway::http::{NEEDS_HTTPS, Peer, WebGuard};
 
-use super::entrance::{Client, Entrance};
+use super::access_check::{AccessCheck, Client};
 use super::route::{NoRoute, Route};
 use super::{Subject, acls, archive, cluster, forwarding, latency, openapi, replays};
 use crate::metrics::exposition::{self, Sources};
@@ -63,7 +63,7 @@ const SURVEY_LIMIT: Duration = Duration::from_millis(500);
 pub(super) struct Routes {
     subject: Subject,
     guard: WebGuard,
-    entrance: Entrance,
+    access_check: AccessCheck,
     survey: RefCell<Survey>,
     history: RefCell<History>,
 }
@@ -73,11 +73,11 @@ pub(super) type Body = Either<Incoming, Full<Bytes>>;
 pub(super) type Answer = Response<Full<Bytes>>;
 
 impl Routes {
-    pub(super) fn new(subject: Subject, guard: WebGuard, entrance: Entrance) -> Self {
+    pub(super) fn new(subject: Subject, guard: WebGuard, access_check: AccessCheck) -> Self {
         Self {
             subject,
             guard,
-            entrance,
+            access_check,
             survey: RefCell::default(),
             history: RefCell::default(),
         }
@@ -98,7 +98,7 @@ impl Routes {
             }
         };
         let authorization = head.headers.get(AUTHORIZATION);
-        match self.entrance.admit(peer, route, authorization).await {
+        match self.access_check.admit(peer, route, authorization).await {
             Ok(client) => {
                 let subject = &self.subject;
                 if let Some(controller) = forwarding::target(subject, route, &body).await {
@@ -189,8 +189,8 @@ impl Routes {
     }
 
     async fn ask(&self) -> Option<Survey> {
-        let questions = &self.subject.questions;
-        questions
+        let data_plane = &self.subject.data_plane;
+        data_plane
             .ask(|broker| async move { survey::take(&broker).await })
             .await
     }
@@ -212,8 +212,8 @@ impl Routes {
         match self.subject.log.set_level(level) {
             Ok(level) => {
                 let change = format!("log level {level}");
-                let questions = &self.subject.questions;
-                let reported = questions
+                let data_plane = &self.subject.data_plane;
+                let reported = data_plane
                     .ask(move |broker| async move { client.report_change(&broker, change) });
                 // The level has changed even if the data plane hangs.
                 tokio::time::timeout(SURVEY_LIMIT, reported).await.ok();
@@ -224,7 +224,7 @@ impl Routes {
     }
 }
 
-fn health_response(health: Result<(), Unhealthy>) -> Answer {
+fn health_response(health: Result<(), HealthProblem>) -> Answer {
     match health {
         Ok(()) => text(StatusCode::OK, "ok\n"),
         Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),

@@ -12,7 +12,7 @@ use klamm_settings::{DiagnosticsConfig, LogFormat, logging};
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::broker::questions::Question;
+use crate::broker::data_plane_handle::Question;
 
 struct Port {
     address: SocketAddr,
@@ -25,7 +25,7 @@ struct Port {
 impl Port {
     fn start() -> Self {
         let clock = Clock::start();
-        let (questions, unanswered) = Questions::new();
+        let (data_plane, unanswered) = DataPlaneHandle::new();
         let health = Arc::new(Health::new(clock.now()));
         let counters = Arc::new(Counters::default());
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -37,7 +37,7 @@ impl Port {
             health: health.clone(),
             settled_after: std::time::Duration::ZERO,
             counters: counters.clone(),
-            questions,
+            data_plane,
             log: logging::prepare(&DiagnosticsConfig {
                 log_level: "info".to_owned(),
                 log_format: LogFormat::Text,

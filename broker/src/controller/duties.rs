@@ -47,13 +47,13 @@ fn keep_quorum(controller: &Rc<Controller>) {
             })
         };
         let leaving = controller.leaving.borrow();
-        let registered: Vec<Standing<'_>> = image
+        let registered: Vec<VoterState<'_>> = image
             .brokers()
             .filter(|broker| !leaving.contains(&broker.id))
             .map(|broker| {
                 let replica = metadata_replica(broker.id);
                 let is_alive = alive.contains(&broker.id);
-                Standing {
+                VoterState {
                     replica,
                     may_vote: is_alive
                         && (broker.id == controller.shard.node_id || driver.has_caught_up(replica)),
@@ -81,12 +81,12 @@ const VOTE_TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const VOTE_TRANSFER_PAUSE: Duration = Duration::from_millis(20);
 
 /// Keeps a broker from getting its vote back, as long as this value exists.
-pub(super) struct Leaving {
+pub(super) struct DepartureGuard {
     controller: Rc<Controller>,
     broker: BrokerId,
 }
 
-impl Drop for Leaving {
+impl Drop for DepartureGuard {
     fn drop(&mut self) {
         let mut leaving = self.controller.leaving.borrow_mut();
         if let Some(at) = leaving.iter().position(|broker| *broker == self.broker) {
@@ -104,9 +104,9 @@ impl Drop for Leaving {
 pub(super) async fn revoke_vote(
     controller: &Rc<Controller>,
     broker: BrokerId,
-) -> Result<Option<Leaving>, ErrorCode> {
+) -> Result<Option<DepartureGuard>, ErrorCode> {
     controller.leaving.borrow_mut().push(broker);
-    let leaving = Leaving {
+    let leaving = DepartureGuard {
         controller: controller.clone(),
         broker,
     };
@@ -136,7 +136,7 @@ pub(super) async fn revoke_vote(
 
 /// The state of a registered broker, as a member of the metadata's group.
 #[derive(Clone, Copy, Debug)]
-struct Standing<'a> {
+struct VoterState<'a> {
     /// Its replica.
     replica: ReplicaId,
     /// Whether the broker is reached.
@@ -158,11 +158,11 @@ struct Standing<'a> {
 /// are registered and there are not too many.
 fn wanted_members(
     current: &Members,
-    registered: &[Standing<'_>],
+    registered: &[VoterState<'_>],
     voters_max: usize,
 ) -> Option<Members> {
-    let is_voter = |one: &Standing<'_>| current.voters.contains(&one.replica);
-    let among = |is_eligible: &dyn Fn(&Standing<'_>) -> bool| {
+    let is_voter = |one: &VoterState<'_>| current.voters.contains(&one.replica);
+    let among = |is_eligible: &dyn Fn(&VoterState<'_>) -> bool| {
         let eligible: Vec<_> = registered.iter().copied().filter(is_eligible).collect();
         wanted_voters(current, &eligible, voters_max)
     };
@@ -183,7 +183,7 @@ fn wanted_members(
 
 /// Whether these voters can do without those that are draining: a majority of them is healthy, and
 /// no broker that is about to catch up would complete their number.
-fn can_take_over(voters: &[ReplicaId], registered: &[Standing<'_>], voters_max: usize) -> bool {
+fn can_take_over(voters: &[ReplicaId], registered: &[VoterState<'_>], voters_max: usize) -> bool {
     let staying = || registered.iter().filter(|one| !one.is_draining);
     let healthy = staying().filter(|one| one.may_vote && voters.contains(&one.replica));
     let possible = odd(voters_max.min(staying().filter(|one| one.is_alive).count()));
@@ -193,7 +193,7 @@ fn can_take_over(voters: &[ReplicaId], registered: &[Standing<'_>], voters_max: 
 /// The voters among these brokers; `None` if none of them can vote yet.
 fn wanted_voters(
     current: &Members,
-    registered: &[Standing<'_>],
+    registered: &[VoterState<'_>],
     voters_max: usize,
 ) -> Option<Vec<ReplicaId>> {
     let is_registered = |replica: &ReplicaId| registered.iter().any(|one| one.replica == *replica);
@@ -235,7 +235,7 @@ fn wanted_voters(
 /// Gives the vote of a broker that shares its rack with another voter to a rack without one, so
 /// that the loss of a rack does not cost the majority. This happens only while all voters are
 /// healthy.
-fn spread_one(voters: &mut [ReplicaId], registered: &[Standing<'_>]) {
+fn spread_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
     let healthy = |replica: &ReplicaId| {
         let mut all = registered.iter();
         all.find(|one| one.replica == *replica && one.may_vote)
@@ -245,7 +245,7 @@ fn spread_one(voters: &mut [ReplicaId], registered: &[Standing<'_>]) {
         return;
     };
     let seat = (0..racks.len()).rfind(|at| racks[..*at].contains(&racks[*at]));
-    let is_elsewhere = |one: &&Standing<'_>| one.rack.is_some_and(|rack| !racks.contains(&rack));
+    let is_elsewhere = |one: &&VoterState<'_>| one.rack.is_some_and(|rack| !racks.contains(&rack));
     let mut candidates = registered.iter().filter(|one| one.may_vote);
     if let Some((seat, candidate)) = seat.zip(candidates.find(is_elsewhere)) {
         voters[seat] = candidate.replica;
@@ -254,7 +254,7 @@ fn spread_one(voters: &mut [ReplicaId], registered: &[Standing<'_>]) {
 
 /// Replaces a voter that is gone with a replica that may vote. Only one is replaced at a time, and
 /// only if the healthy voters are a majority without counting either of the two.
-fn replace_one(voters: &mut [ReplicaId], registered: &[Standing<'_>]) {
+fn replace_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
     let is_well = |replica: &ReplicaId| {
         let mut all = registered.iter();
         all.any(|one| one.replica == *replica && one.may_vote)
@@ -302,8 +302,8 @@ mod tests {
         Members::of_voters(ids(voters)).with_learners(ids(learners))
     }
 
-    fn standing(number: u64, is_alive: bool, has_caught_up: bool) -> Standing<'static> {
-        Standing {
+    fn voter(number: u64, is_alive: bool, has_caught_up: bool) -> VoterState<'static> {
+        VoterState {
             replica: replica(number),
             is_alive,
             may_vote: is_alive && has_caught_up,
@@ -313,33 +313,30 @@ mod tests {
         }
     }
 
-    fn gone(number: u64) -> Standing<'static> {
-        Standing {
+    fn gone(number: u64) -> VoterState<'static> {
+        VoterState {
             is_gone: true,
-            ..standing(number, false, false)
+            ..voter(number, false, false)
         }
     }
 
     #[test]
     fn the_survivor_of_a_forced_election_needs_no_change() {
         let current = members(&[1], &[]).after_unclean_elections(1);
-        assert_eq!(
-            wanted_members(&current, &[standing(1, true, true)], 3),
-            None
-        );
+        assert_eq!(wanted_members(&current, &[voter(1, true, true)], 3), None);
     }
 
     #[test]
     fn a_founder_first_gets_followers_and_then_two_voters_at_once() {
-        let check = |current, registered: &[Standing], expected| {
+        let check = |current, registered: &[VoterState], expected| {
             assert_eq!(wanted_members(&current, registered, 3), expected);
         };
-        let (one, two) = (standing(1, true, true), standing(2, true, true));
-        let late = standing(3, true, false);
+        let (one, two) = (voter(1, true, true), voter(2, true, true));
+        let late = voter(3, true, false);
         check(members(&[1], &[]), &[one], None);
         check(
             members(&[1], &[]),
-            &[one, standing(2, true, false)],
+            &[one, voter(2, true, false)],
             Some(members(&[1], &[2])),
         );
         check(members(&[1], &[2]), &[one, two], None);
@@ -349,7 +346,7 @@ mod tests {
             Some(members(&[1], &[2, 3])),
         );
         check(members(&[1], &[2, 3]), &[one, two, late], None);
-        let three = standing(3, true, true);
+        let three = voter(3, true, true);
         check(
             members(&[1], &[2, 3]),
             &[one, two, three],
@@ -357,20 +354,20 @@ mod tests {
         );
         check(
             members(&[1, 2, 3], &[]),
-            &[one, two, three, standing(4, true, true)],
+            &[one, two, three, voter(4, true, true)],
             Some(members(&[1, 2, 3], &[4])),
         );
     }
 
     #[test]
     fn a_draining_broker_gives_up_its_vote_when_others_can_do_without_it() {
-        let well = |number| standing(number, true, true);
-        let draining = |number| Standing {
+        let well = |number| voter(number, true, true);
+        let draining = |number| VoterState {
             is_draining: true,
             ..well(number)
         };
-        let (late, away) = (|n| standing(n, true, false), |n| standing(n, false, false));
-        let check = |registered: &[Standing], expected| {
+        let (late, away) = (|n| voter(n, true, false), |n| voter(n, false, false));
+        let check = |registered: &[VoterState], expected| {
             let learners: Vec<_> = (4..=registered.len() as u64).collect();
             let current = members(&[1, 2, 3], &learners);
             assert_eq!(wanted_members(&current, registered, 3), expected);
@@ -394,9 +391,9 @@ mod tests {
     #[test]
     fn votes_are_spread_over_racks_while_all_voters_are_healthy() {
         let check = |racks: [&'static str; 4], healthy: u64, expected| {
-            let registered = (1..).zip(racks).map(|(number, rack)| Standing {
+            let registered = (1..).zip(racks).map(|(number, rack)| VoterState {
                 rack: Some(rack),
-                ..standing(number, true, number > 4 - healthy)
+                ..voter(number, true, number > 4 - healthy)
             });
             let registered: Vec<_> = registered.collect();
             let current = members(&[1, 2, 3], &[4]);
@@ -410,34 +407,34 @@ mod tests {
 
     #[test]
     fn another_broker_gets_the_vote_of_a_removed_one() {
-        let left = [1, 3, 4].map(|number| standing(number, true, true));
+        let left = [1, 3, 4].map(|number| voter(number, true, true));
         let wanted = wanted_members(&members(&[1, 2, 3], &[4]), &left, 3);
         assert_eq!(wanted, Some(members(&[1, 3, 4], &[])));
         let lone = members(&[2], &[1, 3]);
-        let behind = standing(1, true, false);
+        let behind = voter(1, true, false);
         let wanted = wanted_members(&lone, &[behind, left[1]], 3);
         assert_eq!(wanted, Some(members(&[3], &[1])));
         assert_eq!(wanted_members(&lone, &[behind], 3), None);
-        let two = [standing(1, false, true), standing(3, true, true)];
+        let two = [voter(1, false, true), voter(3, true, true)];
         let wanted = wanted_members(&members(&[1, 2, 3], &[]), &two, 3);
         assert_eq!(wanted, Some(members(&[3], &[1])));
     }
 
     #[test]
     fn a_learner_that_has_caught_up_replaces_a_voter_that_was_lost_long_ago() {
-        let check = |current, registered: &[Standing], size, expected| {
+        let check = |current, registered: &[VoterState], size, expected| {
             assert_eq!(wanted_members(&current, registered, size), expected);
         };
         let three = || members(&[1, 2, 3], &[4]);
-        let well = |number| standing(number, true, true);
-        let away = standing(2, false, false);
+        let well = |number| voter(number, true, true);
+        let away = voter(2, false, false);
         check(three(), &[well(1), away, well(3), well(4)], 3, None);
         let replaced = Some(members(&[1, 4, 3], &[2]));
         check(three(), &[well(1), gone(2), well(3), well(4)], 3, replaced);
-        let behind = standing(4, true, false);
+        let behind = voter(4, true, false);
         check(three(), &[well(1), gone(2), well(3), behind], 3, None);
         // The majority would depend on the new voter.
-        let late = standing(3, true, false);
+        let late = voter(3, true, false);
         check(three(), &[well(1), gone(2), late, well(4)], 3, None);
         // One voter is replaced at a time.
         let two_gone = [

@@ -35,7 +35,7 @@ pub enum LoadError {
         /// The record's offset.
         offset: Offset,
         /// What is wrong with the record.
-        error: klamm_metadata::image::OutOfPlace,
+        error: klamm_metadata::image::MisplacedRecord,
     },
 }
 

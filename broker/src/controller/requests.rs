@@ -34,7 +34,10 @@ const PAUSE: Duration = Duration::from_millis(50);
 ///
 /// # Errors
 /// The controller's refusal, or that there is no controller.
-pub(crate) async fn ask(controller: &Rc<Controller>, request: Request) -> Result<Answer, Refused> {
+pub(crate) async fn ask(
+    controller: &Rc<Controller>,
+    request: Request,
+) -> Result<Answer, ControllerRefusal> {
     ask_with(controller, &request, || answer(controller, request.clone())).await
 }
 
@@ -44,7 +47,7 @@ pub(crate) async fn ask_with<F: Future<Output = Answer>>(
     controller: &Controller,
     request: &Request,
     answer_here: impl Fn() -> F,
-) -> Result<Answer, Refused> {
+) -> Result<Answer, ControllerRefusal> {
     let deadline = Instant::now() + CONTROLLER_TIMEOUT;
     while Instant::now() < deadline {
         let answered = match controller.shard.is_controller() {
@@ -58,26 +61,28 @@ pub(crate) async fn ask_with<F: Future<Output = Answer>>(
             }
         };
         match answered {
-            Some(Answer::Refused { code, reason }) => return Err(Refused { code, reason }),
+            Some(Answer::Refused { code, reason }) => {
+                return Err(ControllerRefusal { code, reason });
+            }
             Some(Answer::NotController { .. }) | None => {
                 controller.shard.peers.wait_for_change(PAUSE).await
             }
             Some(answer) => return Ok(answer),
         }
     }
-    Err(Refused::no_controller())
+    Err(ControllerRefusal::no_controller())
 }
 
 /// Why the controller has refused a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub(crate) struct Refused {
+pub(crate) struct ControllerRefusal {
     /// Kafka's error code.
     pub(crate) code: i16,
     pub(crate) reason: String,
 }
 
-impl Refused {
+impl ControllerRefusal {
     fn no_controller() -> Self {
         Self {
             code: ErrorCode::NotController.code(),

@@ -12,7 +12,7 @@ use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_metadata::controller::{Contender, UncleanOutcome};
 use klamm_metadata::{Decision, LogEnd, Refusal};
 use klamm_model::BrokerId;
-use klamm_partition::Holding;
+use klamm_partition::HoldingReport;
 use klamm_protocol::ErrorCode;
 
 use super::Controller;
@@ -145,7 +145,7 @@ pub(crate) fn holding(controller: &Controller, group: Group) -> Answer {
     }
 }
 
-fn contender(held: &Holding) -> Contender {
+fn contender(held: &HoldingReport) -> Contender {
     let members = &held.configuration.members;
     Contender {
         replica: held.replica.get(),

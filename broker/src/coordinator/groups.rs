@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{
-    Config, Effect, Event, GroupCoordinator, GroupError, Loader, Now, RecordOrigin, Reply, Request,
+    Config, CurrentTime, Effect, Event, GroupCoordinator, GroupError, Loader, RecordOrigin, Reply,
+    Request,
 };
 use klamm_data_plane::entropy;
 use klamm_data_plane::partition::AckWhen;
@@ -15,8 +16,8 @@ use klamm_model::{Instant, LeaderEpoch, RecordBatch};
 use klamm_settings::BrokerConfig;
 
 use super::load::{INFLATED_BYTES_MAX, LoadError, Replay};
-use super::machine::{Input, Machine, Output, Unavailable};
-use super::served_log::{Life, now};
+use super::machine::{Input, Machine, Output, Unavailability};
+use super::served_log::{CoordinatorHandle, now};
 
 impl Machine for GroupCoordinator {
     const SUBJECT: &'static str = "groups";
@@ -39,7 +40,7 @@ impl Machine for GroupCoordinator {
         loader.finish(config, entropy::random_bytes(), now(shard), effects)
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    fn handle(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {
         Self::handle(self, now, event, effects);
     }
 
@@ -64,11 +65,11 @@ impl Machine for GroupCoordinator {
         }
     }
 
-    fn perform((): &(), _life: Life<Self>, effect: Infallible) {
+    fn perform((): &(), _life: CoordinatorHandle<Self>, effect: Infallible) {
         match effect {}
     }
 
-    fn refusal(request: &Request, reason: Unavailable) -> Reply {
+    fn refusal(request: &Request, reason: Unavailability) -> Reply {
         request.refused(reason.into())
     }
 
@@ -98,11 +99,11 @@ impl From<Input<Request>> for Event {
     }
 }
 
-impl From<Unavailable> for GroupError {
-    fn from(reason: Unavailable) -> Self {
+impl From<Unavailability> for GroupError {
+    fn from(reason: Unavailability) -> Self {
         match reason {
-            Unavailable::Loading => Self::CoordinatorLoadInProgress,
-            Unavailable::Elsewhere => Self::NotCoordinator,
+            Unavailability::Loading => Self::CoordinatorLoadInProgress,
+            Unavailability::Elsewhere => Self::NotCoordinator,
         }
     }
 }

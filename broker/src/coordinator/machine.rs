@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
-use klamm_coordinator::{AppendError, AppendId, LogRecord, Notice, Now, Token};
+use klamm_coordinator::{AppendError, AppendId, CurrentTime, LogRecord, Notice, Token};
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::shard::Shard;
 use klamm_model::{Instant, LeaderEpoch, Offset};
 
 use super::load::Replay;
-use super::served_log::Life;
+use super::served_log::CoordinatorHandle;
 
 /// A pure coordinator.
 pub(super) trait Machine: Sized + 'static {
@@ -36,17 +36,21 @@ pub(super) trait Machine: Sized + 'static {
         effects: &mut Vec<Self::Effect>,
     ) -> Self;
 
-    fn handle(&mut self, now: Now, event: Self::Event, effects: &mut Vec<Self::Effect>);
+    fn handle(&mut self, now: CurrentTime, event: Self::Event, effects: &mut Vec<Self::Effect>);
 
     fn next_deadline(&self) -> Option<Instant>;
 
     fn output(effect: Self::Effect) -> Output<Self::Reply, Self::Special>;
 
-    /// Performs a special effect. Events that result from it are for [`Life`] only.
-    fn perform(context: &Self::Context, life: Life<Self>, effect: Self::Special);
+    /// Performs a special effect. Events that result from it are for [`CoordinatorHandle`] only.
+    fn perform(
+        context: &Self::Context,
+        coordinator: CoordinatorHandle<Self>,
+        effect: Self::Special,
+    );
 
     /// The reply to a request while there is no active coordinator.
-    fn refusal(request: &Self::Request, reason: Unavailable) -> Self::Reply;
+    fn refusal(request: &Self::Request, reason: Unavailability) -> Self::Reply;
 
     /// How long a request may wait for the log, and its reply after that time. Its append is not
     /// withdrawn, and takes effect if it succeeds.
@@ -88,7 +92,7 @@ pub(super) enum Output<R, S> {
 
 /// Why there is no active coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unavailable {
+pub(super) enum Unavailability {
     /// The log is still being read.
     Loading,
     /// Another broker leads the partition, or the log cannot be read.

@@ -15,20 +15,20 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
 use klamm_coordinator::transactions::Producer;
-use klamm_coordinator::{AppendError, AppendId, LogRecord, Now, Token};
+use klamm_coordinator::{AppendError, AppendId, CurrentTime, LogRecord, Token};
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::partition::{AckWhen, Partition};
-use klamm_data_plane::purgatory::{Delayed, Ticket};
+use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset};
-use klamm_partition::{AppendOrigin, StageError, Staged};
+use klamm_partition::{AppendOrigin, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
 
-use self::loading::More;
+use self::loading::LoadWaker;
 use super::load::Progress;
-use super::machine::{Input, Machine, Output, Unavailable};
+use super::machine::{Input, Machine, Output, Unavailability};
 use super::notices;
 
 /// Receives the reply to a request.
@@ -47,11 +47,11 @@ pub(super) struct ServedLog<M: Machine> {
     /// How often reading was restarted. A piece that was read before a restart is discarded.
     readings: Cell<u64>,
     /// Notified when there may be more to read.
-    more: Rc<More>,
-    waiting: RefCell<BTreeMap<Token, Waiting<M::Reply>>>,
+    more: Rc<LoadWaker>,
+    waiting: RefCell<BTreeMap<Token, WaitingRequest<M::Reply>>>,
     next_token: Cell<u64>,
     /// Events that arrived while another one was being handled.
-    events: RefCell<VecDeque<Next<M::Event>>>,
+    events: RefCell<VecDeque<NextEvent<M::Event>>>,
     handling: Cell<bool>,
     timer: Cell<Option<Ticket>>,
     /// Whether the partition was closed.
@@ -60,12 +60,12 @@ pub(super) struct ServedLog<M: Machine> {
 
 /// One coordinator on a log, from its start until it resigns. A later one on the same log must not
 /// get its events.
-pub(super) struct Life<M: Machine> {
+pub(super) struct CoordinatorHandle<M: Machine> {
     served: Weak<ServedLog<M>>,
     acks: Weak<Acks<M>>,
 }
 
-impl<M: Machine> Life<M> {
+impl<M: Machine> CoordinatorHandle<M> {
     /// Passes an event to the coordinator, if it is still active.
     pub(super) fn handle(&self, event: M::Event) {
         if self.goes_on()
@@ -83,13 +83,13 @@ impl<M: Machine> Life<M> {
 }
 
 /// A request that waits for its reply, and the deadline for it, if it has one.
-struct Waiting<R> {
+struct WaitingRequest<R> {
     respond: Respond<R>,
     late: Option<Ticket>,
 }
 
 /// The next event.
-enum Next<E> {
+enum NextEvent<E> {
     Event(E),
     /// The coordinator ends.
     Resigned,
@@ -101,12 +101,12 @@ enum State<M: Machine> {
     Following,
     /// This broker leads the partition since this epoch, and reads the rest of the log.
     Loading(LeaderEpoch),
-    Serving(Box<Serving<M>>),
+    Serving(Box<ActiveCoordinator<M>>),
     /// The log cannot be read.
     Broken,
 }
 
-struct Serving<M: Machine> {
+struct ActiveCoordinator<M: Machine> {
     coordinator: M,
     /// The leader epoch in which the coordinator was loaded.
     epoch: LeaderEpoch,
@@ -120,7 +120,7 @@ impl<M: Machine> ServedLog<M> {
         partition: Rc<Partition>,
         context: M::Context,
     ) -> Rc<Self> {
-        let more = Rc::new(More::default());
+        let more = Rc::new(LoadWaker::default());
         partition.add_waiter(more.clone());
         let served = Rc::new_cyclic(|us| Self {
             us: us.clone(),
@@ -164,7 +164,7 @@ impl<M: Machine> ServedLog<M> {
         let token = Token(self.next_token.get());
         self.next_token.set(token.0 + 1);
         let late = self.limit_wait(token, &request);
-        let waiting = Waiting { respond, late };
+        let waiting = WaitingRequest { respond, late };
         self.waiting.borrow_mut().insert(token, waiting);
         self.handle(Input::Request { token, request }.into());
     }
@@ -172,7 +172,7 @@ impl<M: Machine> ServedLog<M> {
     fn limit_wait(&self, token: Token, request: &M::Request) -> Option<Ticket> {
         let shard = self.shard.upgrade()?;
         let (limit, reply) = M::time_limit(request, &shard)?;
-        let late = Late {
+        let late = RequestDeadline {
             owner: self.us.clone(),
             token,
             reply: Cell::new(Some(reply)),
@@ -182,10 +182,10 @@ impl<M: Machine> ServedLog<M> {
     }
 
     /// Calls `read` with the coordinator.
-    pub(super) fn read<T>(&self, read: impl FnOnce(&M) -> T) -> Result<T, Unavailable> {
+    pub(super) fn read<T>(&self, read: impl FnOnce(&M) -> T) -> Result<T, Unavailability> {
         self.load_if_away();
         self.availability()?;
-        self.peek(read).ok_or(Unavailable::Elsewhere)
+        self.peek(read).ok_or(Unavailability::Elsewhere)
     }
 
     /// Calls `read` with the coordinator; `None` if it is not active. Unlike a request, this never
@@ -215,11 +215,11 @@ impl<M: Machine> ServedLog<M> {
         }
     }
 
-    fn availability(&self) -> Result<(), Unavailable> {
+    fn availability(&self) -> Result<(), Unavailability> {
         match &*self.state.borrow() {
             State::Serving(_) => Ok(()),
-            State::Loading(_) => Err(Unavailable::Loading),
-            State::Following | State::Broken => Err(Unavailable::Elsewhere),
+            State::Loading(_) => Err(Unavailability::Loading),
+            State::Following | State::Broken => Err(Unavailability::Elsewhere),
         }
     }
 
@@ -227,14 +227,14 @@ impl<M: Machine> ServedLog<M> {
 
     /// Passes an event to the coordinator. Ignored if it is not active.
     pub(super) fn handle(&self, event: M::Event) {
-        self.handle_next(Next::Event(event));
+        self.handle_next(NextEvent::Event(event));
     }
 
     fn resign(&self) {
-        self.handle_next(Next::Resigned);
+        self.handle_next(NextEvent::Resigned);
     }
 
-    fn handle_next(&self, next: Next<M::Event>) {
+    fn handle_next(&self, next: NextEvent<M::Event>) {
         self.events.borrow_mut().push_back(next);
         if let Some(shard) = self.shard.upgrade() {
             self.handle_all(&shard);
@@ -250,8 +250,8 @@ impl<M: Machine> ServedLog<M> {
         shard.net.batch(|| {
             while let Some(next) = self.next_event() {
                 let (event, resigned) = match next {
-                    Next::Event(event) => (event, false),
-                    Next::Resigned => (Input::Resigned.into(), true),
+                    NextEvent::Event(event) => (event, false),
+                    NextEvent::Resigned => (Input::Resigned.into(), true),
                 };
                 let mut effects = Vec::new();
                 if let State::Serving(serving) = &mut *self.state.borrow_mut() {
@@ -277,7 +277,7 @@ impl<M: Machine> ServedLog<M> {
         self.more.0.notify_one();
     }
 
-    fn next_event(&self) -> Option<Next<M::Event>> {
+    fn next_event(&self) -> Option<NextEvent<M::Event>> {
         self.events.borrow_mut().pop_front()
     }
 
@@ -287,7 +287,7 @@ impl<M: Machine> ServedLog<M> {
                 Output::Reply { token, reply } => {
                     // The request may have got an error already because its time was up.
                     let waiting = self.waiting.borrow_mut().remove(&token);
-                    if let Some(Waiting { respond, late }) = waiting {
+                    if let Some(WaitingRequest { respond, late }) = waiting {
                         late.into_iter()
                             .for_each(|ticket| shard.purgatory.remove(ticket));
                         respond(reply);
@@ -297,8 +297,8 @@ impl<M: Machine> ServedLog<M> {
                     notices::report(shard.counters(), self.partition.id(), notice);
                 }
                 Output::Special(effect) => {
-                    if let Some(life) = self.life() {
-                        M::perform(&self.context, life, effect);
+                    if let Some(handle) = self.own_handle() {
+                        M::perform(&self.context, handle, effect);
                     }
                 }
                 Output::Append {
@@ -341,24 +341,27 @@ impl<M: Machine> ServedLog<M> {
         let target: (Rc<dyn AckTarget>, usize) = (acks.clone(), part);
         let appended = shard.append(&self.partition, batch.build(), origin, when, Some(target));
         match appended {
-            Ok(Staged::Appended { base_offset, .. } | Staged::Duplicate { base_offset, .. }) => {
+            Ok(
+                StagedBatch::Appended { base_offset, .. }
+                | StagedBatch::Duplicate { base_offset, .. },
+            ) => {
                 acks.offsets.borrow_mut().insert(append_id, base_offset);
             }
             Err(error) => {
                 let result = Err(refusal(&error));
                 let failed = Input::Appended { append_id, result };
                 let mut events = self.events.borrow_mut();
-                events.push_back(Next::Event(failed.into()));
+                events.push_back(NextEvent::Event(failed.into()));
                 if matches!(error, StageError::NotLeader | StageError::Offline) {
-                    events.push_back(Next::Resigned);
+                    events.push_back(NextEvent::Resigned);
                 }
             }
         }
     }
 
-    fn life(&self) -> Option<Life<M>> {
+    fn own_handle(&self) -> Option<CoordinatorHandle<M>> {
         match &*self.state.borrow() {
-            State::Serving(serving) => Some(Life {
+            State::Serving(serving) => Some(CoordinatorHandle {
                 served: self.us.clone(),
                 acks: Rc::downgrade(&serving.acks),
             }),
@@ -413,7 +416,7 @@ impl<M: Machine> ServedLog<M> {
     }
 }
 
-impl<M: Machine> Delayed for ServedLog<M> {
+impl<M: Machine> DelayedRequest for ServedLog<M> {
     /// Lets requests go first that have arrived already: a heartbeat that is here is not late.
     fn expire(self: Rc<Self>) {
         self.timer.set(None);
@@ -425,13 +428,13 @@ impl<M: Machine> Delayed for ServedLog<M> {
 }
 
 /// The deadline of a request, and the error for its client.
-struct Late<M: Machine> {
+struct RequestDeadline<M: Machine> {
     owner: Weak<ServedLog<M>>,
     token: Token,
     reply: Cell<Option<M::Reply>>,
 }
 
-impl<M: Machine> Delayed for Late<M> {
+impl<M: Machine> DelayedRequest for RequestDeadline<M> {
     fn expire(self: Rc<Self>) {
         let Some(owner) = self.owner.upgrade() else {
             return;
@@ -469,8 +472,8 @@ fn refusal(error: &StageError) -> AppendError {
     }
 }
 
-pub(super) fn now(shard: &Shard) -> Now {
-    Now {
+pub(super) fn now(shard: &Shard) -> CurrentTime {
+    CurrentTime {
         instant: shard.clock.now(),
         wall: shard.checked_wall(),
     }

@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_coordinator::transactions::{
-    Config, Durability, Effect, Enlist, Event, Loader, Producer, Reply, Request, Settle,
+    Config, Durability, Effect, Enlist, Event, Loader, Producer, Reply, Request, SettleRequest,
     TRANSACTIONS_TOPIC, TransactionCoordinator, TransactionError, TransactionState,
     TransactionVersion,
 };
-use klamm_coordinator::{GroupCoordinator, Now, transactions};
+use klamm_coordinator::{CurrentTime, GroupCoordinator, transactions};
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::peer::{self, Group};
 use klamm_data_plane::shard::Shard;
@@ -25,23 +25,23 @@ use klamm_settings::TransactionsConfig;
 use tokio::sync::oneshot;
 
 use super::load::{INFLATED_BYTES_MAX, LoadError, Replay};
-use super::machine::{Input, Machine, Output, Unavailable};
-use super::served_log::{Life, now};
+use super::machine::{Input, Machine, Output, Unavailability};
+use super::served_log::{CoordinatorHandle, now};
 use super::served_topic::{ServedTopic, place_of};
 use crate::controller::Controller;
 
-pub(crate) use self::enlisting::{Enlisting, error_of};
+pub(crate) use self::enlisting::{Enlistments, error_of};
 use self::markers::Markers;
-use self::settling::Settling;
+use self::settling::TransactionWatch;
 
 /// The coordinators of transactions on this broker.
 pub(crate) struct Transactions {
     shard: Rc<Shard>,
     pub(super) served: ServedTopic<TransactionCoordinator>,
-    pub(crate) enlisting: Rc<Enlisting>,
+    pub(crate) enlisting: Rc<Enlistments>,
     pub(crate) markers: Rc<Markers>,
     controller: Rc<Controller>,
-    settling: Settling,
+    settling: TransactionWatch,
 }
 
 /// What the coordinators need to perform their effects.
@@ -52,7 +52,7 @@ pub(super) struct Context {
 }
 
 /// An effect that only coordinators of transactions have.
-pub(super) enum Special {
+pub(super) enum TransactionEffect {
     WantProducerIds { count: usize },
     Mark(transactions::Markers),
 }
@@ -63,7 +63,7 @@ impl Transactions {
         groups: Rc<ServedTopic<GroupCoordinator>>,
     ) -> Self {
         let shard = controller.shard.clone();
-        let enlisting = Rc::new(Enlisting::default());
+        let enlisting = Rc::new(Enlistments::default());
         let markers = Rc::new(Markers {
             shard: shard.clone(),
             enlisting: enlisting.clone(),
@@ -79,7 +79,7 @@ impl Transactions {
             enlisting,
             markers,
             controller: controller.clone(),
-            settling: Settling::default(),
+            settling: TransactionWatch::default(),
         }
     }
 
@@ -148,7 +148,10 @@ impl Transactions {
 
     /// Ends a transaction in a partition that has lost its marker. Refused with
     /// TRANSACTIONAL_ID_NOT_FOUND if none of the given coordinators knows the producer.
-    pub(crate) async fn settle_for(&self, asked: peer::Settle) -> Result<(), TransactionError> {
+    pub(crate) async fn settle_for(
+        &self,
+        asked: peer::SettleRequest,
+    ) -> Result<(), TransactionError> {
         let topic = TopicName::new(&asked.topic);
         let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
         let (producer_id, epoch) = asked.producer;
@@ -160,7 +163,7 @@ impl Transactions {
             let Some(transactional_id) = owner? else {
                 continue;
             };
-            let request = Request::Settle(Settle {
+            let request = Request::Settle(SettleRequest {
                 transactional_id,
                 producer: Producer {
                     id: producer_id,
@@ -215,7 +218,7 @@ impl Transactions {
             .all()
             .into_iter()
             .map(|served| served.read(&read));
-        let active = read.filter(|read| !matches!(read, Err(Unavailable::Elsewhere)));
+        let active = read.filter(|read| !matches!(read, Err(Unavailability::Elsewhere)));
         Ok(active.collect::<Result<_, _>>()?)
     }
 }
@@ -228,7 +231,7 @@ impl Machine for TransactionCoordinator {
     type Reply = Reply;
     type Event = Event;
     type Effect = Effect;
-    type Special = Special;
+    type Special = TransactionEffect;
     type Context = Context;
 
     fn begin(loader: Loader, shard: &Shard, epoch: LeaderEpoch, effects: &mut Vec<Effect>) -> Self {
@@ -236,7 +239,7 @@ impl Machine for TransactionCoordinator {
         loader.finish(config, epoch.0, now(shard), effects)
     }
 
-    fn handle(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    fn handle(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {
         Self::handle(self, now, event, effects);
     }
 
@@ -244,7 +247,7 @@ impl Machine for TransactionCoordinator {
         Self::next_deadline(self)
     }
 
-    fn output(effect: Effect) -> Output<Reply, Special> {
+    fn output(effect: Effect) -> Output<Reply, TransactionEffect> {
         match effect {
             Effect::Reply { token, reply } => Output::Reply { token, reply },
             Effect::Notice(notice) => Output::Notice(notice),
@@ -262,22 +265,26 @@ impl Machine for TransactionCoordinator {
                 },
             },
             Effect::WantProducerIds { count } => {
-                Output::Special(Special::WantProducerIds { count })
+                Output::Special(TransactionEffect::WantProducerIds { count })
             }
-            Effect::Mark(markers) => Output::Special(Special::Mark(markers)),
+            Effect::Mark(markers) => Output::Special(TransactionEffect::Mark(markers)),
         }
     }
 
-    fn perform(context: &Context, life: Life<Self>, effect: Special) {
+    fn perform(context: &Context, coordinator: CoordinatorHandle<Self>, effect: TransactionEffect) {
         match effect {
-            Special::WantProducerIds { count } => {
-                tasks::spawn(take_producer_ids(context.controller.clone(), life, count));
+            TransactionEffect::WantProducerIds { count } => {
+                tasks::spawn(take_producer_ids(
+                    context.controller.clone(),
+                    coordinator,
+                    count,
+                ));
             }
-            Special::Mark(markers) => marking::begin(context, life, markers),
+            TransactionEffect::Mark(markers) => marking::begin(context, coordinator, markers),
         }
     }
 
-    fn refusal(request: &Request, reason: Unavailable) -> Reply {
+    fn refusal(request: &Request, reason: Unavailability) -> Reply {
         request.refused(reason.into())
     }
 
@@ -301,19 +308,19 @@ fn config_of(config: &TransactionsConfig) -> Config {
 /// Takes producer ids from this broker's block, and waits for the first.
 async fn take_producer_ids(
     controller: Rc<Controller>,
-    life: Life<TransactionCoordinator>,
+    coordinator: CoordinatorHandle<TransactionCoordinator>,
     count: usize,
 ) {
     const PAUSE: Duration = Duration::from_millis(50);
     let mut ids = Vec::new();
-    while ids.len() < count && life.goes_on() {
+    while ids.len() < count && coordinator.goes_on() {
         match controller.producer_ids.next(&controller).await {
             Some(id) => ids.push(id),
             None if !ids.is_empty() => break,
             None => controller.shard.peers.wait_for_change(PAUSE).await,
         }
     }
-    life.handle(Event::ProducerIds(ids));
+    coordinator.handle(Event::ProducerIds(ids));
 }
 
 impl From<Input<Request>> for Event {
@@ -330,11 +337,11 @@ impl From<Input<Request>> for Event {
     }
 }
 
-impl From<Unavailable> for TransactionError {
-    fn from(reason: Unavailable) -> Self {
+impl From<Unavailability> for TransactionError {
+    fn from(reason: Unavailability) -> Self {
         match reason {
-            Unavailable::Loading => Self::CoordinatorLoadInProgress,
-            Unavailable::Elsewhere => Self::NotCoordinator,
+            Unavailability::Loading => Self::CoordinatorLoadInProgress,
+            Unavailability::Elsewhere => Self::NotCoordinator,
         }
     }
 }

@@ -28,13 +28,13 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections to controllers, one for each listener of this broker. Responses arrive in the order
 /// of the requests.
 #[derive(Debug)]
-pub(super) struct Forwarding {
+pub(super) struct ControllerConnections {
     connections: Mutex<BTreeMap<(BrokerId, usize), Rc<Forwarder>>>,
     /// Limits the log lines about requests that found no controller.
     unanswered: LogLimit,
 }
 
-impl Default for Forwarding {
+impl Default for ControllerConnections {
     fn default() -> Self {
         Self {
             connections: Mutex::default(),
@@ -52,7 +52,7 @@ struct Forwarder {
     waiting: RefCell<Option<VecDeque<oneshot::Sender<Bytes>>>>,
 }
 
-impl Forwarding {
+impl ControllerConnections {
     /// Forwards a request. If the controller is lost before it has responded, the outcome is
     /// unknown and the client's connection is closed. The slot is returned if there is no
     /// controller other than, perhaps, this broker itself.

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use klamm_data_plane::counters::Refusal as Refused;
+use klamm_data_plane::counters::Refusal as GreetingRefusal;
 use klamm_data_plane::entropy;
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::net::ReplySlot;
@@ -291,7 +291,7 @@ impl Logins {
         let connection = slot.connection();
         let audit_log = &self.broker.audit_log;
         audit_log.add_refused_login(connection.peer.ip(), connection.listener, reason);
-        shard.counters().refused(Refused::Login);
+        shard.counters().refused(GreetingRefusal::Login);
         if let Some(times) = self.failures.count(shard.clock.now()) {
             tracing::warn!(client = %slot.connection().peer, reason, times, "login refused");
         }

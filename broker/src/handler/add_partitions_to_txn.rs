@@ -31,7 +31,7 @@ pub(crate) fn handle(call: Call, request: AddPartitionsToTxnRequest) {
     if call.version() >= BATCH_FROM {
         return handle_batch(call, request.transactions);
     }
-    let asked = Asked {
+    let asked = RequestedTransaction {
         transactional_id: request.v3_and_below_transactional_id.to_string(),
         producer: transactions::producer(
             request.v3_and_below_producer_id.0,
@@ -65,7 +65,7 @@ fn handle_batch(call: Call, all: Vec<AddPartitionsToTxnTransaction>) {
     let version = call.version();
     let coordinators = call.broker.coordinators.clone();
     let all = all.into_iter().map(|transaction| {
-        let asked = Asked {
+        let asked = RequestedTransaction {
             transactional_id: transaction.transactional_id.to_string(),
             producer: transactions::producer(transaction.producer_id.0, transaction.producer_epoch),
             verify_only: transaction.verify_only,
@@ -87,7 +87,7 @@ fn handle_batch(call: Call, all: Vec<AddPartitionsToTxnTransaction>) {
 }
 
 /// One transaction of a request.
-struct Asked {
+struct RequestedTransaction {
     transactional_id: String,
     producer: Producer,
     verify_only: bool,
@@ -95,9 +95,9 @@ struct Asked {
 }
 
 /// The partitions to add, or the response if one of them is refused.
-type Checked = Result<Vec<TopicPartition>, Vec<AddPartitionsToTxnTopicResult>>;
+type CheckResult = Result<Vec<TopicPartition>, Vec<AddPartitionsToTxnTopicResult>>;
 
-impl Asked {
+impl RequestedTransaction {
     fn refused(&self, code: i16) -> Vec<AddPartitionsToTxnTopicResult> {
         results(&self.topics, std::iter::repeat(code))
     }
@@ -106,7 +106,7 @@ impl Asked {
         &self,
         coordinators: &Rc<Coordinators>,
         version: i16,
-        checked: Checked,
+        checked: CheckResult,
     ) -> Vec<AddPartitionsToTxnTopicResult> {
         let partitions = match checked {
             Ok(partitions) => partitions,
@@ -139,7 +139,7 @@ impl Asked {
 }
 
 /// Checks all partitions of a transaction. If one is refused, none is added.
-fn check_topics(call: &Call, topics: &[AddPartitionsToTxnTopic], asks_rights: bool) -> Checked {
+fn check_topics(call: &Call, topics: &[AddPartitionsToTxnTopic], asks_rights: bool) -> CheckResult {
     let image = call.broker.shard.image();
     let check = |(name, id): (&str, Option<TopicPartition>)| {
         if asks_rights {

@@ -2,7 +2,7 @@
 
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{AlterQuotasReply, QuotaAlteration, QuotaOp};
-use klamm_protocol::Refusable;
+use klamm_protocol::RefusableRequest;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
 use klamm_protocol::messages::alter_client_quotas_response::{
     AlterClientQuotasResponse, EntityData, EntryData,

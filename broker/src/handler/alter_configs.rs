@@ -9,7 +9,7 @@ use klamm_protocol::messages::alter_configs_response::{
 };
 use klamm_protocol::messages::text_of;
 
-use super::refusal::Altered;
+use super::refusal::AlterOutcome;
 use super::{broker_loggers, permissions, refusal};
 use crate::controller::change;
 use crate::handler::call::Call;
@@ -62,8 +62,8 @@ pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {
 }
 
 /// This request cannot change loggers, whatever the client may do.
-fn refused_logger<C>(resource: &AlterResource<C>) -> Altered {
-    Altered {
+fn refused_logger<C>(resource: &AlterResource<C>) -> AlterOutcome {
+    AlterOutcome {
         kind: resource.kind,
         name: text_of(&resource.name),
         code: ErrorCode::InvalidRequest.code(),

@@ -15,7 +15,7 @@ use klamm_protocol::messages::alter_user_scram_credentials_response::{
     AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
 use klamm_protocol::messages::text_of;
-use klamm_protocol::{ErrorCode, Refusable};
+use klamm_protocol::{ErrorCode, RefusableRequest};
 
 use super::refusal;
 use crate::access::administrators;

@@ -27,7 +27,7 @@ pub(super) const KIND: i8 = 8;
 const SOURCE: i8 = 6;
 
 /// Error code and text of a refused request.
-type Refused = (i16, String);
+type LoggerRefusal = (i16, String);
 
 /// Whether the request changes only loggers, so that this broker handles it itself.
 pub(crate) fn are_all(request: &IncrementalAlterConfigsRequest) -> bool {
@@ -91,7 +91,11 @@ fn report(rights: &Rights, asked: &AlterConfigsResource) {
     rights.report_change(Operation::AlterConfigs, Resource::CLUSTER, change);
 }
 
-fn set(broker: &Broker, asked: &AlterConfigsResource, validate_only: bool) -> Result<(), Refused> {
+fn set(
+    broker: &Broker,
+    asked: &AlterConfigsResource,
+    validate_only: bool,
+) -> Result<(), LoggerRefusal> {
     let refused = |refusal: Refusal| (refusal.code(), refusal.to_string());
     check_broker(broker, &asked.resource_name).map_err(refused)?;
     let mut changes = Vec::new();

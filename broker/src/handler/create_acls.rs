@@ -3,7 +3,7 @@
 use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::NewAcl;
-use klamm_protocol::Refusable;
+use klamm_protocol::RefusableRequest;
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 use klamm_protocol::messages::create_acls_response::{AclCreationResult, CreateAclsResponse};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Acl, AclFilter, Operation, Resource};
-use klamm_protocol::Refusable;
+use klamm_protocol::RefusableRequest;
 use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
 use klamm_protocol::messages::delete_acls_response::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse,

@@ -87,7 +87,7 @@ struct TopicElections {
 /// The election of one partition: what was ordered, or why it was refused.
 struct PartitionElection {
     index: i32,
-    decided: Result<Order, Refused>,
+    decided: Result<Order, ElectionRefusal>,
 }
 
 /// The election that is ordered for one partition.
@@ -108,19 +108,19 @@ enum Order {
 }
 
 /// The error code and text for the client.
-struct Refused {
+struct ElectionRefusal {
     code: i16,
     text: Option<StrBytes>,
 }
 
-impl From<Refusal> for Refused {
+impl From<Refusal> for ElectionRefusal {
     fn from(refusal: Refusal) -> Self {
         let (code, text) = refusal::told(&refusal);
         Self { code, text }
     }
 }
 
-impl From<ErrorCode> for Refused {
+impl From<ErrorCode> for ElectionRefusal {
     fn from(error: ErrorCode) -> Self {
         Self {
             code: error.code(),
@@ -192,7 +192,7 @@ fn may_be_needed(shard: &Rc<Shard>, topic: &TopicImage, index: i32) -> bool {
     })
 }
 
-fn decide(shard: &Rc<Shard>, name: &str, index: i32, kind: i8) -> Result<Order, Refused> {
+fn decide(shard: &Rc<Shard>, name: &str, index: i32, kind: i8) -> Result<Order, ElectionRefusal> {
     match kind {
         UNCLEAN => Ok(decide_unclean(shard, name, index)?),
         _ => Ok(decide_preferred(shard, name, index)?),
@@ -261,11 +261,11 @@ fn hand_over(shard: &Rc<Shard>, group: Group, leader: BrokerId, heir: BrokerId) 
 }
 
 /// Asks the controller for an unclean election.
-async fn elect_uncleanly(controller: &Rc<Controller>, group: Group) -> Result<(), Refused> {
+async fn elect_uncleanly(controller: &Rc<Controller>, group: Group) -> Result<(), ElectionRefusal> {
     match requests::ask(controller, Request::ElectUncleanly(group)).await {
         Ok(Answer::Done) => Ok(()),
         Ok(_) => Err(ErrorCode::UnknownServerError.into()),
-        Err(refused) => Err(Refused {
+        Err(refused) => Err(ElectionRefusal {
             // After NOT_CONTROLLER, clients silently retry until their timeout.
             code: match refused.error() {
                 ErrorCode::NotController => ErrorCode::EligibleLeadersNotAvailable.code(),
@@ -307,7 +307,9 @@ impl PartitionElection {
             .with_error_message(None);
         match outcome {
             Ok(()) => result,
-            Err(Refused { code, text }) => result.with_error_code(code).with_error_message(text),
+            Err(ElectionRefusal { code, text }) => {
+                result.with_error_code(code).with_error_message(text)
+            }
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn handle(call: Call, request: FindCoordinatorRequest) {
         let permitted = check_permission(&call, &key, request.key_type);
         (key, permitted)
     });
-    let asked = Asked {
+    let asked = RequestedKeys {
         keys: keys.collect(),
         topic: topic_of(request.key_type),
     };
@@ -76,14 +76,14 @@ fn check_permission(call: &Call, key: &str, key_type: i8) -> Result<(), ErrorCod
 }
 
 /// The keys of a request.
-struct Asked {
+struct RequestedKeys {
     /// The topic of the coordinators; `None` if there are none for this type.
     topic: Option<&'static str>,
     /// Each with whether the client may find its coordinator.
     keys: Vec<(StrBytes, Result<(), ErrorCode>)>,
 }
 
-impl Asked {
+impl RequestedKeys {
     /// The keys that the client may describe.
     fn permitted(&self) -> impl Iterator<Item = &StrBytes> {
         let permitted = self.keys.iter().filter(|(_, permitted)| permitted.is_ok());
@@ -101,7 +101,7 @@ impl Asked {
     }
 }
 
-fn answer(call: &Call, asked: &Asked) -> FindCoordinatorResponse {
+fn answer(call: &Call, asked: &RequestedKeys) -> FindCoordinatorResponse {
     let response = FindCoordinatorResponse::default();
     let keys = asked.keys.iter();
     let mut found = keys.map(|(key, permitted)| find(call, key, asked.topic, *permitted));

@@ -1,6 +1,6 @@
 //! JoinGroup: adds a member to a group, or keeps it there during a rebalance (KIP-345, KIP-394).
 
-use klamm_coordinator::reply::{JoinRefused, Joined};
+use klamm_coordinator::reply::{JoinRefused, JoinResult};
 use klamm_coordinator::request::{Join, Protocol};
 use klamm_coordinator::{Reply, Request};
 use klamm_metadata::acl::{Operation, Resource};
@@ -53,7 +53,7 @@ pub(crate) fn handle(call: Call, request: JoinGroupRequest) {
     });
 }
 
-fn answer(version: i16, result: Result<Joined, JoinRefused>) -> JoinGroupResponse {
+fn answer(version: i16, result: Result<JoinResult, JoinRefused>) -> JoinGroupResponse {
     match result {
         Ok(joined) => joined_response(version, joined),
         Err(JoinRefused { error, member_id }) => refused(version, error.code(), &member_id),
@@ -74,7 +74,7 @@ fn protocol_name(version: i16, name: Option<String>) -> Option<StrBytes> {
     name.map(Into::into).or(missing)
 }
 
-fn joined_response(version: i16, joined: Joined) -> JoinGroupResponse {
+fn joined_response(version: i16, joined: JoinResult) -> JoinGroupResponse {
     let members = joined.members.into_iter().map(|member| {
         JoinGroupResponseMember::default()
             .with_member_id(member.member_id.into())
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn every_version_can_encode_every_response() {
-        let joined = Joined {
+        let joined = JoinResult {
             member_id: "m".to_owned(),
             generation: 3,
             protocol_type: Some("consumer".to_owned()),

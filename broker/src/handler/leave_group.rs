@@ -1,6 +1,6 @@
 //! LeaveGroup: removes members that leave, or that are named by their instance ids (KIP-345).
 
-use klamm_coordinator::reply::Left;
+use klamm_coordinator::reply::LeaveResult;
 use klamm_coordinator::request::{Leave, LeavingMember};
 use klamm_coordinator::{GroupError, Reply, Request};
 use klamm_metadata::acl::{Operation, Resource};
@@ -43,7 +43,7 @@ pub(crate) fn handle(call: Call, request: LeaveGroupRequest) {
     });
 }
 
-fn answer(version: i16, result: Result<Vec<Left>, GroupError>) -> LeaveGroupResponse {
+fn answer(version: i16, result: Result<Vec<LeaveResult>, GroupError>) -> LeaveGroupResponse {
     let response = LeaveGroupResponse::default();
     match result {
         Err(error) => response.with_error_code(error.code()),
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn before_version_3_the_members_error_is_at_the_top_level() {
         let left = || {
-            vec![Left {
+            vec![LeaveResult {
                 member_id: "m".to_owned(),
                 instance_id: Some("i".to_owned()),
                 error: Some(GroupError::UnknownMemberId),

@@ -21,7 +21,7 @@ use klamm_protocol::messages::list_offsets_request::{
 use klamm_storage::{Attempt, PopulateTicket, TimestampOffset};
 use tokio::task::JoinSet;
 
-use self::answers::{Answers, Found, Place};
+use self::answers::{Answers, FoundOffset, RequestPosition};
 use super::{leader_epoch, lookup};
 use crate::handler::call::Call;
 
@@ -36,7 +36,7 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const READ_COMMITTED: i8 = 1;
 
 pub(crate) fn handle(call: Call, request: ListOffsetsRequest) {
-    let mut asked = Asked::new(call, request);
+    let mut asked = OffsetsQuery::new(call, request);
     asked.check_permissions();
     let absent = asked.look();
     if absent.is_empty() {
@@ -47,30 +47,30 @@ pub(crate) fn handle(call: Call, request: ListOffsetsRequest) {
 }
 
 /// A request, and what is known about it so far.
-struct Asked {
+struct OffsetsQuery {
     call: Call,
     request: ListOffsetsRequest,
     duplicates: Duplicates,
     answers: Answers,
     /// Partitions whose archive has been searched without success. The record can only be in the
     /// local log.
-    not_archived: BTreeSet<Place>,
+    not_archived: BTreeSet<RequestPosition>,
     /// How often records were loaded into memory.
     rounds: usize,
 }
 
 /// A partition with data that has to be loaded before the request can be answered.
-type Absent = (Place, Rc<Partition>, Lacking);
+type Absent = (RequestPosition, Rc<Partition>, DataToLoad);
 
 /// The data that has to be loaded.
-enum Lacking {
+enum DataToLoad {
     /// Records on disk that are not in memory.
     Cold(PopulateTicket),
     /// A lookup in the archive: the first record with this timestamp or a later one.
     Archived(Timestamp),
 }
 
-impl Asked {
+impl OffsetsQuery {
     fn new(call: Call, request: ListOffsetsRequest) -> Self {
         Self {
             call,
@@ -106,8 +106,8 @@ impl Asked {
         for (place, found) in looked_up {
             match found {
                 Ok(found) => self.answers.add(place, Ok(found)),
-                Err(Missing::Refused(error)) => self.answers.add(place, Err(error)),
-                Err(Missing::Absent(partition, lacking)) => {
+                Err(MissingOffset::Refused(error)) => self.answers.add(place, Err(error)),
+                Err(MissingOffset::Absent(partition, lacking)) => {
                     absent.push((place, partition, lacking));
                 }
             }
@@ -122,10 +122,10 @@ impl Asked {
 
     fn find_in(
         &self,
-        place: Place,
+        place: RequestPosition,
         topic: &ListOffsetsTopic,
         partition: &ListOffsetsPartition,
-    ) -> Result<Found, Missing> {
+    ) -> Result<FoundOffset, MissingOffset> {
         if self.duplicates.contains(topic, partition) {
             return Err(ErrorCode::InvalidRequest.into());
         }
@@ -150,14 +150,14 @@ impl Asked {
         &self,
         topic: &ListOffsetsTopic,
         wanted: &ListOffsetsPartition,
-    ) -> Result<(), Missing> {
+    ) -> Result<(), MissingOffset> {
         let shard = &self.call.broker.shard;
         let partition = lookup::by_name(shard, &topic.name, wanted.partition_index)?;
         let is_needed = partition.driver().is_leader() && archived::is_needed(&partition);
         match is_needed {
             true => {
-                let lacking = Lacking::Archived(Timestamp(wanted.timestamp));
-                Err(Missing::Absent(partition, lacking))
+                let lacking = DataToLoad::Archived(Timestamp(wanted.timestamp));
+                Err(MissingOffset::Absent(partition, lacking))
             }
             false => Ok(()),
         }
@@ -177,8 +177,8 @@ impl Asked {
         let mut cold = Vec::new();
         for (place, partition, lacking) in absent {
             match lacking {
-                Lacking::Cold(ticket) => cold.push((place, partition, ticket)),
-                Lacking::Archived(timestamp) => {
+                DataToLoad::Cold(ticket) => cold.push((place, partition, ticket)),
+                DataToLoad::Archived(timestamp) => {
                     let broker = self.call.broker.clone();
                     lookups.spawn_local(tasks::abort_on_panic(async move {
                         let found =
@@ -203,7 +203,7 @@ impl Asked {
         }
     }
 
-    async fn populate(&mut self, cold: Vec<(Place, Rc<Partition>, PopulateTicket)>) {
+    async fn populate(&mut self, cold: Vec<(RequestPosition, Rc<Partition>, PopulateTicket)>) {
         self.rounds += 1;
         let (places, tickets): (Vec<_>, Vec<_>) = cold
             .into_iter()
@@ -227,12 +227,12 @@ impl Asked {
 }
 
 /// Why there is no offset for a partition.
-enum Missing {
+enum MissingOffset {
     Refused(ErrorCode),
-    Absent(Rc<Partition>, Lacking),
+    Absent(Rc<Partition>, DataToLoad),
 }
 
-impl From<ErrorCode> for Missing {
+impl From<ErrorCode> for MissingOffset {
     fn from(error: ErrorCode) -> Self {
         Self::Refused(error)
     }
@@ -287,7 +287,7 @@ fn find(
     wanted: &ListOffsetsPartition,
     read_committed: bool,
     waits: bool,
-) -> Result<Found, Missing> {
+) -> Result<FoundOffset, MissingOffset> {
     let partition = lookup::by_name(shard, &topic.name, wanted.partition_index)?;
     let mut driver = partition.driver_mut();
     if !driver.is_leader() {
@@ -317,36 +317,36 @@ fn find(
     }
 }
 
-fn at(offset: Offset, epoch: LeaderEpoch) -> Found {
-    Found {
+fn at(offset: Offset, epoch: LeaderEpoch) -> FoundOffset {
+    FoundOffset {
         offset: offset.get(),
         timestamp: -1,
         leader_epoch: epoch.0,
     }
 }
 
-fn earliest(driver: &PartitionDriver) -> Found {
+fn earliest(driver: &PartitionDriver) -> FoundOffset {
     begin_at(driver, driver.earliest_offset())
 }
 
 /// The given offset with its leader epoch. Epochs of records that are only in the archive are not
 /// known here; clients can do without.
-fn begin_at(driver: &PartitionDriver, offset: Offset) -> Found {
+fn begin_at(driver: &PartitionDriver, offset: Offset) -> FoundOffset {
     let epoch = driver.log().leader_epochs().epoch_at(offset);
     at(offset, epoch.unwrap_or(LeaderEpoch::UNKNOWN))
 }
 
 /// The last archived offset.
-fn latest_archived(driver: &PartitionDriver) -> Found {
+fn latest_archived(driver: &PartitionDriver) -> FoundOffset {
     let archive = driver.archive().filter(|archive| !archive.is_empty());
     let last = archive.and_then(|archive| Offset::checked(archive.end().get() - 1));
-    last.map_or(Found::NOTHING, |last| begin_at(driver, last))
+    last.map_or(FoundOffset::NOTHING, |last| begin_at(driver, last))
 }
 
 /// The first offset that is not archived yet (KIP-1023); nothing if the topic is not archived.
-fn earliest_unarchived(partition: &Partition, driver: &PartitionDriver) -> Found {
+fn earliest_unarchived(partition: &Partition, driver: &PartitionDriver) -> FoundOffset {
     if !partition.config().remote.is_enabled {
-        return Found::NOTHING;
+        return FoundOffset::NOTHING;
     }
     let archived = driver.archive().map(|archive| archive.end());
     begin_at(driver, archived.unwrap_or(driver.log_start_offset()))
@@ -355,11 +355,14 @@ fn earliest_unarchived(partition: &Partition, driver: &PartitionDriver) -> Found
 fn record(
     partition: &Rc<Partition>,
     found: Result<Attempt<Option<TimestampOffset>>, LookupError>,
-) -> Result<Found, Missing> {
+) -> Result<FoundOffset, MissingOffset> {
     match found {
         Ok(Attempt::Done(Some(found))) => Ok(found.into()),
-        Ok(Attempt::Done(None)) => Ok(Found::NOTHING),
-        Ok(Attempt::Cold(ticket)) => Err(Missing::Absent(partition.clone(), Lacking::Cold(ticket))),
+        Ok(Attempt::Done(None)) => Ok(FoundOffset::NOTHING),
+        Ok(Attempt::Cold(ticket)) => Err(MissingOffset::Absent(
+            partition.clone(),
+            DataToLoad::Cold(ticket),
+        )),
         Err(LookupError::NotKnownYet) => Err(ErrorCode::OffsetNotAvailable.into()),
         Err(LookupError::Read(error)) => {
             tracing::error!(partition = %partition.id(), %error, "offsets cannot be looked up");

@@ -18,7 +18,7 @@ use klamm_protocol::messages::metadata_response::{
 };
 use klamm_protocol::messages::{self, BrokerId, text_of, topic_id_of, uuid_of};
 
-use self::asked::{Asked, AskedTopic, name_of, unknown_id};
+use self::asked::{AskedTopic, MetadataQuery, name_of, unknown_id};
 use super::{cluster, succession};
 use crate::controller::requests::auto_create;
 use crate::handler::call::Call;
@@ -31,7 +31,7 @@ pub(crate) fn handle(call: Call, mut request: MetadataRequest) {
     if names_topics_by_id_too_early(call.version(), &request) {
         return call.reply(refusal(&request));
     }
-    let mut asked = Asked::new(&call, &mut request);
+    let mut asked = MetadataQuery::new(&call, &mut request);
     let missing = std::mem::take(&mut asked.missing);
     if missing.is_empty() && call.broker.shard.peers.is_alone() {
         let response = answer(&call, &request, &asked);
@@ -68,7 +68,7 @@ fn refusal(request: &MetadataRequest) -> MetadataResponse {
 }
 
 /// Whether a requested topic has just lost a leader, and may soon have another.
-fn is_succession_open(call: &Call, asked: &Asked) -> bool {
+fn is_succession_open(call: &Call, asked: &MetadataQuery) -> bool {
     let shard = &call.broker.shard;
     if !succession::is_open(shard) {
         return false;
@@ -86,7 +86,7 @@ fn is_succession_open(call: &Call, asked: &Asked) -> bool {
     topics.any(|topic| is_open(topic))
 }
 
-fn answer(call: &Call, request: &MetadataRequest, asked: &Asked) -> MetadataResponse {
+fn answer(call: &Call, request: &MetadataRequest, asked: &MetadataQuery) -> MetadataResponse {
     let shard = &call.broker.shard;
     let image = shard.image();
     let brokers = cluster::brokers(shard, &image, call.listener())
@@ -109,7 +109,11 @@ fn answer(call: &Call, request: &MetadataRequest, asked: &Asked) -> MetadataResp
     response
 }
 
-fn topics(call: &Call, request: &MetadataRequest, asked: &Asked) -> Vec<MetadataResponseTopic> {
+fn topics(
+    call: &Call,
+    request: &MetadataRequest,
+    asked: &MetadataQuery,
+) -> Vec<MetadataResponseTopic> {
     let (shard, rights) = (&call.broker.shard, &call.rights);
     let with_operations = |topic: MetadataResponseTopic| match &topic.name {
         Some(name) if request.include_topic_authorized_operations => {

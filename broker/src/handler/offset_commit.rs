@@ -33,7 +33,7 @@ pub(crate) fn handle(call: Call, request: OffsetCommitRequest) {
     let version = call.version();
     let response = OffsetCommitResponse::default();
     let by_id = version >= TOPIC_IDS_FROM;
-    let mut wanted = Wanted::of(&call, &request.group_id, request.topics, by_id);
+    let mut wanted = PermittedCommit::of(&call, &request.group_id, request.topics, by_id);
     if wanted.topics.is_empty() {
         return call.reply(response.with_topics(wanted.refused));
     }
@@ -57,15 +57,15 @@ pub(crate) fn handle(call: Call, request: OffsetCommitRequest) {
 }
 
 /// The offsets that a client may commit, and the response for all others.
-pub(super) struct Wanted {
+pub(super) struct PermittedCommit {
     pub(super) topics: Vec<CommitTopic>,
-    asked: Vec<Asked>,
+    asked: Vec<RequestedTopic>,
     pub(super) refused: Vec<OffsetCommitResponseTopic>,
     /// Whether request and response name topics by id.
     by_id: bool,
 }
 
-impl Wanted {
+impl PermittedCommit {
     pub(super) fn of(
         call: &Call,
         group_id: &str,
@@ -115,7 +115,8 @@ impl Wanted {
             topic_id: found.id,
             partitions: partitions.collect(),
         };
-        self.asked.push(Asked::of(&commit, &topic.partitions));
+        self.asked
+            .push(RequestedTopic::of(&commit, &topic.partitions));
         self.topics.push(commit);
     }
 
@@ -156,7 +157,7 @@ impl Wanted {
 }
 
 /// The names and ids of one topic's partitions, for the response.
-struct Asked {
+struct RequestedTopic {
     name: String,
     topic_id: klamm_model::TopicId,
     partitions: Vec<i32>,
@@ -164,7 +165,7 @@ struct Asked {
     unknown: Vec<i32>,
 }
 
-impl Asked {
+impl RequestedTopic {
     fn of(topic: &CommitTopic, unknown: &[OffsetCommitRequestPartition]) -> Self {
         Self {
             name: topic.name.clone(),

@@ -85,7 +85,7 @@ fn refuse_one(version: i16, request: &OffsetFetchRequest, code: i16) -> OffsetFe
 
 fn old_topic(topic: FetchedTopic) -> OffsetFetchResponseTopic {
     let partitions = topic.partitions.into_iter().map(|(index, offset)| {
-        let Answered {
+        let PartitionAnswer {
             offset,
             leader_epoch,
             metadata,
@@ -198,7 +198,7 @@ fn new_topic(
         response.with_name(TopicName(text_of(&topic.name)))
     };
     let partitions = topic.partitions.into_iter().map(|(index, offset)| {
-        let Answered {
+        let PartitionAnswer {
             offset,
             leader_epoch,
             metadata,
@@ -239,14 +239,14 @@ fn fetch(
 }
 
 /// The committed offset of one partition, as the response shows it.
-struct Answered {
+struct PartitionAnswer {
     offset: i64,
     leader_epoch: i32,
     metadata: StrBytes,
     code: i16,
 }
 
-impl From<Result<Option<FetchedOffset>, GroupError>> for Answered {
+impl From<Result<Option<FetchedOffset>, GroupError>> for PartitionAnswer {
     fn from(stored: Result<Option<FetchedOffset>, GroupError>) -> Self {
         let code = groups::code(stored.as_ref().err().copied());
         match stored.ok().flatten() {

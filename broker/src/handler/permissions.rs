@@ -9,7 +9,7 @@ use klamm_metadata::{MetadataRecord, ResourceKind};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::text_of;
 
-use super::refusal::Altered;
+use super::refusal::AlterOutcome;
 use crate::access::Rights;
 
 /// Divides the items of a request into those for the controller, and those that the client may not
@@ -42,14 +42,14 @@ pub(super) fn divide<T, K: Ord>(
 pub(super) fn divide_resources<C>(
     rights: &Rights,
     resources: Vec<AlterResource<C>>,
-) -> (Vec<AlterResource<C>>, Vec<Altered>) {
+) -> (Vec<AlterResource<C>>, Vec<AlterOutcome>) {
     let key = |resource: &AlterResource<C>| (resource.kind, resource.name.clone());
     let check = |resource: &AlterResource<C>| {
         let AlterResource { kind, name, .. } = resource;
         check_settings(rights, Operation::AlterConfigs, *kind, name)
     };
     let (accepted, denied) = divide(resources, key, check);
-    let denied = denied.into_iter().map(|(resource, error)| Altered {
+    let denied = denied.into_iter().map(|(resource, error)| AlterOutcome {
         kind: resource.kind,
         name: text_of(&resource.name),
         code: error.code(),

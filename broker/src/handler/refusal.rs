@@ -31,7 +31,7 @@ pub(crate) fn of_outcome<T>(outcome: &Result<T, Refusal>) -> (i16, Option<StrByt
 }
 
 /// The outcome of changing the settings of one resource.
-pub(crate) struct Altered {
+pub(crate) struct AlterOutcome {
     pub(crate) kind: i8,
     pub(crate) name: StrBytes,
     pub(crate) code: i16,
@@ -43,8 +43,8 @@ pub(crate) struct Altered {
 pub(crate) fn of_alterations<C>(
     decided: Result<AlterReply, ErrorCode>,
     resources: &[AlterResource<C>],
-) -> Vec<Altered> {
-    let altered = |kind, name: &str, (code, text)| Altered {
+) -> Vec<AlterOutcome> {
+    let altered = |kind, name: &str, (code, text)| AlterOutcome {
         kind,
         name: text_of(name),
         code,
@@ -68,7 +68,7 @@ pub(crate) fn of_alterations<C>(
 /// The resources whose settings were changed.
 pub(crate) fn done<'a, C>(
     resources: &'a [AlterResource<C>],
-    altered: &'a [Altered],
+    altered: &'a [AlterOutcome],
 ) -> impl Iterator<Item = &'a AlterResource<C>> {
     resources.iter().filter(|resource| {
         let mut results = altered.iter();
@@ -81,7 +81,7 @@ pub(crate) fn done<'a, C>(
 /// the setting to which a change gives a value, if it does.
 pub(crate) fn warn_without_effect<C>(
     controller: &Controller,
-    altered: &[Altered],
+    altered: &[AlterOutcome],
     resources: &[AlterResource<C>],
     set_by: impl Fn(&C) -> Option<&str>,
 ) {

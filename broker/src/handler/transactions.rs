@@ -42,13 +42,19 @@ pub(crate) struct EnlistErrors {
 impl EnlistErrors {
     /// The error code for the client.
     pub(crate) fn code(self, error: TransactionError) -> ErrorCode {
-        use TransactionError as Refused;
+        use TransactionError as ElectionRefusal;
         match error {
-            Refused::InvalidProducerIdMapping => ErrorCode::InvalidProducerIdMapping,
-            Refused::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-            Refused::TransactionAbortable if self.abortable => ErrorCode::TransactionAbortable,
-            Refused::TransactionAbortable | Refused::InvalidTxnState => ErrorCode::InvalidTxnState,
-            Refused::ConcurrentTransactions if self.concurrent => ErrorCode::ConcurrentTransactions,
+            ElectionRefusal::InvalidProducerIdMapping => ErrorCode::InvalidProducerIdMapping,
+            ElectionRefusal::ProducerFenced => ErrorCode::InvalidProducerEpoch,
+            ElectionRefusal::TransactionAbortable if self.abortable => {
+                ErrorCode::TransactionAbortable
+            }
+            ElectionRefusal::TransactionAbortable | ElectionRefusal::InvalidTxnState => {
+                ErrorCode::InvalidTxnState
+            }
+            ElectionRefusal::ConcurrentTransactions if self.concurrent => {
+                ErrorCode::ConcurrentTransactions
+            }
             _ => self.retriable,
         }
     }

@@ -9,9 +9,9 @@ use klamm_protocol::messages::offset_commit_response::OffsetCommitResponseTopic;
 use klamm_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
 use super::groups;
-use super::offset_commit::{self, Wanted};
+use super::offset_commit::{self, PermittedCommit};
 use crate::coordinator::offsets_partition;
-use crate::coordinator::transactions::Enlisting;
+use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
 use crate::handler::transactions::{self, EnlistErrors};
 
@@ -29,7 +29,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
         return reply(call, topics.collect());
     }
     let by_id = call.version() >= TOPIC_IDS_FROM;
-    let mut wanted = Wanted::of(&call, &request.group_id, request.topics, by_id);
+    let mut wanted = PermittedCommit::of(&call, &request.group_id, request.topics, by_id);
     if wanted.topics.is_empty() {
         return reply(call, wanted.refused);
     }
@@ -73,7 +73,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
             answer(call, wanted, &result);
         });
     };
-    Enlisting::add(
+    Enlistments::add(
         &enlisting,
         &partition,
         (&transactional_id, producer),
@@ -82,7 +82,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
     );
 }
 
-fn answer(call: Call, wanted: Wanted, result: &Result<Vec<TopicResult>, GroupError>) {
+fn answer(call: Call, wanted: PermittedCommit, result: &Result<Vec<TopicResult>, GroupError>) {
     reply(call, wanted.answered(result));
 }
 

@@ -11,7 +11,7 @@ use klamm_protocol::messages::write_txn_markers_response::{
     WriteTxnMarkersResponse,
 };
 use klamm_protocol::messages::{TopicName, WritableMarker, WriteTxnMarkersRequest};
-use klamm_protocol::{ErrorCode, Refusable as _};
+use klamm_protocol::{ErrorCode, RefusableRequest as _};
 use klamm_storage::MarkerEpoch;
 
 use super::lookup;

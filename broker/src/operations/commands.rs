@@ -8,7 +8,7 @@ use bytes::Bytes;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_metadata::{Decision, MetadataRecord};
 use klamm_operations::{
-    Code, Command, Decided, Reason, Rejection, Removal, Response, Snapshot, removed_broker,
+    Code, Command, CommandDecision, Reason, Rejection, Removal, Response, Snapshot, removed_broker,
 };
 use klamm_protocol::ErrorCode;
 use serde_json::Value;
@@ -17,7 +17,7 @@ use super::reports::{self, Reports};
 use super::{Operations, snapshot};
 use crate::controller::catching_up::catch_up;
 use crate::controller::removal::{self, Guard};
-use crate::controller::requests::{self, Refused};
+use crate::controller::requests::{self, ControllerRefusal};
 use crate::controller::{change_topics, unclean};
 
 /// How long a command may take. This leaves time for the response before the admin port closes
@@ -113,7 +113,7 @@ async fn commit(
     operations: &Rc<Operations>,
     command: &Command,
     reports: &Reports,
-) -> Result<Result<Decided, Rejection>, ErrorCode> {
+) -> Result<Result<CommandDecision, Rejection>, ErrorCode> {
     for _ in 0..ATTEMPTS_MAX {
         let snapshot = Arc::new(snapshot::take(operations, reports.clone()).await);
         let (basis, command) = (snapshot.clone(), command.clone());
@@ -167,14 +167,14 @@ pub(super) fn log(record: &MetadataRecord) {
 async fn remove(
     operations: &Operations,
     removal: Removal,
-) -> Result<Result<(), Refused>, ErrorCode> {
+) -> Result<Result<(), ControllerRefusal>, ErrorCode> {
     let controller = &operations.controller;
     for (topic_id, partition) in removal.elections {
         let group = Group {
             topic_id,
             partition,
         };
-        match Refused::of(unclean::elect(controller, group).await?) {
+        match ControllerRefusal::of(unclean::elect(controller, group).await?) {
             // The leader steps down in a moment.
             Some(refused) if refused.error() == ErrorCode::ElectionNotNeeded => {
                 return Err(ErrorCode::RequestTimedOut);
@@ -188,5 +188,5 @@ async fn remove(
         false => Guard::Majorities,
     };
     let answer = removal::unregister(controller, removal.broker, guard).await?;
-    Ok(Refused::of(answer).map_or(Ok(()), Err))
+    Ok(ControllerRefusal::of(answer).map_or(Ok(()), Err))
 }

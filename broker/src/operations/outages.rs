@@ -45,10 +45,10 @@ struct Outage {
     code: Code,
     /// The line for its end.
     ended: &'static str,
-    state: Option<Ongoing>,
+    state: Option<OngoingOutage>,
 }
 
-struct Ongoing {
+struct OngoingOutage {
     since: Instant,
     lines: LogLimit,
     is_logged: bool,
@@ -68,7 +68,7 @@ impl Outage {
             }
             return;
         };
-        let ongoing = self.state.get_or_insert_with(|| Ongoing {
+        let ongoing = self.state.get_or_insert_with(|| OngoingOutage {
             since: now,
             lines: LogLimit::once_per(REPETITION),
             is_logged: false,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use klamm_data_plane::health::Unhealthy;
+use klamm_data_plane::health::HealthProblem;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_model::{BrokerId, Instant};
@@ -114,23 +114,25 @@ fn idle(group: Group, size_bytes: u64) -> ReplicaReport {
     }
 }
 
-fn condition(readiness: Result<(), Unhealthy>) -> Condition {
+fn condition(readiness: Result<(), HealthProblem>) -> Condition {
     match readiness {
         // A data plane that reports is no longer stuck.
-        Ok(()) | Err(Unhealthy::Stuck { .. }) => Condition::Ready,
+        Ok(()) | Err(HealthProblem::Stuck { .. }) => Condition::Ready,
         Err(
-            Unhealthy::Starting
-            | Unhealthy::SeeksCluster
-            | Unhealthy::SeeksController
-            | Unhealthy::FoundLostCluster
-            | Unhealthy::BehindArchive
-            | Unhealthy::SeeksLostCluster,
+            HealthProblem::Starting
+            | HealthProblem::SeeksCluster
+            | HealthProblem::SeeksController
+            | HealthProblem::FoundLostCluster
+            | HealthProblem::BehindArchive
+            | HealthProblem::SeeksLostCluster,
         ) => Condition::Starting,
-        Err(Unhealthy::LacksController | Unhealthy::OpensReplicas | Unhealthy::CatchingUp) => {
-            Condition::CatchingUp
-        }
-        Err(Unhealthy::Stopping) => Condition::Stopping,
-        Err(Unhealthy::DiskFull) => Condition::DiskFull,
-        Err(Unhealthy::DiskFailed) => Condition::DiskFailed,
+        Err(
+            HealthProblem::LacksController
+            | HealthProblem::OpensReplicas
+            | HealthProblem::CatchingUp,
+        ) => Condition::CatchingUp,
+        Err(HealthProblem::Stopping) => Condition::Stopping,
+        Err(HealthProblem::DiskFull) => Condition::DiskFull,
+        Err(HealthProblem::DiskFailed) => Condition::DiskFailed,
     }
 }

@@ -23,7 +23,7 @@ const IDLE_PAUSE: Duration = Duration::from_secs(5);
 /// Runs rounds whenever this broker is the controller, until the process ends.
 pub(crate) async fn run(operations: Rc<Operations>) {
     let shard = &operations.shard;
-    let mut announced = Announced::default();
+    let mut announced = Announcements::default();
     let mut due = Instant::START;
     loop {
         let wanted = operations.round_wanted.notified();
@@ -31,7 +31,7 @@ pub(crate) async fn run(operations: Rc<Operations>) {
         if !shard.is_controller() {
             *operations.supervisor.lock().await = Supervisor::default();
             operations.moves.set(MoveCounts::default());
-            (announced, due) = (Announced::default(), Instant::START);
+            (announced, due) = (Announcements::default(), Instant::START);
         } else if is_wanted || due <= shard.clock.now() {
             let pause = round(&operations, &mut announced).await;
             let pause = pause.unwrap_or_else(|error| {
@@ -46,7 +46,7 @@ pub(crate) async fn run(operations: Rc<Operations>) {
 /// Runs one round. Returns the least pause before the next one.
 async fn round(
     operations: &Rc<Operations>,
-    announced: &mut Announced,
+    announced: &mut Announcements,
 ) -> Result<Duration, ErrorCode> {
     let (shard, controller) = (&operations.shard, &operations.controller);
     let reports = reports::collect(operations, reports::TIMEOUT).await;
@@ -108,14 +108,14 @@ async fn write(
 /// What the log has said about the current moves. It gets one line when work begins and one when it
 /// ends, instead of several for each partition.
 #[derive(Default)]
-struct Announced {
+struct Announcements {
     /// When each broker's replicas began to leave it, and how many there were.
     vacated: BTreeMap<BrokerId, (Instant, usize)>,
     goals: Vec<Goal>,
     is_stuck: bool,
 }
 
-impl Announced {
+impl Announcements {
     fn update(&mut self, now: Instant, round: &Round, image: &MetadataImage) {
         let ended = self
             .vacated

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_archive::opening::{described, start_archive};
-use klamm_archive::{Opened, location};
+use klamm_archive::{OpenArchive, location};
 use klamm_data_plane::shard::lost_cluster::{Obstacle, has_begun, obstacle};
 use klamm_metadata::{Decision, MetadataRecord, SNAPSHOTS_LEVEL};
 use klamm_model::TopicId;
@@ -23,7 +23,7 @@ use super::{Recovery, RecoveryError, old_disks, snapshot};
 use crate::controller;
 
 /// Writes the claim if this is the controller, and the claim is missing or due to be renewed.
-pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &Opened) {
+pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {
     let (shard, image) = (&recovery.shard, recovery.shard.image());
     let is_due = image.archive_generation().is_none()
         || shard.peers.is_alone() && !recovery.has_claimed.get();
@@ -44,7 +44,7 @@ pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &Opened) {
 /// the list that replaces it; `None` before level 11.
 pub(super) async fn succeed_list(
     recovery: &Rc<Recovery>,
-    archive: &Opened,
+    archive: &OpenArchive,
     list: &Value,
     is_changed: bool,
 ) -> Result<Option<u64>, RecoveryError> {

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_archive::Opened;
+use klamm_archive::OpenArchive;
 use klamm_model::{PartitionIndex, Timestamp, TopicId};
 use klamm_storage::GroupId;
 use klamm_tiering::{ObjectStore, StoreError, layout, list_keys};
@@ -25,7 +25,7 @@ const MARKER_BYTES_MAX: u64 = 16 << 20;
 /// Writes a marker for each of these topics that no longer exists.
 pub(super) async fn note(
     recovery: &Rc<Recovery>,
-    archive: &Opened,
+    archive: &OpenArchive,
     known: Vec<Value>,
     now: Timestamp,
 ) -> Result<(), StoreError> {
@@ -57,7 +57,7 @@ pub(super) async fn note(
 /// Removes archives of deleted topics whose retention time is over.
 pub(super) async fn sweep(
     recovery: &Rc<Recovery>,
-    archive: &Opened,
+    archive: &OpenArchive,
     now: Timestamp,
 ) -> Result<(), StoreError> {
     let keeps = recovery.shard.config().archive.deleted_retention;

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::Recovery;
 use super::RecoveryError;
-use super::restore::{Replicated, replicate as replicate_topics};
+use super::restore::{ReplicatedTopic, replicate as replicate_topics};
 use super::survey::{FoundTopic, Survey};
 use crate::controller;
 use crate::controller::internal_topics::{self, Extent};
@@ -81,7 +81,7 @@ pub(super) async fn replicate(recovery: &Rc<Recovery>) -> Result<(), RecoveryErr
         return Ok(());
     };
     let factor = recovery.shard.config().offsets.topic_replication_factor;
-    let topic = Replicated {
+    let topic = ReplicatedTopic {
         topic: OFFSETS_TOPIC,
         partitions: topic.partitions.len(),
         replicas: usize::try_from(factor).unwrap_or(1),

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_archive::opening::{OpenError, described};
-use klamm_data_plane::shard::lost_cluster::{Found, Obstacle, has_begun, obstacle};
+use klamm_data_plane::shard::lost_cluster::{ForeignArchive, Obstacle, has_begun, obstacle};
 use klamm_settings::LostClusterPolicy;
 use klamm_tiering::{ObjectStore, StoreError, archive_mark, layout, list_keys};
 use serde_json::{Value, json};
@@ -105,7 +105,10 @@ async fn look(recovery: &Rc<Recovery>) {
 }
 
 /// Finds the archive of another cluster, if it contains anything that can be restored.
-async fn find(store: Arc<dyn ObjectStore>, cluster_id: &str) -> Result<Option<Found>, OpenError> {
+async fn find(
+    store: Arc<dyn ObjectStore>,
+    cluster_id: &str,
+) -> Result<Option<ForeignArchive>, OpenError> {
     let Some(mark) = archive_mark(&*store).await? else {
         return Ok(None);
     };
@@ -129,7 +132,7 @@ async fn find(store: Arc<dyn ObjectStore>, cluster_id: &str) -> Result<Option<Fo
     // The recovery itself reports a list that cannot be read.
     let listed: Value = serde_json::from_slice(&topics).unwrap_or_default();
     let deleted = list_keys(&*store, layout::DELETED_PREFIX, |_| true).await?;
-    let found = Found {
+    let found = ForeignArchive {
         cluster_id: owner,
         written: listed["written"].as_i64().unwrap_or(0),
         topics: listed["topics"].as_array().map_or(0, Vec::len),

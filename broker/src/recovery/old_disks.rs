@@ -23,7 +23,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::report::report;
-use super::rows::Unfinished;
+use super::rows::UnfinishedFiles;
 use super::survey::{AT_ONCE, FoundTopic};
 use super::{Recovery, RecoveryError, claim, old_replicas, restore, store};
 use crate::controller::{self, PRODUCER_IDS_SKIPPED};
@@ -126,7 +126,7 @@ pub(crate) async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle))
 /// were created later.
 pub(super) async fn continue_from_archive(
     recovery: &Rc<Recovery>,
-    is_trial: bool,
+    dry_run: bool,
 ) -> Result<Value, RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
     let store = store(recovery).await?;
@@ -154,10 +154,10 @@ pub(super) async fn continue_from_archive(
         (name.as_str().to_owned(), advice)
     });
     let mut refused: Vec<_> = blocked.collect();
-    if is_trial {
+    if dry_run {
         return Ok(report(&found, &refused, &[]));
     }
-    let (unfinished, settled) = (Unfinished::of(&found.topics), store.clone());
+    let (unfinished, settled) = (UnfinishedFiles::of(&found.topics), store.clone());
     archiver
         .run(async move { unfinished.settle(&*settled).await })
         .await?;

@@ -45,7 +45,7 @@ pub(crate) fn release_withheld(shard: &Rc<Shard>) {
 /// `klamm recover` in a running cluster: lets the withheld partitions of all brokers continue.
 pub(super) async fn recover_withheld(
     recovery: &Rc<Recovery>,
-    is_trial: bool,
+    dry_run: bool,
 ) -> Result<Value, RecoveryError> {
     let image = recovery.shard.image();
     let mut found = survey_topics(recovery, &store(recovery).await?).await?;
@@ -70,7 +70,7 @@ pub(super) async fn recover_withheld(
     if waiting.is_empty() {
         return Err(RecoveryError::OwnArchive);
     }
-    for (broker, groups) in waiting.into_iter().filter(|_| !is_trial) {
+    for (broker, groups) in waiting.into_iter().filter(|_| !dry_run) {
         let skipped = order_skip(recovery, broker, groups).await;
         skipped.map_err(|reason| RecoveryError::AtBroker(broker.0, reason))?;
     }

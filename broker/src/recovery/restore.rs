@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_data_plane::tasks::Running;
+use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_metadata::NewTopic;
 use klamm_metadata::controller::{NewPartitions, Reassignment};
 use klamm_model::archive::ArchiveState;
@@ -34,7 +34,7 @@ const BROKERS_TIME: Duration = Duration::from_secs(10);
 const BROKERS_PAUSE: Duration = Duration::from_millis(100);
 
 /// Topics that were not created, and why.
-pub(super) type Refused = Vec<(String, String)>;
+pub(super) type RefusedTopics = Vec<(String, String)>;
 
 /// Waits until there are enough brokers for the old replication factor, if the cluster is
 /// configured to have that many.
@@ -54,7 +54,7 @@ pub(super) async fn bring_back(
     store: &Arc<dyn ObjectStore>,
     topics: &[FoundTopic],
     next_producer_id: Option<ProducerId>,
-) -> Result<Refused, RecoveryError> {
+) -> Result<RefusedTopics, RecoveryError> {
     let begun = begin_logs(recovery, store, topics).await;
     let created = match begun {
         Ok(()) => create(recovery, topics, next_producer_id).await,
@@ -65,7 +65,7 @@ pub(super) async fn bring_back(
         remove_logs(recovery, &topics.collect()).await?;
     }
     let refused = created?;
-    let groups = topics.iter().map(|topic| Replicated {
+    let groups = topics.iter().map(|topic| ReplicatedTopic {
         topic: topic.name.as_str(),
         partitions: topic.partitions.len(),
         replicas: topic.replicas,
@@ -135,7 +135,7 @@ async fn begin_logs(
         (group, found.clone())
     });
     let agreeing = archive_states(store.clone(), groups.collect());
-    let states = Running(recovery.archiver.runtime.spawn(agreeing))
+    let states = AbortOnDrop(recovery.archiver.runtime.spawn(agreeing))
         .ended()
         .await?;
     let mut beginning = Vec::new();
@@ -239,7 +239,7 @@ async fn create(
     recovery: &Rc<Recovery>,
     topics: &[FoundTopic],
     next_producer_id: Option<ProducerId>,
-) -> Result<Refused, RecoveryError> {
+) -> Result<RefusedTopics, RecoveryError> {
     let here = vec![recovery.shard.node_id];
     let new = topics.iter().map(|topic| {
         let partitions = (0..).zip(&topic.partitions);
@@ -295,7 +295,7 @@ pub(super) async fn remove_logs(
 }
 
 /// A topic, and the old number of replicas of its partitions.
-pub(super) struct Replicated<'a> {
+pub(super) struct ReplicatedTopic<'a> {
     pub(super) topic: &'a str,
     pub(super) partitions: usize,
     pub(super) replicas: usize,
@@ -304,7 +304,7 @@ pub(super) struct Replicated<'a> {
 /// Restores the old number of replicas, or as many as there are brokers.
 pub(super) async fn replicate(
     recovery: &Rc<Recovery>,
-    topics: impl Iterator<Item = Replicated<'_>>,
+    topics: impl Iterator<Item = ReplicatedTopic<'_>>,
 ) -> Result<(), RecoveryError> {
     let brokers: Vec<BrokerId> = recovery.shard.peers.alive().into_iter().collect();
     let mut wanted = Vec::new();

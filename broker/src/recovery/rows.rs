@@ -27,7 +27,7 @@ const BYTES_MAX: u64 = 4 << 30;
 
 /// The files of interrupted plans.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unfinished {
+pub(super) struct UnfinishedFiles {
     /// Files to move out of the table.
     pub(super) moved: Vec<ObjectKey>,
     /// Plans whose files stay in the table, and the number of these files.
@@ -109,7 +109,7 @@ async fn is_whole(store: &dyn ObjectStore, files: &[ObjectKey]) -> Result<bool, 
     Ok(note.is_some_and(|note| note.files == files.len() as u64))
 }
 
-impl Unfinished {
+impl UnfinishedFiles {
     /// The interrupted plans of all these topics.
     pub(super) fn of(topics: &[FoundTopic]) -> Self {
         let mut all = Self::default();

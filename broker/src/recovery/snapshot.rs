@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
-use klamm_archive::{Archiver, Opened, worker};
+use klamm_archive::{Archiver, OpenArchive, worker};
 use klamm_coordinator::request::OffsetFetch;
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::tasks;
@@ -96,7 +96,7 @@ fn is_archived(recovery: &Recovery, image: &MetadataImage, topic: &TopicImage) -
     config.remote.is_enabled
 }
 
-fn write_when_due(recovery: &Rc<Recovery>, archive: &Rc<Opened>) {
+fn write_when_due(recovery: &Rc<Recovery>, archive: &Rc<OpenArchive>) {
     let snapshots = &recovery.snapshots;
     let now = recovery.shard.clock.now();
     let interval = recovery
@@ -119,7 +119,7 @@ fn is_due(last: &Cell<Option<Instant>>, now: Instant, interval: Duration) -> boo
     is_due
 }
 
-async fn write(recovery: Rc<Recovery>, archive: Rc<Opened>) {
+async fn write(recovery: Rc<Recovery>, archive: Rc<OpenArchive>) {
     let snapshots = &recovery.snapshots;
     claim::renew(&recovery, &archive).await;
     let turn = snapshots.deleted_turn.lock().await;
@@ -144,7 +144,7 @@ async fn write(recovery: Rc<Recovery>, archive: Rc<Opened>) {
 /// Writes the current topics, and the deleted ones. The caller holds the lock for deleted topics.
 pub(super) async fn write_topics_now(
     recovery: &Rc<Recovery>,
-    archive: &Rc<Opened>,
+    archive: &Rc<OpenArchive>,
 ) -> Result<(), RecoveryError> {
     while recovery.shard.is_controller() && recovery.controller.lag() > 0 {
         recovery.controller.advanced().await;
@@ -153,7 +153,10 @@ pub(super) async fn write_topics_now(
 }
 
 /// Writes the topics if this is the controller and its image is up to date.
-async fn write_topics(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(), RecoveryError> {
+async fn write_topics(
+    recovery: &Rc<Recovery>,
+    archive: &Rc<OpenArchive>,
+) -> Result<(), RecoveryError> {
     let snapshots = &recovery.snapshots;
     if !recovery.shard.is_controller() {
         // The new controller writes them.
@@ -193,7 +196,7 @@ fn list(recovery: &Recovery) -> Value {
 /// Replaces the list of topics, and marks those as deleted that it no longer has.
 async fn replace_list(
     recovery: &Rc<Recovery>,
-    archive: &Opened,
+    archive: &OpenArchive,
     now: Timestamp,
 ) -> Result<(), RecoveryError> {
     let snapshots = &recovery.snapshots;
@@ -222,7 +225,7 @@ async fn replace_list(
 /// Records the prefixes that tables had when the topics were last listed, if they have changed. The
 /// brokers record new ones themselves, but earlier versions did not.
 async fn record_earlier_prefixes(
-    archive: &Opened,
+    archive: &OpenArchive,
     before: &Value,
     now: &[Value],
 ) -> Result<(), StoreError> {
@@ -265,7 +268,7 @@ pub(super) async fn written_before(
 
 async fn write_groups(
     recovery: &Rc<Recovery>,
-    archive: &Rc<Opened>,
+    archive: &Rc<OpenArchive>,
     groups: Map<String, Value>,
     at: Timestamp,
 ) -> Result<(), StoreError> {
@@ -289,7 +292,10 @@ async fn write_groups(
 
 /// Writes the time up to which each partition led here is archived. Writes even if nothing has
 /// changed, because the object also shows that the broker is alive.
-async fn write_progress(recovery: &Rc<Recovery>, archive: &Rc<Opened>) -> Result<(), StoreError> {
+async fn write_progress(
+    recovery: &Rc<Recovery>,
+    archive: &Rc<OpenArchive>,
+) -> Result<(), StoreError> {
     let partitions = recovery.shard.partitions().into_iter();
     let led = partitions.filter(|partition| partition.driver().is_leader());
     let progress = led.filter_map(|partition| {
@@ -385,7 +391,7 @@ fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
 
 /// Replaces an object, unless its content is the same as last time.
 async fn replace(
-    archive: &Opened,
+    archive: &OpenArchive,
     key: ObjectKey,
     content: Value,
     last: &RefCell<Value>,

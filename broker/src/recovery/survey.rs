@@ -20,9 +20,9 @@ use tokio::task::JoinSet;
 
 use super::deleted;
 use super::history::{History, Position};
-use super::rows::{Unfinished, find_rows};
+use super::rows::{UnfinishedFiles, find_rows};
 use super::snapshot::VERSION;
-use super::{Deleted, RecoveryError};
+use super::{DeletedTopicSelector, RecoveryError};
 
 /// Maximum number of partitions to look up in the store at the same time.
 pub(super) const AT_ONCE: usize = 32;
@@ -60,7 +60,7 @@ pub(super) struct FoundTopic {
     /// The new `retention.ms`, if it was [raised](super::retention).
     pub(super) prolonged_to: Option<i64>,
     /// Plans of the topic's table that were being written when the cluster was lost.
-    pub(super) unfinished: Unfinished,
+    pub(super) unfinished: UnfinishedFiles,
 }
 
 /// The recoverable state of a partition.
@@ -228,7 +228,7 @@ pub(super) async fn deleted_topics(
 pub(super) async fn survey_deleted(
     store: &Arc<dyn ObjectStore>,
     founder: &str,
-    wanted: &Deleted,
+    wanted: &DeletedTopicSelector,
     defaults: &TopicConfig,
 ) -> Result<Survey, RecoveryError> {
     let mut topics = deleted_topics(store, founder, Some(wanted.topic.clone()), defaults).await?;
@@ -283,7 +283,7 @@ fn topic(value: &Value, defaults: &TopicConfig) -> Option<FoundTopic> {
         partitions: vec![FoundPartition::NOTHING; count],
         deleted: value["deleted"].as_i64().map(Timestamp),
         prolonged_to: None,
-        unfinished: Unfinished::default(),
+        unfinished: UnfinishedFiles::default(),
     })
 }
 
@@ -435,7 +435,7 @@ async fn note_progress(
             }
             partition.complete_until = complete_until(&known, partition.archived_end());
             // A partition without notes was created after all others were noted.
-            if !known.is_empty() && !defaults.with(&topic.configs).remote.copies_nothing_more {
+            if !known.is_empty() && !defaults.with(&topic.configs).remote.copy_disabled {
                 let newest = partition.records.as_ref().map(|records| records.newest);
                 times.push(
                     partition

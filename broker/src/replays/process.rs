@@ -31,7 +31,7 @@ pub(super) struct Launch {
 }
 
 /// The result of a process.
-pub(super) enum Ended {
+pub(super) enum ProcessResult {
     Done,
     /// The process reported that the replay is impossible.
     Refused(String),
@@ -51,15 +51,15 @@ impl Process {
     pub(super) fn run(
         &self,
         launch: Result<Launch, String>,
-    ) -> impl Future<Output = Ended> + Send + use<> {
+    ) -> impl Future<Output = ProcessResult> + Send + use<> {
         let (heartbeat, reported) = (self.heartbeat.clone(), self.reported.clone());
         async move {
             match launch {
                 Ok(launch) => {
                     let ended = run(&launch, heartbeat, &reported).await;
-                    ended.unwrap_or_else(|error| Ended::Interrupted(error.to_string()))
+                    ended.unwrap_or_else(|error| ProcessResult::Interrupted(error.to_string()))
                 }
-                Err(reason) => Ended::Refused(reason),
+                Err(reason) => ProcessResult::Refused(reason),
             }
         }
     }
@@ -89,7 +89,7 @@ async fn run(
     launch: &Launch,
     heartbeat: watch::Receiver<()>,
     reported: &watch::Sender<Value>,
-) -> io::Result<Ended> {
+) -> io::Result<ProcessResult> {
     let mut command = Command::new(THIS_PROGRAM);
     command.args(&launch.arguments).kill_on_drop(true);
     command
@@ -109,9 +109,9 @@ async fn run(
     let reason = reason.trim_start_matches("klamm: ").to_owned();
     let status = child.wait().await?;
     Ok(match status.code() {
-        Some(0) => Ended::Done,
-        Some(code) if REFUSED.contains(&code) => Ended::Refused(reason),
-        _ => Ended::Interrupted(format!("{status} {reason}")),
+        Some(0) => ProcessResult::Done,
+        Some(code) if REFUSED.contains(&code) => ProcessResult::Refused(reason),
+        _ => ProcessResult::Interrupted(format!("{status} {reason}")),
     })
 }
 

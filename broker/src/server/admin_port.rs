@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{ServeError, listeners};
 use crate::admin::{self, Protection, Subject};
-use crate::relay::Relayed;
+use crate::relay::RelayedRequest;
 
 /// Starts the admin port's thread, and returns the port's URL. The thread also runs without a port,
 /// for `relayed` requests.
@@ -17,7 +17,7 @@ pub(super) fn open(
     config: &BrokerConfig,
     tls: Option<Arc<TlsListener>>,
     subject: Subject,
-    relayed: mpsc::Receiver<Relayed>,
+    relayed: mpsc::Receiver<RelayedRequest>,
 ) -> Result<Option<String>, ServeError> {
     let listener = config.admin.as_ref();
     let bound = listener.map(bind).transpose()?.flatten();

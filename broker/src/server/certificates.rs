@@ -54,7 +54,7 @@ pub enum CertificateError {
 const REVOCATIONS: &str = "klamm.ssl.crl.location";
 
 /// A TLS listener whose files are watched.
-struct Watched {
+struct WatchedListener {
     state: CertificateState,
     config: TlsConfig,
     listener: Arc<TlsListener>,
@@ -76,7 +76,7 @@ pub(super) struct TlsListeners {
 }
 
 /// The certificates of all listeners.
-pub(super) struct Certificates(Vec<Watched>);
+pub(super) struct Certificates(Vec<WatchedListener>);
 
 impl Certificates {
     /// Loads the certificates of all listeners that have TLS.
@@ -89,7 +89,7 @@ impl Certificates {
         }
         let mut watched = Vec::new();
         let mut open = |name: &str, host: Option<&str>, tls: Option<&TlsConfig>, has_logins| {
-            let opened = tls.map(|tls| Watched::open(name, host, tls.clone(), has_logins));
+            let opened = tls.map(|tls| WatchedListener::open(name, host, tls.clone(), has_logins));
             let opened = opened.transpose();
             let opened = opened.map_err(|error| ServeError::Certificate {
                 listener: name.to_owned(),
@@ -170,7 +170,7 @@ impl Certificates {
     }
 }
 
-impl Watched {
+impl WatchedListener {
     /// `has_logins` says that clients get their name when they log in, and not from a certificate.
     fn open(
         listener: &str,
@@ -179,7 +179,7 @@ impl Watched {
         has_logins: bool,
     ) -> Result<Self, CertificateError> {
         let stamps = stamps(&config);
-        let Built {
+        let LoadedTls {
             tls,
             own,
             is_for_host,
@@ -224,7 +224,7 @@ impl Watched {
     }
 
     fn replace(&mut self, now: Timestamp) -> Result<(), CertificateError> {
-        let Built {
+        let LoadedTls {
             tls,
             own,
             is_for_host,
@@ -252,7 +252,7 @@ fn state_of(listener: &str, own: &[Certificate]) -> CertificateState {
 }
 
 /// A listener's TLS configuration, and facts about its keystore.
-struct Built {
+struct LoadedTls {
     tls: Arc<ServerConfig>,
     /// The certificates of the keys and of their issuers. Those further up do not count: chains often end
     /// with an old one for old clients.
@@ -266,7 +266,7 @@ fn build(
     listener: &str,
     host: Option<&str>,
     config: &TlsConfig,
-) -> Result<Built, CertificateError> {
+) -> Result<LoadedTls, CertificateError> {
     let server = ServerTls {
         keys: config
             .keystore
@@ -301,7 +301,7 @@ fn build(
         .iter()
         .flat_map(|entry| entry.chain.iter().take(2));
     let mut first = server.keys.iter().filter_map(|entry| entry.chain.first());
-    Ok(Built {
+    Ok(LoadedTls {
         tls,
         own: own.filter_map(|one| Certificate::parse(one).ok()).collect(),
         is_for_host: host.is_some_and(|host| first.any(|one| certificate::is_for_host(one, host))),

@@ -76,9 +76,9 @@ pub(super) async fn determine(
     })
 }
 
-impl From<joining::Joined> for Identity {
-    fn from(joined: joining::Joined) -> Self {
-        let joining::Joined { owner, is_founder } = joined;
+impl From<joining::JoinedCluster> for Identity {
+    fn from(joined: joining::JoinedCluster) -> Self {
+        let joining::JoinedCluster { owner, is_founder } = joined;
         Self { owner, is_founder }
     }
 }

@@ -26,7 +26,8 @@ use klamm_data_plane::peer::encryption::Encryption;
 use klamm_data_plane::peer::link::ask_once;
 use klamm_data_plane::peer::socket::{self, Frames, LinkError};
 use klamm_data_plane::peer::wire::{
-    self, Address, Frame, GREETING_BYTES_MAX, Greeting, Levels, Purpose, Refused, Welcome,
+    self, Address, Frame, GREETING_BYTES_MAX, Greeting, GreetingAcceptance, GreetingRefusal,
+    Levels, Purpose,
 };
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::tasks;
@@ -52,7 +53,7 @@ const FIRST_BROKER: BrokerId = BrokerId(1);
 pub struct NotAdmitted(String);
 
 /// The cluster that the broker has joined or founded.
-pub(crate) struct Joined {
+pub(crate) struct JoinedCluster {
     pub(crate) owner: Owner,
     /// Whether this broker founds the cluster.
     pub(crate) is_founder: bool,
@@ -74,7 +75,7 @@ struct Candidate {
 
 /// The brokers found by one search.
 #[derive(Default)]
-struct Discovered {
+struct DiscoveredBrokers {
     /// The controller of an existing cluster, or any of its brokers.
     cluster: Option<Address>,
     /// Other brokers without data, by incarnation.
@@ -92,7 +93,7 @@ pub(crate) async fn join(
     address: Address,
     incarnation: TopicId,
     encryption: Rc<Encryption>,
-) -> Result<Joined, NotAdmitted> {
+) -> Result<JoinedCluster, NotAdmitted> {
     let candidate = Rc::new(Candidate {
         incarnation,
         address,
@@ -117,7 +118,7 @@ pub(crate) async fn join(
         if let Some(cluster) = discovered.cluster {
             match candidate.ask_for_admission(cluster).await {
                 Ok(owner) => {
-                    return Ok(Joined {
+                    return Ok(JoinedCluster {
                         owner,
                         is_founder: false,
                     });
@@ -132,7 +133,7 @@ pub(crate) async fn join(
                 () = candidate.receive(listener) => unreachable!("it accepts forever"),
             };
             if let Some(owner) = founded {
-                return Ok(Joined {
+                return Ok(JoinedCluster {
                     owner,
                     is_founder: true,
                 });
@@ -142,7 +143,7 @@ pub(crate) async fn join(
     }
 }
 
-fn report(reported: &mut Option<Instant>, config: &ClusterConfig, discovered: &Discovered) {
+fn report(reported: &mut Option<Instant>, config: &ClusterConfig, discovered: &DiscoveredBrokers) {
     let now = Instant::now();
     if reported.is_some_and(|last| now - last < REPORT_INTERVAL) {
         return;
@@ -173,8 +174,8 @@ impl Candidate {
     }
 
     /// Contacts every address of every seed broker.
-    async fn contact_seeds(&self, config: &ClusterConfig) -> Discovered {
-        let mut discovered = Discovered::default();
+    async fn contact_seeds(&self, config: &ClusterConfig) -> DiscoveredBrokers {
+        let mut discovered = DiscoveredBrokers::default();
         let greeting = self.greeting();
         let answers = seeking::greet_seeds(&config.seeds, &greeting, &self.encryption).await;
         for (address, answer) in answers {
@@ -293,11 +294,11 @@ impl Candidate {
         let greeting = socket::read_greeting(&mut reader).await?;
         if greeting.purpose != Purpose::Requests {
             let reason = "this broker is still looking for its cluster";
-            let refused = Refused::because(reason);
+            let refused = GreetingRefusal::because(reason);
             writer.write_all(&wire::refusal(&refused)).await?;
             return Ok(());
         }
-        let welcome = Welcome {
+        let welcome = GreetingAcceptance {
             level: greeting.level(),
             cluster_id: String::new(),
             broker: None,

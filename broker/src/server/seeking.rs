@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_data_plane::peer::already_running;
 use klamm_data_plane::peer::encryption::Encryption;
 use klamm_data_plane::peer::socket::{self, LinkError};
-use klamm_data_plane::peer::wire::{Address, Greeting, Purpose, Welcome};
+use klamm_data_plane::peer::wire::{Address, Greeting, GreetingAcceptance, Purpose};
 use klamm_data_plane::shard::Shard;
 use klamm_identity::cluster::Mistrust;
 use tokio::task::JoinSet;
@@ -22,7 +22,7 @@ pub(super) async fn greet_seeds(
     seeds: &[(String, u16)],
     greeting: &Greeting,
     encryption: &Rc<Encryption>,
-) -> Vec<(Address, Result<Welcome, LinkError>)> {
+) -> Vec<(Address, Result<GreetingAcceptance, LinkError>)> {
     let mut asking = JoinSet::new();
     for (host, port) in seeds {
         let found = match tokio::net::lookup_host((host.as_str(), *port)).await {
@@ -113,7 +113,7 @@ async fn search_controller(shard: &Rc<Shard>) {
     }
 }
 
-fn learn_from(shard: &Rc<Shard>, welcome: &Welcome) {
+fn learn_from(shard: &Rc<Shard>, welcome: &GreetingAcceptance) {
     if let Some(broker) = welcome.broker
         && welcome.cluster_id == shard.peers.own().cluster_id
     {

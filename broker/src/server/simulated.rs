@@ -23,9 +23,9 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::listeners::{Bound, PeerPort};
-use super::start::{self, SharedWithAdmin};
+use super::start::{self, AdminShare};
 use super::{
-    BACKGROUND_THREADS_MAX, BucketOpener, Outside, ServeError, Threads, await_current_disks,
+    BACKGROUND_THREADS_MAX, BinaryHooks, BucketOpener, ServeError, Threads, await_current_disks,
     become_ready, begin_serving,
 };
 use crate::broker::{Broker, follow};
@@ -51,7 +51,7 @@ impl SimulatedBroker {
         let clock = Clock::start();
         let health = Arc::new(Health::new(clock.now()));
         tasks::spawn(health::beat(health.clone(), clock));
-        let shared = SharedWithAdmin {
+        let shared = AdminShare {
             counters: Arc::default(),
             health: health.clone(),
             log: logging::prepare(&config.diagnostics).1,
@@ -115,7 +115,7 @@ impl SimulatedBroker {
 
 /// None of these threads is ever started: the simulated machine runs their work.
 fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
-    let outside = Outside {
+    let outside = BinaryHooks {
         open_bucket,
         get: |_| Box::pin(std::future::pending()),
         replay: |_, _| Err("a simulation starts no processes".to_owned()),

@@ -19,7 +19,7 @@ use klamm_data_plane::net::budget::RequestBudget;
 use klamm_data_plane::net::connection::{ConnectionConfig, NetShared};
 use klamm_data_plane::net::quota::{ConnectionLimits, ConnectionQuota};
 use klamm_data_plane::net::unread::UnreadReplies;
-use klamm_data_plane::opening::{Opener, Wanted};
+use klamm_data_plane::opening::{Opener, PartitionToOpen};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::{Holders, metadata_replica};
 use klamm_data_plane::peer::encryption::Encryption;
@@ -58,23 +58,23 @@ use crate::upkeep;
 const UNLIMITED: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// State that the data plane shares with the admin port.
-pub(super) struct SharedWithAdmin {
+pub(super) struct AdminShare {
     pub(super) counters: Arc<Counters>,
     pub(super) health: Arc<Health>,
     pub(super) log: LogControl,
 }
 
 /// Finds the cluster, opens the log directories and the metadata, and connects to the other brokers.
-/// [`Started::join`] completes the start.
+/// [`StartedBroker::join`] completes the start.
 pub(super) async fn start(
     clock: Clock,
     config: BrokerConfig,
     threads: Threads,
-    shared: SharedWithAdmin,
+    shared: AdminShare,
     bound: Vec<Bound>,
     peers: Option<PeerPort>,
-) -> Result<Started, ServeError> {
-    let SharedWithAdmin {
+) -> Result<StartedBroker, ServeError> {
+    let AdminShare {
         counters,
         health,
         log,
@@ -200,7 +200,7 @@ pub(super) async fn start(
         known_peers = connect_to_peers(&shard)?;
         health.enter(Phase::SeeksController);
     }
-    Ok(Started {
+    Ok(StartedBroker {
         broker,
         handler,
         listeners,
@@ -209,7 +209,7 @@ pub(super) async fn start(
 }
 
 /// A broker that takes part in the metadata's group, but serves no clients yet.
-pub(super) struct Started {
+pub(super) struct StartedBroker {
     pub(super) broker: Rc<Broker>,
     pub(super) handler: Rc<Dispatcher>,
     pub(super) listeners: Vec<Listener>,
@@ -217,7 +217,7 @@ pub(super) struct Started {
     known_peers: Vec<Address>,
 }
 
-impl Started {
+impl StartedBroker {
     /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
@@ -303,7 +303,7 @@ async fn open_metadata(
     broker: BrokerId,
     is_founder: bool,
 ) -> Result<Rc<Partition>, ServeError> {
-    let wanted = Wanted {
+    let wanted = PartitionToOpen {
         id: metadata_partition(),
         topic_id: METADATA_TOPIC_ID,
         config: Rc::new(controller::metadata_topic_config(
@@ -336,10 +336,10 @@ fn check_votes_alone(metadata: &Partition, own: BrokerId) -> Result<(), ServeErr
 }
 
 async fn expire_delayed(shard: Rc<Shard>) {
-    let work = |due: Vec<Rc<dyn klamm_data_plane::purgatory::Delayed>>| {
+    let work = |due: Vec<Rc<dyn klamm_data_plane::purgatory::DelayedRequest>>| {
         shard.net.batch(|| {
             due.into_iter()
-                .for_each(klamm_data_plane::purgatory::Delayed::expire)
+                .for_each(klamm_data_plane::purgatory::DelayedRequest::expire)
         });
     };
     shard.purgatory.run(shard.clock, work).await;
@@ -538,7 +538,7 @@ async fn open_partitions(shard: &Rc<Shard>) {
 
 /// Renames the partitions of unknown topics, as Kafka does, and warns of other directories that belong
 /// to no partition. None is deleted: they may be all that is left of lost data.
-async fn set_strays_aside(shard: &Shard, wanted: &[Wanted]) {
+async fn set_strays_aside(shard: &Shard, wanted: &[PartitionToOpen]) {
     let known: BTreeSet<_> = wanted
         .iter()
         .map(|wanted| (&wanted.id, wanted.topic_id))

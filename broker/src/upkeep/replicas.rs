@@ -11,7 +11,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Request;
 use klamm_data_plane::shard::{Shard, leadership};
 use klamm_data_plane::tasks;
-use klamm_partition::assignment::{Standing, Step};
+use klamm_partition::assignment::{LeaderView, Step};
 
 use crate::controller::{Controller, requests};
 
@@ -60,7 +60,7 @@ fn next_step(shard: &Shard, partition: &Partition) -> Option<Step> {
     let image = shard.image();
     let topic = image.topic_by_id(partition.topic_id())?;
     let wanted = topic.partition(partition.id().partition)?;
-    let standing = Standing {
+    let standing = LeaderView {
         members: driver.members(),
         are_known: driver.members_are_known(),
         own: shard.node_id,

@@ -58,7 +58,7 @@ pub(super) struct Terms {
 }
 
 /// A kind of resource with a name; `None` for any.
-type Named<'a> = (Option<Resource>, Option<&'a str>);
+type NamedResource<'a> = (Option<Resource>, Option<&'a str>);
 /// A permission with an operation; `None` for any.
 type Rule = (Option<Permission>, Option<Operation>);
 
@@ -132,8 +132,8 @@ impl Terms {
         Ok(bindings.into_iter().collect())
     }
 
-    fn resources(&self) -> Vec<Named<'_>> {
-        fn named(resource: Resource, names: &[String]) -> impl Iterator<Item = Named<'_>> {
+    fn resources(&self) -> Vec<NamedResource<'_>> {
+        fn named(resource: Resource, names: &[String]) -> impl Iterator<Item = NamedResource<'_>> {
             names
                 .iter()
                 .map(move |name| (Some(resource), Some(name.as_str())))

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rdkafka::admin::{ConfigEntry, ResourceSpecifier};
 use rdkafka::metadata::MetadataBroker;
 
-use super::ports::{Kind, Wanted};
+use super::ports::{BrokerSelection, Kind};
 use crate::clock::{self, Deadline};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -25,11 +25,11 @@ const PAUSE: Duration = Duration::from_millis(5);
 pub(super) fn discover(
     connection: &Connection,
     kind: Kind,
-    wanted: Wanted,
+    wanted: BrokerSelection,
 ) -> Result<Vec<String>, CliError> {
     let cluster = Cluster::connect(connection)?;
     let mut brokers: Vec<_> = cluster.metadata.brokers().iter().collect();
-    if wanted == Wanted::Own {
+    if wanted == BrokerSelection::Own {
         brokers = vec![addressed(&cluster, &brokers)?];
     }
     let (mut found, mut obstacles) = (Vec::new(), Vec::new());
@@ -49,7 +49,7 @@ pub(super) fn discover(
             ),
         });
     }
-    if wanted == Wanted::All {
+    if wanted == BrokerSelection::All {
         obstacles.iter().for_each(|obstacle| note(obstacle));
     }
     found.sort_by(|a, b| (!a.is_local, &a.url).cmp(&(!b.is_local, &b.url)));
@@ -86,7 +86,7 @@ fn addressed<'a>(
 fn describe(
     cluster: &Cluster,
     brokers: &[&MetadataBroker],
-    wanted: Wanted,
+    wanted: BrokerSelection,
 ) -> Result<Vec<Result<Vec<ConfigEntry>, String>>, CliError> {
     let (admin, resource) = (cluster.admin()?, ResourceSpecifier::Topic(RESOURCE));
     let options = brokers

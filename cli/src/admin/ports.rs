@@ -23,7 +23,7 @@ pub(crate) enum Kind {
 
 /// The brokers that a command is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum BrokerSelection {
     /// Any broker will do.
     #[default]
     Any,
@@ -33,7 +33,7 @@ pub(crate) enum Wanted {
     Own,
 }
 
-impl Wanted {
+impl BrokerSelection {
     /// How long other brokers may take after the first has answered.
     pub(super) fn patience(self) -> Duration {
         match self {
@@ -71,9 +71,9 @@ impl Kind {
     /// The ports to use, at least one. `named` are those in the option or in its variable.
     pub(crate) fn ports(
         self,
-        (named, typed): (&[String], Typed),
+        (named, typed): (&[String], TypedAddresses),
         options: &HttpOptions,
-        wanted: Wanted,
+        wanted: BrokerSelection,
     ) -> Result<Vec<String>, CliError> {
         let connection = options.connection();
         if typed.has_only_bootstrap {
@@ -84,7 +84,7 @@ impl Kind {
         }
         let default = SocketAddr::from((Ipv4Addr::LOCALHOST, self.choose(9644, 8080)));
         // A variable or a file names the cluster, and not the broker that is meant by `self`.
-        if wanted == Wanted::Own || !connection.names_brokers() {
+        if wanted == BrokerSelection::Own || !connection.names_brokers() {
             return Ok(vec![default.to_string()]);
         }
         discover(&connection, self, wanted).or_else(|error| {
@@ -100,11 +100,11 @@ impl Kind {
 /// Which addresses are on the command line itself, and not in variables. It has to be declared before
 /// their fields, because clap forgets an argument when it has filled its field.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Typed {
+pub(crate) struct TypedAddresses {
     pub(super) has_only_bootstrap: bool,
 }
 
-impl FromArgMatches for Typed {
+impl FromArgMatches for TypedAddresses {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let is_typed = |name: &str| {
             matches.ids().any(|id| id == name)
@@ -121,7 +121,7 @@ impl FromArgMatches for Typed {
     }
 }
 
-impl Args for Typed {
+impl Args for TypedAddresses {
     fn augment_args(command: Command) -> Command {
         command
     }

@@ -8,14 +8,14 @@
 use std::sync::mpsc::sync_channel;
 
 use super::client::Client;
-use super::ports::Wanted;
+use super::ports::BrokerSelection;
 use crate::clock::Deadline;
 
 /// The ports that stay silent while another one answers. Ports that refuse the connection are not
 /// among them: a request to those fails at once, with the reason.
-pub(crate) fn silent(client: &Client, ports: &[String], wanted: Wanted) -> Vec<String> {
+pub(crate) fn silent(client: &Client, ports: &[String], wanted: BrokerSelection) -> Vec<String> {
     // `self` is the first broker that can be reached, however slow it is.
-    if ports.len() < 2 || wanted == Wanted::Own {
+    if ports.len() < 2 || wanted == BrokerSelection::Own {
         return Vec::new();
     }
     let (sender, answers) = sync_channel(ports.len());
@@ -34,7 +34,7 @@ pub(crate) fn silent(client: &Client, ports: &[String], wanted: Wanted) -> Vec<S
         Some(deadline) => answers.recv_timeout(deadline.left()).ok(),
         None => answers.recv().ok(),
     } {
-        if has_answered && wanted == Wanted::Any && port == ports[0] {
+        if has_answered && wanted == BrokerSelection::Any && port == ports[0] {
             return Vec::new();
         }
         silent.retain(|other| *other != port);

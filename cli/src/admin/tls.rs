@@ -16,13 +16,13 @@ use ureq::unversioned::transport::{
 pub(super) struct Encryption(pub(super) Arc<ClientConfig>);
 
 /// An encrypted connection.
-pub(super) struct Encrypted {
+pub(super) struct TlsTransport {
     stream: StreamOwned<ClientConnection, TransportAdapter>,
     buffers: LazyBuffers,
 }
 
 impl<Plain: Transport> Connector<Plain> for Encryption {
-    type Out = Either<Plain, Encrypted>;
+    type Out = Either<Plain, TlsTransport>;
 
     fn connect(
         &self,
@@ -45,14 +45,14 @@ impl<Plain: Transport> Connector<Plain> for Encryption {
         let mut session = ClientConnection::new(self.0.clone(), host)?;
         session.complete_io(&mut socket)?;
         let config = details.config;
-        Ok(Some(Either::B(Encrypted {
+        Ok(Some(Either::B(TlsTransport {
             stream: StreamOwned::new(session, socket),
             buffers: LazyBuffers::new(config.input_buffer_size(), config.output_buffer_size()),
         })))
     }
 }
 
-impl Transport for Encrypted {
+impl Transport for TlsTransport {
     fn buffers(&mut self) -> &mut dyn Buffers {
         &mut self.buffers
     }
@@ -78,7 +78,7 @@ impl Transport for Encrypted {
     }
 }
 
-impl std::fmt::Debug for Encrypted {
+impl std::fmt::Debug for TlsTransport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Encrypted").finish_non_exhaustive()
     }

@@ -12,18 +12,18 @@ use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{Producer as _, ThreadedProducer};
 
-use self::receiver::Received;
+use self::receiver::ConsumerResults;
 pub(super) use self::run::Run;
-use self::sender::{Acknowledgements, Sent};
+use self::sender::{Acknowledgements, ProducerResults};
 use super::latencies::Leg;
 use super::observer::Observer;
 use super::outcome::{Outcome, Parameters};
 use super::payload::Payload;
 use super::plan::Plan;
-use super::progress::{LOOK, Progress};
+use super::progress::{POLL_INTERVAL, Progress};
 use super::share::Share;
 use super::topic::Topic;
-use super::totals::Ending;
+use super::totals::EndDetector;
 use crate::clock;
 use crate::cluster::{self, Cluster, Watch};
 use crate::error::CliError;
@@ -95,7 +95,7 @@ impl<'a> Load<'a> {
                 .map(|(producer, first)| {
                     let every = numbers.of;
                     let doze = self.plan.doze();
-                    let turn = sender::Turn { first, every, doze };
+                    let turn = sender::MessageStride { first, every, doze };
                     let topic = self.topic.name.as_str();
                     scope
                         .spawn(move || sender::send(run, producer, topic, payload, turn, interrupt))
@@ -113,9 +113,9 @@ impl<'a> Load<'a> {
     pub(super) fn run_alone(&self, payload: &Payload, interrupt: &Interrupt) -> Outcome {
         let follow = |run: &Run| {
             let mut progress = Progress::new(run.schedule);
-            let mut ending = Ending::new(self.plan.drain);
+            let mut ending = EndDetector::new(self.plan.drain);
             loop {
-                clock::sleep(LOOK);
+                clock::sleep(POLL_INTERVAL);
                 let totals = run.totals();
                 progress.show(&totals);
                 if ending.has_come(&totals) {
@@ -186,7 +186,12 @@ fn set_default(config: &mut ClientConfig, key: &str, value: &str) {
 impl Load<'_> {
     /// The result of this process. The parameters are those of the whole load, not only of this
     /// process's share.
-    fn outcome(&self, payload: &Payload, sent: &[Sent], received: &[Received]) -> Outcome {
+    fn outcome(
+        &self,
+        payload: &Payload,
+        sent: &[ProducerResults],
+        received: &[ConsumerResults],
+    ) -> Outcome {
         let (plan, run) = (self.plan, &*self.run);
         let config = self.cluster.config();
         let mut outcome = Outcome::new(Parameters {

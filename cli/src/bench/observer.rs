@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::load::{Load, Run, START};
 use super::plan::Plan;
-use super::progress::LOOK;
+use super::progress::POLL_INTERVAL;
 use super::share::Share;
 use super::stamp;
 use super::topic::Topic;
-use super::totals::{Ending, Totals};
+use super::totals::{EndDetector, Totals};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::error::CliError;
@@ -20,14 +20,14 @@ use crate::interrupt::Interrupt;
 /// receive, and must not block.
 pub(crate) trait Observer: Send + Sync {
     /// A message was acknowledged.
-    fn acknowledged(&self, message: Acknowledged);
+    fn acknowledged(&self, message: AcknowledgedMessage);
     /// A message was received, perhaps more than once.
     fn received(&self, sequence: u64);
 }
 
 /// A message that was acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Acknowledged {
+pub(crate) struct AcknowledgedMessage {
     pub(crate) sequence: u64,
     pub(crate) partition: i32,
     /// Time of the acknowledgement, since the start.
@@ -62,9 +62,9 @@ pub(crate) fn run(
         Some(observer),
     );
     let follow = |run: &Run| {
-        let mut ending = Ending::new(plan.drain);
+        let mut ending = EndDetector::new(plan.drain);
         loop {
-            clock::sleep(LOOK);
+            clock::sleep(POLL_INTERVAL);
             let totals = run.totals();
             if let Err(error) = each(&totals) {
                 interrupt.ask();

@@ -71,7 +71,7 @@ pub(super) struct Plan {
 /// A parser for a plan alone, as written by [`Plan::words`].
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true)]
-struct Alone {
+struct PlanParser {
     #[command(flatten)]
     plan: Plan,
 }
@@ -150,7 +150,7 @@ impl Plan {
     /// # Errors
     /// The arguments are invalid.
     pub(super) fn of_words(words: &[String]) -> Result<Self, CliError> {
-        let alone = Alone::try_parse_from(words);
+        let alone = PlanParser::try_parse_from(words);
         alone
             .map(|alone| alone.plan)
             .map_err(|error| CliError::Usage(error.to_string()))

@@ -10,7 +10,7 @@ use super::totals::Totals;
 use crate::output::note;
 
 /// Interval for checking the running totals.
-pub(super) const LOOK: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Seconds between lines if the output is not a terminal.
 const LINE_EVERY: u64 = 10;
 

@@ -32,13 +32,13 @@ impl Totals {
 
 /// Decides when a load is over: all messages are sent, and either received or given up.
 #[derive(Debug)]
-pub(super) struct Ending {
+pub(super) struct EndDetector {
     /// How long to wait for missing messages.
     drain: Duration,
     sent_all: Option<Duration>,
 }
 
-impl Ending {
+impl EndDetector {
     pub(super) fn new(drain: Duration) -> Self {
         Self {
             drain,
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn a_load_ends_when_all_messages_have_arrived_or_the_wait_is_over() {
         let seconds = Duration::from_secs;
-        let mut ending = Ending::new(seconds(15));
+        let mut ending = EndDetector::new(seconds(15));
         let mut check = |at, sending, acknowledged, consumed, over| {
             let totals = Totals {
                 at: seconds(at),

@@ -24,7 +24,7 @@ pub(super) const BROKERS: usize = 3;
 const HOST: &str = "127.0.0.1";
 /// Longest time that the brokers may take to start.
 const START_LIMIT: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for metadata. It is short, since nothing else is checked meanwhile.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// The text that a broker logs when it is ready.
@@ -123,7 +123,7 @@ impl Brokers {
                 return Err(waiting.failed(&self.folder, &format!("not ready after {seconds} s")));
             }
             self.check()?;
-            clock::sleep(LOOK);
+            clock::sleep(POLL_INTERVAL);
         }
         Ok(())
     }

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::bench::{Acknowledged, Observer};
+use crate::bench::{AcknowledgedMessage, Observer};
 
 /// The acknowledgements and received messages so far.
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
-    acknowledged: Mutex<Vec<Acknowledged>>,
+    acknowledged: Mutex<Vec<AcknowledgedMessage>>,
     /// The number of times each message was received, by its sequence number.
     received: Mutex<BTreeMap<u64, u32>>,
 }
 
 impl Observer for Deliveries {
-    fn acknowledged(&self, message: Acknowledged) {
+    fn acknowledged(&self, message: AcknowledgedMessage) {
         locked(&self.acknowledged).push(message);
     }
 
@@ -25,7 +25,7 @@ impl Observer for Deliveries {
 
 impl Deliveries {
     /// The acknowledgements, in the order in which they arrived.
-    pub(super) fn acknowledgements(&self) -> Vec<Acknowledged> {
+    pub(super) fn acknowledgements(&self) -> Vec<AcknowledgedMessage> {
         locked(&self.acknowledged).clone()
     }
 
@@ -64,7 +64,7 @@ mod tests {
     fn messages_are_lost_if_acknowledged_but_never_received() {
         let deliveries = Deliveries::default();
         for sequence in [0, 1, 2] {
-            deliveries.acknowledged(Acknowledged {
+            deliveries.acknowledged(AcknowledgedMessage {
                 sequence,
                 partition: 0,
                 at: Duration::ZERO,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::deliveries::Deliveries;
 use super::script::Script;
-use crate::bench::Acknowledged;
+use crate::bench::AcknowledgedMessage;
 use crate::error::CliError;
 use crate::output::{Column, Printer};
 
@@ -123,7 +123,7 @@ fn ms(duration: Option<Duration>) -> String {
 }
 
 /// The longest time between two acknowledgements of a partition.
-fn longest_pause(acknowledged: &[Acknowledged], partition: i32) -> Option<Duration> {
+fn longest_pause(acknowledged: &[AcknowledgedMessage], partition: i32) -> Option<Duration> {
     let of_it = acknowledged.iter().filter(|one| one.partition == partition);
     let times: Vec<_> = of_it.map(|one| one.at).collect();
     let pauses = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]));
@@ -132,7 +132,7 @@ fn longest_pause(acknowledged: &[Acknowledged], partition: i32) -> Option<Durati
 
 /// The 99th percentiles of three groups of messages: those acknowledged before the kill, the others
 /// that were due before the broker had caught up, and those that were due later.
-fn p99s(acknowledged: &[Acknowledged], script: &Script) -> [Option<Duration>; 3] {
+fn p99s(acknowledged: &[AcknowledgedMessage], script: &Script) -> [Option<Duration>; 3] {
     let killed = script.killed.as_ref().map_or(Duration::MAX, |(at, _)| *at);
     let caught_up = script.caught_up.unwrap_or(Duration::MAX);
     let mut groups = [Vec::new(), Vec::new(), Vec::new()];
@@ -175,7 +175,7 @@ mod tests {
                 _ => due + ms(1),
             };
             let took = at - due;
-            let message = Acknowledged {
+            let message = AcknowledgedMessage {
                 sequence,
                 partition,
                 at,

@@ -62,7 +62,7 @@ impl Refusal {
 /// The whole request was refused, or not answered in time.
 pub(crate) fn create(cluster: &Cluster, topics: &[NewTopic<'_>]) -> Result<Vec<Answer>, CliError> {
     const WHAT: &str = "creating topics";
-    let topics = topics.iter().map(Created::new);
+    let topics = topics.iter().map(NativeNewTopic::new);
     let topics: Vec<_> = topics.collect::<Result<_, _>>()?;
     let mut wanted: Vec<_> = topics.iter().map(|topic| topic.0).collect();
     let api = Operation::RD_KAFKA_ADMIN_OP_CREATETOPICS;
@@ -93,7 +93,7 @@ pub(crate) fn create(cluster: &Cluster, topics: &[NewTopic<'_>]) -> Result<Vec<A
 /// As for [`create`].
 pub(crate) fn grow(cluster: &Cluster, topic: &str, total: usize) -> Result<Vec<Answer>, CliError> {
     let what = format!("topic {topic}");
-    let partitions = Grown::new(topic, total)?;
+    let partitions = NativeNewPartitions::new(topic, total)?;
     let mut wanted = [partitions.0];
     let api = Operation::RD_KAFKA_ADMIN_OP_CREATEPARTITIONS;
     let event = ask(cluster, &what, api, None, |client, options, queue| {
@@ -148,9 +148,9 @@ unsafe fn answer(result: *const native::rd_kafka_topic_result_t) -> Answer {
     }
 }
 
-struct Created(*mut native::rd_kafka_NewTopic_t);
+struct NativeNewTopic(*mut native::rd_kafka_NewTopic_t);
 
-impl Created {
+impl NativeNewTopic {
     fn new(topic: &NewTopic<'_>) -> Result<Self, CliError> {
         let name = text(topic.name)?;
         let partitions = topic.partitions.unwrap_or(UNKNOWN);
@@ -175,16 +175,16 @@ impl Created {
     }
 }
 
-impl Drop for Created {
+impl Drop for NativeNewTopic {
     fn drop(&mut self) {
         // SAFETY: created by us, and destroyed only here.
         unsafe { native::rd_kafka_NewTopic_destroy(self.0) }
     }
 }
 
-struct Grown(*mut native::rd_kafka_NewPartitions_t);
+struct NativeNewPartitions(*mut native::rd_kafka_NewPartitions_t);
 
-impl Grown {
+impl NativeNewPartitions {
     fn new(topic: &str, total: usize) -> Result<Self, CliError> {
         let name = text(topic)?;
         let made = made(&format!("topic {topic}"), |why, length| {
@@ -196,7 +196,7 @@ impl Grown {
     }
 }
 
-impl Drop for Grown {
+impl Drop for NativeNewPartitions {
     fn drop(&mut self) {
         // SAFETY: created by us, and destroyed only here.
         unsafe { native::rd_kafka_NewPartitions_destroy(self.0) }

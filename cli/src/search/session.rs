@@ -11,7 +11,7 @@ use serde_json::Value;
 use ureq::http::StatusCode;
 
 use super::Search;
-use super::stream::{Received, Stream};
+use super::stream::{Stream, StreamEvent};
 use crate::clock::Deadline;
 use crate::error::{CliError, FAILED, PARTLY, UNREACHABLE};
 use crate::interrupt::Interrupt;
@@ -95,7 +95,7 @@ impl<'a> Session<'a> {
     }
 
     /// The next part of the response. Flushes the output before waiting for one.
-    fn next(&mut self, stream: &Stream) -> Result<Option<Received>, CliError> {
+    fn next(&mut self, stream: &Stream) -> Result<Option<StreamEvent>, CliError> {
         if let Some(received) = stream.next(Duration::ZERO) {
             return Ok(Some(received));
         }
@@ -103,11 +103,11 @@ impl<'a> Session<'a> {
         Ok(stream.next(TURN))
     }
 
-    fn handle(&mut self, received: Received) -> Result<(), CliError> {
+    fn handle(&mut self, received: StreamEvent) -> Result<(), CliError> {
         let line = match received {
-            Received::Line(line) => line,
-            Received::Refused(status, body) => return Err(refusal(self.search, status, &body)),
-            Received::Closed(why) => {
+            StreamEvent::Line(line) => line,
+            StreamEvent::Refused(status, body) => return Err(refusal(self.search, status, &body)),
+            StreamEvent::Closed(why) => {
                 let bootstrap = format!("the HTTP port {}", self.search.port());
                 return Err(CliError::Unreachable { bootstrap, why });
             }
@@ -383,7 +383,7 @@ mod tests {
             let mut session = Session::new(&search, Printer::new(Output::Json));
             for event in events {
                 session
-                    .handle(Received::Line(event.as_bytes().to_vec()))
+                    .handle(StreamEvent::Line(event.as_bytes().to_vec()))
                     .expect("valid");
             }
             let found = session.verdict().map_or_else(|error| error.code(), |()| 0);

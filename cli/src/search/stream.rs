@@ -22,7 +22,7 @@ const ERROR_BYTES_MAX: u64 = 64 << 10;
 
 /// A part of the response.
 #[derive(Debug)]
-pub(super) enum Received {
+pub(super) enum StreamEvent {
     /// A complete line, with its line break.
     Line(Vec<u8>),
     /// The broker has refused the search, with this status and body.
@@ -32,7 +32,7 @@ pub(super) enum Received {
 }
 
 /// The parts of a response, in order.
-pub(super) struct Stream(Receiver<Received>);
+pub(super) struct Stream(Receiver<StreamEvent>);
 
 impl Stream {
     /// Sends the request.
@@ -41,25 +41,26 @@ impl Stream {
         std::thread::spawn(move || {
             let last = forward(client.get(&port, &path), &sender);
             // Fails only if the command has ended.
-            let _ = sender.send(last.unwrap_or_else(|error| Received::Closed(explained(&error))));
+            let _ =
+                sender.send(last.unwrap_or_else(|error| StreamEvent::Closed(explained(&error))));
         });
         Self(receiver)
     }
 
     /// Waits up to `patience` for the next part.
-    pub(super) fn next(&self, patience: Duration) -> Option<Received> {
+    pub(super) fn next(&self, patience: Duration) -> Option<StreamEvent> {
         self.0.recv_timeout(patience).ok()
     }
 }
 
 /// Sends all lines, and returns the last part.
-fn forward(answer: Answer, sender: &SyncSender<Received>) -> Result<Received, ureq::Error> {
+fn forward(answer: Answer, sender: &SyncSender<StreamEvent>) -> Result<StreamEvent, ureq::Error> {
     let (head, body) = answer?.into_parts();
     let mut body = BufReader::new(body.into_reader());
     if !head.status.is_success() {
         let mut text = Vec::new();
         body.take(ERROR_BYTES_MAX).read_to_end(&mut text)?;
-        return Ok(Received::Refused(
+        return Ok(StreamEvent::Refused(
             head.status,
             String::from_utf8_lossy(&text).into_owned(),
         ));
@@ -69,8 +70,8 @@ fn forward(answer: Answer, sender: &SyncSender<Received>) -> Result<Received, ur
         (&mut body)
             .take(LINE_BYTES_MAX)
             .read_until(b'\n', &mut line)?;
-        if !line.ends_with(b"\n") || sender.send(Received::Line(line)).is_err() {
-            return Ok(Received::Closed(
+        if !line.ends_with(b"\n") || sender.send(StreamEvent::Line(line)).is_err() {
+            return Ok(StreamEvent::Closed(
                 "the response ended before the search did".to_owned(),
             ));
         }

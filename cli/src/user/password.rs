@@ -9,7 +9,7 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr
 
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
-use crate::lines::{Lines, Next};
+use crate::lines::{LineEvent, Lines};
 use crate::output::{ask, printable};
 use crate::{files, text};
 
@@ -27,7 +27,7 @@ pub(super) fn read(user: &str, file: Option<&Path>) -> Result<String, CliError> 
 /// Asks twice, because the password is not shown.
 fn typed(user: &str) -> Result<String, CliError> {
     // Before the question, or what is typed quickly would be shown.
-    let _hidden = Hidden::new()?;
+    let _hidden = EchoGuard::new()?;
     let (interrupt, lines) = (Interrupt::catch()?, Lines::of(None)?);
     ask(&format!("New password for {}", printable(user)))?;
     let password = answer(&lines, &interrupt)?;
@@ -41,18 +41,18 @@ fn typed(user: &str) -> Result<String, CliError> {
 fn answer(lines: &Lines, interrupt: &Interrupt) -> Result<String, CliError> {
     while !interrupt.asked() {
         match lines.next(TURN)? {
-            Next::Line(line) => return Ok(text::decode_line(line)),
-            Next::Nothing => {}
-            Next::End => return Ok(String::new()),
+            LineEvent::Line(line) => return Ok(text::decode_line(line)),
+            LineEvent::Nothing => {}
+            LineEvent::End => return Ok(String::new()),
         }
     }
     Err(CliError::Interrupted("nothing has changed".to_owned()))
 }
 
 /// Hides what is typed, until it is dropped. Contains the terminal's usual settings.
-struct Hidden(Termios);
+struct EchoGuard(Termios);
 
-impl Hidden {
+impl EchoGuard {
     fn new() -> Result<Self, CliError> {
         let usual = tcgetattr(stdin()).map_err(std::io::Error::from)?;
         let mut hidden = usual.clone();
@@ -64,7 +64,7 @@ impl Hidden {
     }
 }
 
-impl Drop for Hidden {
+impl Drop for EchoGuard {
     fn drop(&mut self) {
         // If the terminal is gone, there is nothing to restore.
         let _ = tcsetattr(stdin(), OptionalActions::Now, &self.0);

@@ -42,7 +42,7 @@ pub(crate) enum Purpose {
 
 /// An append in progress.
 #[derive(Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingAppend {
     pub(crate) purpose: Purpose,
     /// The reply to send when the records are committed. If the append fails, it becomes a refusal.
     pub(crate) held: Option<(Token, Reply)>,
@@ -53,7 +53,7 @@ pub(crate) struct Pending {
 #[derive(Debug, Default)]
 pub(crate) struct Appends {
     next: u64,
-    pending: BTreeMap<AppendId, Pending>,
+    pending: BTreeMap<AppendId, PendingAppend>,
 }
 
 impl Appends {
@@ -63,7 +63,7 @@ impl Appends {
         self.next += 1;
         self.pending.insert(
             append_id,
-            Pending {
+            PendingAppend {
                 purpose,
                 held: None,
             },
@@ -82,12 +82,12 @@ impl Appends {
     }
 
     /// Removes a finished append. `None` if it dates from before a resignation.
-    pub(crate) fn end(&mut self, append_id: AppendId) -> Option<Pending> {
+    pub(crate) fn end(&mut self, append_id: AppendId) -> Option<PendingAppend> {
         self.pending.remove(&append_id)
     }
 
     /// Removes all appends, which no longer count.
-    pub(crate) fn abandon(&mut self) -> impl Iterator<Item = Pending> + use<> {
+    pub(crate) fn abandon(&mut self) -> impl Iterator<Item = PendingAppend> + use<> {
         std::mem::take(&mut self.pending).into_values()
     }
 }

@@ -18,6 +18,7 @@ use klamm_model::Instant;
 pub use load::{Loader, RecordOrigin};
 
 use crate::append::Appends;
+use crate::context::GroupContext;
 use crate::deadlines::{Deadlines, Timer, TimerKind};
 use crate::group::ClassicGroup;
 use crate::member_id::MemberIds;
@@ -25,22 +26,21 @@ use crate::notice::NoticeLimit;
 use crate::offsets::Offsets;
 use crate::record::STRING_LENGTH_MAX;
 use crate::request::TxnOffsetCommit;
-use crate::turn::Turn;
-use crate::{Config, Effect, Event, GroupError, GroupId, Now, Request, Token};
+use crate::{Config, CurrentTime, Effect, Event, GroupError, GroupId, Request, Token};
 
 /// Serves the groups of one partition of `__consumer_offsets`, after it was loaded.
 #[derive(Debug)]
 pub struct GroupCoordinator {
     groups: BTreeMap<GroupId, ClassicGroup>,
     offsets: Offsets,
-    shared: Shared,
+    shared: SharedState,
     /// The next search for expired offsets; `None` after a resignation.
     next_clean_up: Option<Instant>,
 }
 
 /// The state shared by all groups.
 #[derive(Debug)]
-struct Shared {
+struct SharedState {
     config: Config,
     member_ids: MemberIds,
     deadlines: Deadlines,
@@ -49,9 +49,13 @@ struct Shared {
     refusals: NoticeLimit,
 }
 
-impl Shared {
-    fn turn<'a>(&'a mut self, now: Now, effects: &'a mut Vec<Effect>) -> Turn<'a> {
-        Turn {
+impl SharedState {
+    fn context<'a>(
+        &'a mut self,
+        now: CurrentTime,
+        effects: &'a mut Vec<Effect>,
+    ) -> GroupContext<'a> {
+        GroupContext {
             now,
             config: &self.config,
             member_ids: &mut self.member_ids,
@@ -64,7 +68,7 @@ impl Shared {
 
 impl GroupCoordinator {
     /// Processes an event, and adds the resulting effects in order.
-    pub fn handle(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    pub fn handle(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Request { token, request } => self.request(now, token, request, effects),
             Event::Appended { append_id, result } => {
@@ -96,7 +100,13 @@ impl GroupCoordinator {
         self.shared.config = config;
     }
 
-    fn request(&mut self, now: Now, token: Token, request: Request, effects: &mut Vec<Effect>) {
+    fn request(
+        &mut self,
+        now: CurrentTime,
+        token: Token,
+        request: Request,
+        effects: &mut Vec<Effect>,
+    ) {
         let refusal = self
             .check_request(&request)
             .err()
@@ -137,18 +147,18 @@ impl GroupCoordinator {
         Ok(())
     }
 
-    fn deadline_reached(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    fn deadline_reached(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
         while let Some(timer) = self.shared.deadlines.pop_due(now.instant) {
             let Timer { group_id, kind } = timer;
             let Some(group) = self.groups.get_mut(&group_id) else {
                 continue;
             };
-            let mut turn = self.shared.turn(now, effects);
+            let mut context = self.shared.context(now, effects);
             match kind {
-                TimerKind::Join => group.join_deadline_reached(&mut turn),
-                TimerKind::Sync => group.sync_deadline_reached(&mut turn),
+                TimerKind::Join => group.join_deadline_reached(&mut context),
+                TimerKind::Sync => group.sync_deadline_reached(&mut context),
                 TimerKind::Session(member_id) => {
-                    group.session_deadline_reached(&mut turn, &member_id);
+                    group.session_deadline_reached(&mut context, &member_id);
                 }
             }
         }
@@ -158,15 +168,15 @@ impl GroupCoordinator {
         }
     }
 
-    fn schedule_clean_up(&mut self, now: Now) {
+    fn schedule_clean_up(&mut self, now: CurrentTime) {
         self.next_clean_up =
             Some(now.instant + self.shared.config.offsets_retention_check_interval);
     }
 
-    fn resign(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    fn resign(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
         for group in self.groups.values_mut() {
             group.refuse_waiting_requests(
-                &mut self.shared.turn(now, effects),
+                &mut self.shared.context(now, effects),
                 GroupError::NotCoordinator,
             );
         }

@@ -16,7 +16,7 @@ pub struct AppendId(pub u64);
 
 /// The current time, according to both clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Now {
+pub struct CurrentTime {
     /// The monotonic clock, used for timeouts.
     pub instant: Instant,
     /// The wall clock, used in records and for retention, which outlasts the process.

@@ -41,10 +41,10 @@ use klamm_model::Timestamp;
 pub(crate) use join::StaticTakeover;
 pub(crate) use persist::restore;
 
+use crate::context::GroupContext;
 use crate::deadlines::TimerKind;
 use crate::notice::NoticeLimit;
-use crate::reply::{DescribedGroup, DescribedMember, JoinRefused, Joined, JoinedMember};
-use crate::turn::Turn;
+use crate::reply::{DescribedGroup, DescribedMember, JoinRefused, JoinResult, JoinedMember};
 use crate::{AppendId, GroupError, GroupId, MemberId, Reply};
 use member::Member;
 
@@ -216,22 +216,26 @@ impl ClassicGroup {
     }
 
     /// Refuses all waiting requests with `error`, because this process no longer serves the group.
-    pub(crate) fn refuse_waiting_requests(&mut self, turn: &mut Turn<'_>, error: GroupError) {
+    pub(crate) fn refuse_waiting_requests(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        error: GroupError,
+    ) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             self.answer_join(
-                turn,
+                context,
                 &member_id,
                 Err(JoinRefused::new(error, member_id.as_str())),
             );
-            self.answer_sync(turn, &member_id, Err(error));
+            self.answer_sync(context, &member_id, Err(error));
         }
-        turn.deadlines.cancel_group(&self.id);
+        context.deadlines.cancel_group(&self.id);
     }
 
     /// Removes all member ids that were assigned but not used.
-    pub(crate) fn clear_pending(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn clear_pending(&mut self, context: &mut GroupContext<'_>) {
         for member_id in std::mem::take(&mut self.pending_members) {
-            turn.cancel_session(&self.id, &member_id);
+            context.cancel_session(&self.id, &member_id);
         }
     }
 
@@ -291,7 +295,7 @@ impl ClassicGroup {
             .is_some_and(|leader| leader.as_str() == member_id)
     }
 
-    fn transition(&mut self, turn: &Turn<'_>, state: GroupState) {
+    fn transition(&mut self, context: &GroupContext<'_>, state: GroupState) {
         assert!(
             state.may_follow(self.state),
             "{state} does not follow {}",
@@ -299,25 +303,25 @@ impl ClassicGroup {
         );
         self.from_empty = self.state == GroupState::Empty;
         self.state = state;
-        self.state_since = Some(turn.now.wall);
+        self.state_since = Some(context.now.wall);
     }
 
     /// Restarts the member's session timeout.
-    fn restart_session(&self, turn: &mut Turn<'_>, member_id: &MemberId) {
+    fn restart_session(&self, context: &mut GroupContext<'_>, member_id: &MemberId) {
         if let Some(member) = self.members.get(member_id) {
             let timer = TimerKind::Session(member_id.clone());
-            turn.schedule(&self.id, timer, member.session_timeout());
+            context.schedule(&self.id, timer, member.session_timeout());
         }
     }
 
     /// The member's reply to JoinGroup. For the leader it includes the metadata of all members.
-    fn joined(&self, member_id: &MemberId) -> Joined {
+    fn joined(&self, member_id: &MemberId) -> JoinResult {
         let members = if self.is_leader(member_id.as_str()) {
             self.joined_members()
         } else {
             Vec::new()
         };
-        Joined {
+        JoinResult {
             member_id: member_id.to_string(),
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
@@ -345,43 +349,43 @@ impl ClassicGroup {
     /// Answers the member's waiting JoinGroup, if there is one.
     fn answer_join(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         member_id: &MemberId,
-        result: Result<Joined, JoinRefused>,
+        result: Result<JoinResult, JoinRefused>,
     ) {
         let waiting = self
             .members
             .get_mut(member_id)
             .and_then(|member| member.joining.take());
         if let Some(token) = waiting {
-            turn.reply(token, Reply::Join(result));
+            context.reply(token, Reply::Join(result));
         }
     }
 
     /// Answers the member's waiting SyncGroup. Returns whether there was one.
     fn answer_sync(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         member_id: &MemberId,
-        result: Result<crate::reply::Synced, GroupError>,
+        result: Result<crate::reply::SyncResult, GroupError>,
     ) -> bool {
         let waiting = self
             .members
             .get_mut(member_id)
             .and_then(|member| member.syncing.take());
         if let Some(token) = waiting {
-            turn.reply(token, Reply::Sync(result));
+            context.reply(token, Reply::Sync(result));
         }
         waiting.is_some()
     }
 
     /// Removes a member or a pending member id. Its waiting requests are refused, so it must join
     /// again.
-    fn remove(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
+    fn remove(&mut self, context: &mut GroupContext<'_>, member_id: &MemberId) {
         let error = GroupError::UnknownMemberId;
-        self.answer_join(turn, member_id, Err(JoinRefused::new(error, "")));
-        self.answer_sync(turn, member_id, Err(error));
-        turn.cancel_session(&self.id, member_id);
+        self.answer_join(context, member_id, Err(JoinRefused::new(error, "")));
+        self.answer_sync(context, member_id, Err(error));
+        context.cancel_session(&self.id, member_id);
         if let Some(member) = self.members.remove(member_id) {
             self.forget_protocols(&member);
             if let Some(instance_id) = &member.instance_id {

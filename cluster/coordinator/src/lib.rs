@@ -41,15 +41,15 @@ pub mod reply;
 pub mod request;
 
 mod append;
+mod context;
 mod deadlines;
 mod member_id;
 mod offsets;
-mod turn;
 
 pub use config::Config;
 pub use coordinator::{GroupCoordinator, Loader, RecordOrigin};
 pub use error::{AppendError, GroupError};
-pub use event::{AppendId, Effect, Event, LogRecord, Now, Token};
+pub use event::{AppendId, CurrentTime, Effect, Event, LogRecord, Token};
 pub use group::GroupState;
 pub use ids::{GroupId, MemberId, TransactionalId};
 pub use notice::{MissingRequest, Notice};

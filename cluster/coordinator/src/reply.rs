@@ -10,13 +10,13 @@ use crate::group::GroupState;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// The reply to JoinGroup.
-    Join(Result<Joined, JoinRefused>),
+    Join(Result<JoinResult, JoinRefused>),
     /// The reply to SyncGroup.
-    Sync(Result<Synced, GroupError>),
+    Sync(Result<SyncResult, GroupError>),
     /// The reply to Heartbeat.
     Heartbeat(Result<(), GroupError>),
     /// The reply to LeaveGroup, with one entry per member in the order of the request.
-    Leave(Result<Vec<Left>, GroupError>),
+    Leave(Result<Vec<LeaveResult>, GroupError>),
     /// The reply to OffsetCommit, in the order of the request.
     OffsetCommit(Result<Vec<TopicResult>, GroupError>),
     /// The reply to TxnOffsetCommit, in the order of the request.
@@ -46,7 +46,7 @@ impl Reply {
 
 /// The successful result of a join.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joined {
+pub struct JoinResult {
     /// The member id.
     pub member_id: String,
     /// The generation that the member joined.
@@ -94,7 +94,7 @@ impl JoinRefused {
 
 /// The assignment of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Synced {
+pub struct SyncResult {
     /// The protocol type: `consumer`, `connect`, …
     pub protocol_type: Option<String>,
     /// The selected protocol.
@@ -105,7 +105,7 @@ pub struct Synced {
 
 /// The result for one leaving member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Left {
+pub struct LeaveResult {
     /// The member id from the request.
     pub member_id: String,
     /// The instance id from the request.

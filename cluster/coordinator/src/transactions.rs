@@ -59,11 +59,11 @@ pub use error::TransactionError;
 pub use event::{Durability, Effect, Event, MarkerId, Markers};
 pub use load::Loader;
 pub use reply::{Description, Listing, Reply};
-pub use request::{End, Enlist, Init, Producer, Request, Settle, TransactionResult};
+pub use request::{End, Enlist, Init, Producer, Request, SettleRequest, TransactionResult};
 
 use crate::notice::NoticeLimit;
-use crate::{AppendId, Notice, Now, Token, TransactionalId};
-use held::{HeldRequest, HeldRequests, WaitsFor};
+use crate::{AppendId, CurrentTime, Notice, Token, TransactionalId};
+use held::{HeldRequest, HeldRequests, WaitReason};
 use ids::Ids;
 use producer_ids::ProducerIds;
 use promises::Promises;
@@ -96,12 +96,12 @@ pub struct TransactionCoordinator {
 }
 
 /// The context for processing one event.
-struct Turn<'a> {
-    now: Now,
+struct TransactionContext<'a> {
+    now: CurrentTime,
     effects: &'a mut Vec<Effect>,
 }
 
-impl Turn<'_> {
+impl TransactionContext<'_> {
     fn reply(&mut self, token: Token, reply: Reply) {
         self.effects.push(Effect::Reply { token, reply });
     }
@@ -121,31 +121,31 @@ enum Answer {
     /// Reply when the append has succeeded.
     After(AppendId, Reply),
     /// Start again when the obstacle is gone.
-    Wait(WaitsFor),
+    Wait(WaitReason),
 }
 
 impl TransactionCoordinator {
     /// Processes an event, and adds the resulting effects in order.
-    pub fn handle(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
-        let turn = &mut Turn { now, effects };
+    pub fn handle(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {
+        let context = &mut TransactionContext { now, effects };
         match event {
-            Event::Request { token, request } => self.request(turn, token, request),
-            Event::Appended { append_id, result } => self.appended(turn, append_id, result),
+            Event::Request { token, request } => self.request(context, token, request),
+            Event::Appended { append_id, result } => self.appended(context, append_id, result),
             Event::ProducerIds(ids) => {
                 self.producer_ids.add(ids);
-                self.wake(turn, &WaitsFor::ProducerId);
+                self.wake(context, &WaitReason::ProducerId);
             }
             Event::Marked {
                 transaction,
                 partitions,
-            } => self.marked(turn, transaction, &partitions),
+            } => self.marked(context, transaction, &partitions),
             Event::DeadlineReached => {
-                self.give_up_waiting(turn);
-                self.perform_due(turn);
+                self.give_up_waiting(context);
+                self.perform_due(context);
             }
-            Event::Resigned => self.resign(turn),
+            Event::Resigned => self.resign(context),
         }
-        self.order_producer_ids(turn);
+        self.order_producer_ids(context);
     }
 
     /// The latest time for the next [`Event::DeadlineReached`].
@@ -161,17 +161,17 @@ impl TransactionCoordinator {
         self.config = config;
     }
 
-    fn request(&mut self, turn: &mut Turn<'_>, token: Token, request: Request) {
+    fn request(&mut self, context: &mut TransactionContext<'_>, token: Token, request: Request) {
         if !self.is_active {
-            return turn.reply(token, request.refused(TransactionError::NotCoordinator));
+            return context.reply(token, request.refused(TransactionError::NotCoordinator));
         }
         let wait = match &request {
             Request::Init(_) | Request::End(_) => self.config.init_wait,
             Request::Enlist(_) | Request::Settle(_) => self.config.enlist_wait,
         };
-        let until = turn.now.instant + wait;
+        let until = context.now.instant + wait;
         self.answer(
-            turn,
+            context,
             HeldRequest {
                 token,
                 request,
@@ -180,16 +180,16 @@ impl TransactionCoordinator {
         );
     }
 
-    fn answer(&mut self, turn: &mut Turn<'_>, held: HeldRequest) {
+    fn answer(&mut self, context: &mut TransactionContext<'_>, held: HeldRequest) {
         let answer = match &held.request {
-            Request::Init(init) => self.init(turn, init),
-            Request::Enlist(enlist) => self.enlist(turn, enlist),
-            Request::End(end) => self.end(turn, end),
-            Request::Settle(settle) => self.settle(turn, settle),
+            Request::Init(init) => self.init(context, init),
+            Request::Enlist(enlist) => self.enlist(context, enlist),
+            Request::End(end) => self.end(context, end),
+            Request::Settle(settle) => self.settle(context, settle),
         };
         match answer {
-            Err(error) => turn.reply(held.token, held.request.refused(error)),
-            Ok(Answer::Now(reply)) => turn.reply(held.token, reply),
+            Err(error) => context.reply(held.token, held.request.refused(error)),
+            Ok(Answer::Now(reply)) => context.reply(held.token, reply),
             Ok(Answer::After(append_id, reply)) => {
                 self.promises.hold(append_id, held.token, reply);
             }
@@ -198,39 +198,39 @@ impl TransactionCoordinator {
     }
 
     /// Orders producer ids if too few are left. To be called after every event.
-    fn order_producer_ids(&mut self, turn: &mut Turn<'_>) {
+    fn order_producer_ids(&mut self, context: &mut TransactionContext<'_>) {
         if self.producer_ids.order() {
-            let count = ProducerIds::order_size(self.held.count(&WaitsFor::ProducerId));
-            turn.effects.push(Effect::WantProducerIds { count });
+            let count = ProducerIds::order_size(self.held.count(&WaitReason::ProducerId));
+            context.effects.push(Effect::WantProducerIds { count });
         }
     }
 
     /// Handles requests again, in the order of their arrival, because what they waited for has
     /// happened.
-    fn wake(&mut self, turn: &mut Turn<'_>, obstacle: &WaitsFor) {
+    fn wake(&mut self, context: &mut TransactionContext<'_>, obstacle: &WaitReason) {
         for held in self.held.take(obstacle) {
-            self.answer(turn, held);
+            self.answer(context, held);
         }
     }
 
     /// Refuses requests that have waited for too long. Clients retry after both errors.
-    fn give_up_waiting(&mut self, turn: &mut Turn<'_>) {
-        while let Some((obstacle, held)) = self.held.pop_due(turn.now.instant) {
+    fn give_up_waiting(&mut self, context: &mut TransactionContext<'_>) {
+        while let Some((obstacle, held)) = self.held.pop_due(context.now.instant) {
             let error = match obstacle {
-                WaitsFor::Markers(_) => TransactionError::ConcurrentTransactions,
-                WaitsFor::ProducerId => TransactionError::CoordinatorLoadInProgress,
+                WaitReason::Markers(_) => TransactionError::ConcurrentTransactions,
+                WaitReason::ProducerId => TransactionError::CoordinatorLoadInProgress,
             };
-            turn.reply(held.token, held.request.refused(error));
+            context.reply(held.token, held.request.refused(error));
         }
     }
 
-    fn resign(&mut self, turn: &mut Turn<'_>) {
+    fn resign(&mut self, context: &mut TransactionContext<'_>) {
         let error = TransactionError::NotCoordinator;
         for (token, reply) in self.promises.abandon() {
-            turn.reply(token, reply.refused(error));
+            context.reply(token, reply.refused(error));
         }
         for held in self.held.abandon() {
-            turn.reply(held.token, held.request.refused(error));
+            context.reply(held.token, held.request.refused(error));
         }
         self.is_active = false;
         self.ids = Ids::default();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::{Regex, RegexBuilder};
 
 use crate::refusal::Refusal;
-use crate::setting::{Kind, Setting, Table, Unit, Valid, Value, setting};
+use crate::setting::{Kind, Setting, Table, Unit, ValidValues, Value, setting};
 use crate::topic_config::Configs;
 
 /// All settings of a subscription.
@@ -21,7 +21,7 @@ const ROWS: &[Setting] = &[
         .says("The metrics that clients send, as prefixes of their names, or `*` for all. Empty means none."),
     setting(INTERVAL, Kind::Int, Some("300000"))
         .unit(Unit::Millis)
-        .valid(Valid::Between(100, 3_600_000))
+        .valid(ValidValues::Between(100, 3_600_000))
         .at_once()
         .says("The interval at which clients send metrics."),
     setting(MATCH, Kind::List, Some(""))

@@ -76,7 +76,7 @@ pub struct ClientQuotas {
 
 /// The connections that share one limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SharedBy {
+pub enum QuotaScope {
     /// The connections of one user with one client-id.
     UserAndClientId,
     /// All connections of the user.
@@ -228,19 +228,19 @@ impl ClientQuotas {
         key: QuotaKey,
         user: &str,
         client_id: &str,
-    ) -> Option<(SharedBy, QuotaLimit)> {
+    ) -> Option<(QuotaScope, QuotaLimit)> {
         let user = Some(EntityName::Named(user.to_owned()));
         let client_id = Some(EntityName::Named(client_id.to_owned()));
         let default = Some(EntityName::Default);
         let order = [
-            (&user, &client_id, SharedBy::UserAndClientId),
-            (&user, &default, SharedBy::UserAndClientId),
-            (&user, &None, SharedBy::User),
-            (&default, &client_id, SharedBy::UserAndClientId),
-            (&default, &default, SharedBy::UserAndClientId),
-            (&default, &None, SharedBy::User),
-            (&None, &client_id, SharedBy::ClientId),
-            (&None, &default, SharedBy::ClientId),
+            (&user, &client_id, QuotaScope::UserAndClientId),
+            (&user, &default, QuotaScope::UserAndClientId),
+            (&user, &None, QuotaScope::User),
+            (&default, &client_id, QuotaScope::UserAndClientId),
+            (&default, &default, QuotaScope::UserAndClientId),
+            (&default, &None, QuotaScope::User),
+            (&None, &client_id, QuotaScope::ClientId),
+            (&None, &default, QuotaScope::ClientId),
         ];
         order.into_iter().find_map(|(user, client_id, shared_by)| {
             let entity = QuotaEntity {

@@ -2,7 +2,7 @@
 //! protocols, which Klamm does not support yet. They are listed with Kafka's defaults, and other
 //! values are refused.
 
-use crate::setting::{Kind, Setting, Table, Unit, Valid, setting};
+use crate::setting::{Kind, Setting, Table, Unit, ValidValues, setting};
 
 /// All settings of a group.
 pub static GROUP_SETTINGS: Table = Table::new(&[CONSUMER, SHARE, STREAMS]);
@@ -14,7 +14,7 @@ const STREAMS_GROUPS: &str = "streams groups (KIP-1071) are not supported yet";
 const fn consumer(name: &'static str, default: &'static str) -> Setting {
     setting(name, Kind::Int, Some(default))
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .at_once()
         .default_only(CONSUMER_GROUPS)
 }

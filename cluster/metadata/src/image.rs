@@ -140,7 +140,7 @@ pub enum ResourceKind {
 
 /// A record that contradicts the image: the metadata log is damaged or belongs to another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum OutOfPlace {
+pub enum MisplacedRecord {
     /// There is already a topic with this name or id.
     #[error("the topic exists already name={name} id={id}")]
     TopicExists {
@@ -337,7 +337,7 @@ impl MetadataImage {
     /// # Errors
     /// The record contradicts the image, which remains unchanged. The controller never creates such
     /// a record, so the metadata log is damaged or belongs to another cluster.
-    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), OutOfPlace> {
+    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), MisplacedRecord> {
         match record {
             MetadataRecord::Cluster { id } => self.cluster_id = Some(id.as_str().into()),
             MetadataRecord::RegisterBroker {
@@ -350,7 +350,7 @@ impl MetadataImage {
                 version,
             } => {
                 if self.is_removed(*id) {
-                    return Err(OutOfPlace::RemovedBroker(*id));
+                    return Err(MisplacedRecord::RemovedBroker(*id));
                 }
                 let broker = BrokerImage {
                     id: *id,
@@ -365,7 +365,7 @@ impl MetadataImage {
             }
             MetadataRecord::UnregisterBroker { id } => return self.remove_broker(*id),
             MetadataRecord::BrokerDuty { id, order } => {
-                self.broker(*id).ok_or(OutOfPlace::NoBroker(*id))?;
+                self.broker(*id).ok_or(MisplacedRecord::NoBroker(*id))?;
                 match order.duty {
                     Duty::Full => drop(self.duties.remove_mut(id)),
                     _ => self.duties.insert_mut(*id, order.clone()),
@@ -411,7 +411,7 @@ impl MetadataImage {
             MetadataRecord::ProducerIds { next } => {
                 let (from, to) = (self.next_producer_id, next.0);
                 if to < from {
-                    return Err(OutOfPlace::ProducerIdsGoBack { from, to });
+                    return Err(MisplacedRecord::ProducerIdsGoBack { from, to });
                 }
                 self.next_producer_id = to;
             }
@@ -450,9 +450,9 @@ impl MetadataImage {
     }
 
     /// The broker's replicas remain assigned, as in Kafka, until their partitions are reassigned.
-    fn remove_broker(&mut self, id: BrokerId) -> Result<(), OutOfPlace> {
+    fn remove_broker(&mut self, id: BrokerId) -> Result<(), MisplacedRecord> {
         if !self.brokers.remove_mut(&id) {
-            return Err(OutOfPlace::NoBroker(id));
+            return Err(MisplacedRecord::NoBroker(id));
         }
         self.removed_brokers.insert_mut(id);
         self.duties.remove_mut(&id);
@@ -461,9 +461,9 @@ impl MetadataImage {
         Ok(())
     }
 
-    fn add_topic(&mut self, name: &TopicName, id: TopicId) -> Result<(), OutOfPlace> {
+    fn add_topic(&mut self, name: &TopicName, id: TopicId) -> Result<(), MisplacedRecord> {
         if self.topics.contains_key(name) || self.names.contains_key(&id) || id.is_zero() {
-            return Err(OutOfPlace::TopicExists {
+            return Err(MisplacedRecord::TopicExists {
                 name: name.clone(),
                 id,
             });
@@ -488,33 +488,36 @@ impl MetadataImage {
         id: TopicId,
         index: PartitionIndex,
         partition: PartitionImage,
-    ) -> Result<(), OutOfPlace> {
-        let name = self.names.get(&id).ok_or(OutOfPlace::NoTopic(id))?;
-        let topic = self.topics.get_mut(name).ok_or(OutOfPlace::NoTopic(id))?;
+    ) -> Result<(), MisplacedRecord> {
+        let name = self.names.get(&id).ok_or(MisplacedRecord::NoTopic(id))?;
+        let topic = self
+            .topics
+            .get_mut(name)
+            .ok_or(MisplacedRecord::NoTopic(id))?;
         let position = usize::try_from(index.0).ok();
         match position.filter(|position| *position <= topic.partitions.len()) {
             Some(position) if position < topic.partitions.len() => {
                 if !partition.follows(&topic.partitions[position]) {
                     let (topic, partition) = (topic.name.clone(), index.0);
-                    return Err(OutOfPlace::ReplicaIdsAgain { topic, partition });
+                    return Err(MisplacedRecord::ReplicaIdsAgain { topic, partition });
                 }
                 Arc::make_mut(topic).partitions[position] = partition;
             }
             Some(_) => Arc::make_mut(topic).partitions.push(partition),
             None => {
                 let (topic, partition) = (topic.name.clone(), index.0);
-                return Err(OutOfPlace::Gap { topic, partition });
+                return Err(MisplacedRecord::Gap { topic, partition });
             }
         }
         Ok(())
     }
 
-    fn remove_topic(&mut self, id: TopicId) -> Result<(), OutOfPlace> {
+    fn remove_topic(&mut self, id: TopicId) -> Result<(), MisplacedRecord> {
         let name = self
             .names
             .get(&id)
             .cloned()
-            .ok_or(OutOfPlace::NoTopic(id))?;
+            .ok_or(MisplacedRecord::NoTopic(id))?;
         self.names.remove_mut(&id);
         self.topics.remove_mut(&name);
         let kind = ResourceKind::Topic;

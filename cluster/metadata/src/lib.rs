@@ -39,7 +39,7 @@ pub use group_config::GROUP_SETTINGS;
 pub use image::{
     BalanceMode, BrokerImage, ConfigResource, DUTIES_LEVEL, Duty, DutyOrder, EXACT_FOLDERS_LEVEL,
     FIELD_COLUMNS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LogEnd, Loss, MetadataImage,
-    OutOfPlace, PartitionImage, ROW_RULES_LEVEL, ReplayImage, ReplayState, ReplicaImage,
+    MisplacedRecord, PartitionImage, ROW_RULES_LEVEL, ReplayImage, ReplayState, ReplicaImage,
     ResourceKind, SNAPSHOTS_LEVEL, TopicImage, UncleanElection,
 };
 pub use layers::{BrokerLayers, ConfigSource, ConfigSynonym};

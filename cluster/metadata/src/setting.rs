@@ -33,7 +33,7 @@ pub struct Setting {
     /// The default value as text; `None` is Kafka's null, which means "not set".
     pub default: Option<&'static str>,
     /// The accepted values.
-    pub valid: Valid,
+    pub valid: ValidValues,
     /// When a change takes effect.
     pub effect: Effect,
     /// Whether the value is a secret, which is never shown.
@@ -42,7 +42,7 @@ pub struct Setting {
     /// when set.
     pub internal: bool,
     /// Whether Klamm supports the setting.
-    pub standing: Standing,
+    pub support: SupportLevel,
     /// Other settings that can provide the value, in order of precedence. For a topic or group
     /// setting, these are the broker settings that provide its default. For a broker setting, these
     /// are the same setting in other units, including itself; empty if there are none.
@@ -93,7 +93,7 @@ pub enum Unit {
 
 /// The accepted values of a setting.
 #[derive(Clone, Copy, Debug)]
-pub enum Valid {
+pub enum ValidValues {
     /// All values.
     Any,
     /// At least this number.
@@ -129,7 +129,7 @@ pub enum Effect {
 
 /// Whether Klamm supports a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum SupportLevel {
     /// The setting works.
     Served,
     /// Only the default is accepted, since it describes what Klamm does. Any other value would
@@ -188,11 +188,11 @@ pub const fn setting(name: &'static str, kind: Kind, default: Option<&'static st
         kind,
         unit: Unit::None,
         default,
-        valid: Valid::Any,
+        valid: ValidValues::Any,
         effect: Effect::AtStart,
         sensitive: matches!(kind, Kind::Password),
         internal: false,
-        standing: Standing::Served,
+        support: SupportLevel::Served,
         synonyms: &[],
         sentence: "",
     }
@@ -220,7 +220,7 @@ impl Setting {
 
     /// Sets the accepted values.
     #[must_use]
-    pub const fn valid(mut self, valid: Valid) -> Self {
+    pub const fn valid(mut self, valid: ValidValues) -> Self {
         self.valid = valid;
         self
     }
@@ -249,14 +249,14 @@ impl Setting {
     /// Values other than the default are refused.
     #[must_use]
     pub const fn default_only(mut self, reason: &'static str) -> Self {
-        self.standing = Standing::DefaultOnly(reason);
+        self.support = SupportLevel::DefaultOnly(reason);
         self
     }
 
     /// The setting is accepted, but has no effect.
     #[must_use]
     pub const fn ignored(mut self, reason: &'static str) -> Self {
-        self.standing = Standing::Ignored(reason);
+        self.support = SupportLevel::Ignored(reason);
         self
     }
 
@@ -277,7 +277,7 @@ impl Setting {
     /// Whether `AlterConfigs` may change the setting. This is always allowed for settings without
     /// effect, since tools written for Kafka change them together with others.
     pub const fn is_dynamic(&self) -> bool {
-        matches!(self.effect, Effect::AtOnce) || matches!(self.standing, Standing::Ignored(_))
+        matches!(self.effect, Effect::AtOnce) || matches!(self.support, SupportLevel::Ignored(_))
     }
 
     /// The settings that can provide the value of a broker setting, including itself.
@@ -324,7 +324,7 @@ impl Kind {
 }
 
 /// The range, in the style of Kafka's documentation.
-impl fmt::Display for Valid {
+impl fmt::Display for ValidValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Any => Ok(()),

@@ -254,7 +254,7 @@ impl TopicConfig {
                 self.remote.goes_when_disabled = *value == Value::Boolean(true);
             }
             "remote.log.copy.disable" => {
-                self.remote.copies_nothing_more = *value == Value::Boolean(true);
+                self.remote.copy_disabled = *value == Value::Boolean(true);
             }
             "klamm.archive.full.policy" => self.remote.drops_oldest = text(value) == "drop-oldest",
             "klamm.table.enable" => self.table.is_enabled = *value == Value::Boolean(true),

@@ -71,7 +71,7 @@ pub enum Command {
 
 /// What the controller has to do for a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Decided {
+pub struct CommandDecision {
     /// The records to commit, either all or none.
     pub records: Vec<MetadataRecord>,
     /// A broker to unregister.
@@ -91,7 +91,7 @@ pub struct Removal {
     pub elections: Vec<PartitionKey>,
 }
 
-impl Decided {
+impl CommandDecision {
     fn of(records: impl IntoIterator<Item = MetadataRecord>) -> Self {
         Self {
             records: records.into_iter().collect(),
@@ -105,7 +105,7 @@ impl Command {
     ///
     /// # Errors
     /// The reasons why it cannot be carried out.
-    pub fn decide(&self, snapshot: &Snapshot) -> Result<Decided, Rejection> {
+    pub fn decide(&self, snapshot: &Snapshot) -> Result<CommandDecision, Rejection> {
         let cluster = &Cluster::of(snapshot);
         match self {
             Self::SetDuty {
@@ -195,9 +195,9 @@ fn check_level(cluster: &Cluster<'_>, feature: &'static str) -> Result<(), Rejec
     checked.map_err(|refusal| Rejection::new(Code::NotFinalized, refusal.to_string()))
 }
 
-fn balance(cluster: &Cluster<'_>, is_active: bool) -> Result<Decided, Rejection> {
+fn balance(cluster: &Cluster<'_>, is_active: bool) -> Result<CommandDecision, Rejection> {
     if cluster.snapshot.image.is_balancing() == is_active {
-        return Ok(Decided::default());
+        return Ok(CommandDecision::default());
     }
     if is_active {
         check_reports(cluster)?;
@@ -212,16 +212,18 @@ fn balance(cluster: &Cluster<'_>, is_active: bool) -> Result<Decided, Rejection>
         }
         let is_even = plan(cluster, Scope::All, &BTreeSet::new()).moves.is_empty();
         if is_even && !cluster.has_reassignments() {
-            return Ok(Decided::default());
+            return Ok(CommandDecision::default());
         }
     }
-    Ok(Decided::of([MetadataRecord::Balancing { is_active }]))
+    Ok(CommandDecision::of([MetadataRecord::Balancing {
+        is_active,
+    }]))
 }
 
 /// Every registered broker has to support the level, reachable or not: it could not return.
-fn finalize(cluster: &Cluster<'_>) -> Result<Decided, Rejection> {
+fn finalize(cluster: &Cluster<'_>) -> Result<CommandDecision, Rejection> {
     match cluster.snapshot.image.raised_to(KLAMM_VERSION_LEVEL) {
-        Ok(record) => Ok(Decided::of(record)),
+        Ok(record) => Ok(CommandDecision::of(record)),
         Err(_) => {
             let old = cluster.ids(|broker| broker.image.version < KLAMM_VERSION_LEVEL);
             Err(too_old(&old, &format!("for level {KLAMM_VERSION_LEVEL}")).into())

@@ -31,7 +31,7 @@ mod supervisor;
 mod tests;
 pub mod words;
 
-pub use command::{Command, Decided, Removal};
+pub use command::{Command, CommandDecision, Removal};
 pub use forcing::{ForcedElection, MetadataCopy};
 pub use health::outages;
 pub use plan::Goal;

@@ -95,7 +95,7 @@ pub(crate) enum Obstacle {
 
 /// A replica that has to leave its broker, but cannot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Blocked {
+pub(crate) struct BlockedReplica {
     /// The position in the cluster's partitions.
     pub(crate) partition: usize,
     pub(crate) broker: BrokerId,
@@ -107,7 +107,7 @@ pub(crate) struct Blocked {
 pub(crate) struct Plan {
     /// In the order in which they should start; at most one for each partition.
     pub(crate) moves: Vec<Move>,
-    pub(crate) blocked: Vec<Blocked>,
+    pub(crate) blocked: Vec<BlockedReplica>,
     /// Whether the shares are so uneven that balancing is worth its cost.
     pub(crate) is_uneven: bool,
 }

@@ -249,7 +249,7 @@ impl World {
     }
 
     /// Carries out a command. The error has the code and the text of each reason.
-    fn command(&mut self, request: Value) -> Result<Decided, Vec<(Code, String)>> {
+    fn command(&mut self, request: Value) -> Result<CommandDecision, Vec<(Code, String)>> {
         let decided = Command::parse(request).and_then(|command| command.decide(&self.snapshot()));
         let reasons =
             |Rejection(reasons)| reasons.into_iter().map(|one: Reason| (one.code, one.text));

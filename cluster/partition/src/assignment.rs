@@ -39,7 +39,7 @@ pub enum Step {
 
 /// The state of a group, as its leader sees it.
 #[derive(Clone, Copy)]
-pub struct Standing<'a> {
+pub struct LeaderView<'a> {
     /// The members in force.
     pub members: &'a Members,
     /// Whether all voters have applied them.
@@ -50,7 +50,7 @@ pub struct Standing<'a> {
     pub is_ready: &'a dyn Fn(ReplicaId) -> bool,
 }
 
-impl Standing<'_> {
+impl LeaderView<'_> {
     /// The leader's next step. `None` if it has to wait for another replica, or if the group is
     /// as the metadata want it.
     pub fn next_step(&self, wanted: &PartitionImage) -> Option<Step> {
@@ -128,13 +128,13 @@ mod tests {
     }
 
     fn step(wanted: &PartitionImage, own: i32, members: &Members, ready: &[u64]) -> Option<Step> {
-        let standing = Standing {
+        let view = LeaderView {
             members,
             are_known: true,
             own: BrokerId(own),
             is_ready: &|replica| ready.contains(&replica.get()),
         };
-        standing.next_step(wanted)
+        view.next_step(wanted)
     }
 
     #[test]
@@ -178,7 +178,7 @@ mod tests {
         check(&learning, &[2, 3], None);
         check(&learning, &[2, 3, 4], Some(Step::Change(settled.clone())));
         check(&settled, &[2, 4], Some(Step::Complete(vec![1, 2, 4])));
-        let not_everywhere = Standing {
+        let not_everywhere = LeaderView {
             members: &settled,
             are_known: false,
             own: BrokerId(1),

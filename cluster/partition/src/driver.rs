@@ -26,7 +26,7 @@
 //!   full disk only causes an error for the client. After that, a failed write takes the partition
 //!   offline. Entries from another leader have no space reserved: if the disk is full, they wait
 //!   until there is room.
-//! - The log knows only what is written. [`Staging`] and [`Writes`] know the entries that are still
+//! - The log knows only what is written. [`StagingArea`] and [`Writes`] know the entries that are still
 //!   to be written.
 //! - A staged batch is appended at the offsets that `stage` returned, or not at all.
 //! - A panic in the replica stops this partition and nothing else.
@@ -56,12 +56,14 @@ use guarded::GuardedReplica;
 pub(crate) use opening::restored;
 use opening::visible_when;
 pub use opening::{CopyFrom, DriverParams};
-pub use peers::Outgoing;
-use peers::Sending;
-use staging::Staging;
+pub use peers::OutgoingMessage;
+use peers::SendQueue;
+use staging::StagingArea;
 use steps::Steps;
 pub use times::{ByTime, LookupError};
-pub use types::{AppendOrigin, Holding, OfflineReason, OpenError, Outcome, StageError, Staged};
+pub use types::{
+    AppendOrigin, HoldingReport, OfflineReason, OpenError, Outcome, StageError, StagedBatch,
+};
 use watermarks::Watermarks;
 use writes::Writes;
 
@@ -71,7 +73,7 @@ use writes::Writes;
 pub struct PartitionDriver {
     log: Log,
     replica: GuardedReplica,
-    staging: Staging,
+    staging: StagingArea,
     /// Whether somebody waits for an fsync of staged batches.
     sync_staged: bool,
     steps: Steps,
@@ -80,7 +82,7 @@ pub struct PartitionDriver {
     members: Members,
     /// The state of the archive; `None` if nothing was ever archived.
     archive: Option<ArchiveState>,
-    sending: Sending,
+    sending: SendQueue,
     /// The first entry of the log that the replica was told.
     first_index: LogIndex,
     /// The last entry that has to be fsynced as soon as possible.

@@ -17,6 +17,6 @@ mod driver;
 pub mod unclean;
 
 pub use driver::{
-    AppendOrigin, ByTime, CopyFrom, DriverParams, Holding, LookupError, OfflineReason, OpenError,
-    Outcome, Outgoing, PartitionDriver, StageError, Staged,
+    AppendOrigin, ByTime, CopyFrom, DriverParams, HoldingReport, LookupError, OfflineReason,
+    OpenError, Outcome, OutgoingMessage, PartitionDriver, StageError, StagedBatch,
 };

@@ -2,14 +2,14 @@
 
 use klamm_model::raft::MetaKind;
 use klamm_model::{Offset, Term};
-use klamm_replication::{Forced, LogFate, Members, ReplicaId, UncleanElection};
+use klamm_replication::{ForcedRecords, LogFate, Members, ReplicaId, UncleanElection};
 use klamm_storage::Log;
 
 use crate::driver::{OpenError, restored};
 
 /// The consequence of an unclean election for a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Settled {
+pub enum ElectionAftermath {
     /// The log is kept as it is.
     GoesOn,
     /// The log survives, and its replica is now the only voter. The journal records this.
@@ -30,16 +30,16 @@ pub fn settle(
     log: &mut Log,
     own: ReplicaId,
     election: &UncleanElection,
-) -> Result<Settled, OpenError> {
+) -> Result<ElectionAftermath, OpenError> {
     let mut past = restored(log, Members::default())?;
     match election.fate_of(own, &past) {
-        LogFate::Keep => Ok(Settled::GoesOn),
-        LogFate::Discard => Ok(Settled::IsGivenUp {
+        LogFate::Keep => Ok(ElectionAftermath::GoesOn),
+        LogFate::Discard => Ok(ElectionAftermath::IsGivenUp {
             lost_from: end_of_common(log, election),
         }),
         LogFate::ContinueAlone => {
             journal(log, past.continue_alone(own, election))?;
-            Ok(Settled::GoesOnAlone)
+            Ok(ElectionAftermath::GoesOnAlone)
         }
     }
 }
@@ -74,7 +74,10 @@ pub fn is_just_forced(log: &Log) -> bool {
     forced_at == Some(log.log_end_offset())
 }
 
-fn journal(log: &mut Log, Forced { hard_state, metas }: Forced) -> Result<(), OpenError> {
+fn journal(
+    log: &mut Log,
+    ForcedRecords { hard_state, metas }: ForcedRecords,
+) -> Result<(), OpenError> {
     if log.synced_index() < log.last_index() {
         log.sync()?;
     }

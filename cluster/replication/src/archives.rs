@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use klamm_model::LogIndex;
 use klamm_model::archive::ArchiveState;
 
-use crate::Restored;
+use crate::RestoredState;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Archives {
 
 impl Archives {
     /// Restores the states from the log and journal. Everything up to `committed` is committed.
-    pub(crate) fn restored(past: &Restored, committed: LogIndex) -> Self {
+    pub(crate) fn restored(past: &RestoredState, committed: LogIndex) -> Self {
         let mut archives = Self {
             agreed: None,
             uncommitted: past.archives.iter().copied().collect(),

@@ -24,7 +24,7 @@ use std::collections::VecDeque;
 
 use klamm_model::LogIndex;
 
-use crate::{Members, ReplicaId, Restored};
+use crate::{Members, ReplicaId, RestoredState};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct Configurations {
 
 impl Configurations {
     /// Restores the configurations from the log and journal of replica `own`.
-    pub(crate) fn restored(past: &Restored, own: ReplicaId) -> Self {
+    pub(crate) fn restored(past: &RestoredState, own: ReplicaId) -> Self {
         let mut configurations = Self {
             in_force: past.members.clone(),
             since: LogIndex::ZERO,
@@ -136,7 +136,7 @@ mod tests {
 
     /// Restores configurations with membership entries at 5, 7 and so on, and a last known commit.
     fn restored(first: Members, following: &[&[u64]], commit: u64) -> Configurations {
-        let past = Restored {
+        let past = RestoredState {
             hard_state: HardState {
                 commit: LogIndex(commit),
                 ..HardState::default()
@@ -146,7 +146,7 @@ mod tests {
                 .zip(following)
                 .map(|(nth, ids)| (LogIndex(5 + 2 * nth), voters(ids)))
                 .collect(),
-            ..Restored::empty()
+            ..RestoredState::empty()
         };
         Configurations::restored(&past, id(1))
     }
@@ -198,9 +198,9 @@ mod tests {
 
     #[test]
     fn after_an_unclean_election_abandoned_voters_have_no_say() {
-        let mut past = Restored {
+        let mut past = RestoredState {
             members: voters(&[1, 2, 3]),
-            ..Restored::empty()
+            ..RestoredState::empty()
         };
         let forced = voters(&[1]).after_unclean_elections(1);
         past.memberships.push((LogIndex(5), forced.clone()));

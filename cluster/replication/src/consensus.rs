@@ -32,9 +32,9 @@ const INFLIGHT_MESSAGES_MAX: usize = 256;
 pub(crate) struct Consensus {
     node: RawNode<Store>,
     election: ElectionTimeout,
-    /// Term and vote of the last [`Ready::hard_state`].
+    /// Term and vote of the last [`StepOutput::hard_state`].
     term_and_vote: (u64, u64),
-    /// Reused memory for [`Ready::entries`], returned by [`Consensus::recycle`].
+    /// Reused memory for [`StepOutput::entries`], returned by [`Consensus::recycle`].
     spare: Vec<(LogIndex, Term)>,
     /// The last entry whose commit a caller [waits for](Self::awaits).
     awaited: LogIndex,
@@ -66,7 +66,7 @@ pub(crate) struct Setup {
 
 /// The result of one step. The store already contains the entries.
 #[derive(Debug)]
-pub(crate) struct Ready {
+pub(crate) struct StepOutput {
     /// Passed to [`Consensus::persisted`] when everything in this ready is durable.
     pub(crate) number: u64,
     /// The new term and vote, if they changed.
@@ -315,7 +315,7 @@ impl Consensus {
     }
 
     /// The next actions that raft-rs wants; `None` if there are none.
-    pub(crate) fn next_ready(&mut self) -> Option<Ready> {
+    pub(crate) fn next_ready(&mut self) -> Option<StepOutput> {
         if !self.node.has_ready() {
             return None;
         }
@@ -336,7 +336,7 @@ impl Consensus {
         let number = ready.number();
         self.node.advance_append_async(ready);
         self.node.advance_apply();
-        Some(Ready {
+        Some(StepOutput {
             number,
             hard_state: self.changed_hard_state(),
             entries,

@@ -10,11 +10,11 @@ pub(crate) struct EarlyElection {
     seed: u64,
     /// Number of random delays drawn so far.
     draws: u64,
-    due: Option<Due>,
+    due: Option<Countdown>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Due {
+struct Countdown {
     ticks: u64,
     reason: Reason,
 }
@@ -53,9 +53,9 @@ impl EarlyElection {
     }
 
     /// Called when the leader's broker is down. This replica stands for election in its turn.
-    pub(crate) fn leader_is_gone(&mut self, turn: Turn) {
+    pub(crate) fn leader_is_gone(&mut self, turn: CandidateOrder) {
         let behind = u64::from(turn.is_behind) * Self::TICKS_BEHIND;
-        self.due = Some(Due {
+        self.due = Some(Countdown {
             ticks: 1 + Self::TICKS_APART * turn.rank as u64 + behind,
             reason: Reason::LeaderGone { tries: Self::TRIES },
         });
@@ -64,7 +64,7 @@ impl EarlyElection {
     /// Called when a new group starts that this replica should lead. The other replicas may not
     /// exist yet.
     pub(crate) fn lead_new_group(&mut self) {
-        self.due = Some(Due {
+        self.due = Some(Countdown {
             ticks: Self::NEW_GROUP_TICKS,
             reason: Reason::NewGroup,
         });
@@ -113,14 +113,14 @@ impl EarlyElection {
         }
         let reason = due.reason;
         self.due = match reason {
-            Reason::NewGroup => Some(Due {
+            Reason::NewGroup => Some(Countdown {
                 ticks: Self::NEW_GROUP_TICKS,
                 reason,
             }),
             Reason::LeaderGone { tries: 1 } => None,
             Reason::LeaderGone { tries } => {
                 self.draws += 1;
-                Some(Due {
+                Some(Countdown {
                     ticks: election::retry_ticks(self.seed, self.draws),
                     reason: Reason::LeaderGone { tries: tries - 1 },
                 })
@@ -132,14 +132,14 @@ impl EarlyElection {
 
 /// The order in which voters stand for election after their leader's broker went down.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Turn {
+pub(crate) struct CandidateOrder {
     /// Number of voters that stand earlier.
     rank: usize,
     /// Whether this is a newcomer and some other voter is not.
     is_behind: bool,
 }
 
-impl Turn {
+impl CandidateOrder {
     /// The turn of the first voter.
     pub(crate) const FIRST: Self = Self {
         rank: 0,
@@ -181,7 +181,7 @@ mod tests {
         for (own, expected) in [(1, 1), (3, 3), (4, 5)] {
             let voters = [1, 2, 3, 4].map(id).into_iter();
             let mut early = EarlyElection::new(7);
-            early.leader_is_gone(Turn::of(id(own), id(2), voters, &[]));
+            early.leader_is_gone(CandidateOrder::of(id(own), id(2), voters, &[]));
             let stands = stands(&mut early, 100);
             assert_eq!(stands[0], expected);
             assert_eq!(stands.len(), EarlyElection::TRIES as usize);
@@ -196,7 +196,7 @@ mod tests {
             let newcomers: Vec<_> = newcomers.iter().copied().map(id).collect();
             let voters = voters.iter().copied().map(id);
             let mut early = EarlyElection::new(7);
-            early.leader_is_gone(Turn::of(id(own), id(2), voters, &newcomers));
+            early.leader_is_gone(CandidateOrder::of(id(own), id(2), voters, &newcomers));
             stands(&mut early, 100)[0]
         };
         let of_five = |own| first_stand(own, &[1, 2, 3, 4, 5], &[4, 1]);
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn a_replica_that_voted_for_another_waits() {
         let mut early = EarlyElection::new(7);
-        early.leader_is_gone(Turn {
+        early.leader_is_gone(CandidateOrder {
             rank: 1,
             is_behind: false,
         });
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn a_replica_that_cannot_win_stands_again_soon() {
         let mut early = EarlyElection::new(7);
-        early.leader_is_gone(Turn::FIRST);
+        early.leader_is_gone(CandidateOrder::FIRST);
         early.voted_for_other();
         early.lost();
         let next = stands(&mut early, 10)[0];

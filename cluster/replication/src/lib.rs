@@ -48,8 +48,8 @@ pub use event::{Event, VisibleWhen};
 pub use members::{Members, MembersError};
 pub use position::Position;
 pub use replica::{Replica, ReplicaSettings};
-pub use restored::{RestoreError, Restored};
-pub use unclean::{Forced, LogFate, UncleanElection};
+pub use restored::{RestoreError, RestoredState};
+pub use unclean::{ForcedRecords, LogFate, UncleanElection};
 
 /// A replica's number within its group; never 0. Each assignment of a partition to a log directory
 /// gets a new number, so that an empty disk is never mistaken for the replica that it once held.

@@ -26,13 +26,13 @@ use crate::{Effect, JournalTicket, ReplicaId};
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     /// Vote requests. On a full disk they can wait forever, so no other message waits behind them.
-    vote_requests: VecDeque<Held>,
-    others: VecDeque<Held>,
+    vote_requests: VecDeque<HeldMessage>,
+    others: VecDeque<HeldMessage>,
     acknowledgement: Option<Acknowledgement>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct HeldMessage {
     envelope: Envelope,
     durable_through: LogIndex,
     /// The last entry that the message refers to.
@@ -80,7 +80,7 @@ impl Outbox {
             _ => (&mut self.others, LogIndex::ZERO, persistence.vote()),
         };
         if queue.len() < Self::HELD_MAX {
-            queue.push_back(Held {
+            queue.push_back(HeldMessage {
                 released_through: last_referenced(&envelope),
                 envelope,
                 durable_through,
@@ -129,7 +129,7 @@ impl Outbox {
 
     /// Whether a message waits for an fsync of the log.
     pub(crate) fn wants_flush(&self, persistence: &Persistence) -> bool {
-        let waits = |held: &Held| held.durable_through > persistence.durable();
+        let waits = |held: &HeldMessage| held.durable_through > persistence.durable();
         self.vote_requests.iter().any(waits)
     }
 

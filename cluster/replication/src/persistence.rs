@@ -10,7 +10,7 @@ use crate::log_progress::{Kind, LogProgress};
 
 /// A ready that is not durable yet.
 #[derive(Clone, Copy, Debug)]
-struct Unpersisted {
+struct UnpersistedStep {
     number: u64,
     through: LogIndex,
     vote: JournalTicket,
@@ -19,7 +19,7 @@ struct Unpersisted {
 /// The readies that are not durable yet, oldest first, and the durable parts of log and journal.
 #[derive(Debug)]
 pub(crate) struct Persistence {
-    unpersisted: VecDeque<Unpersisted>,
+    unpersisted: VecDeque<UnpersistedStep>,
     /// The durable entries.
     durable: LogProgress,
     /// Number of writes to the journal.
@@ -75,7 +75,7 @@ impl Persistence {
     /// Adds a ready whose last entry is `through`. It waits for its entries, and for the current
     /// term and vote.
     pub(crate) fn push(&mut self, number: u64, through: LogIndex) {
-        self.unpersisted.push_back(Unpersisted {
+        self.unpersisted.push_back(UnpersistedStep {
             number,
             through,
             vote: self.vote,

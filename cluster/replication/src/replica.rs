@@ -14,8 +14,8 @@ use klamm_model::{Instant, LogIndex, Term};
 
 use crate::archives::Archives;
 use crate::configurations::Configurations;
-use crate::consensus::{Consensus, Ready, Setup};
-use crate::early_election::{EarlyElection, Turn};
+use crate::consensus::{Consensus, Setup, StepOutput};
+use crate::early_election::{CandidateOrder, EarlyElection};
 use crate::election::TICK;
 use crate::log_progress::{Kind, LogProgress};
 use crate::outbox::Outbox;
@@ -26,7 +26,7 @@ use crate::sleep::Sleep;
 use crate::write_queue::WriteQueue;
 use crate::{
     Effect, EntryId, Event, JournalTicket, PeerMessage, Position, ReplicaId, RestoreError,
-    Restored, VisibleWhen,
+    RestoredState, VisibleWhen,
 };
 use peers::Peers;
 
@@ -110,7 +110,7 @@ impl Replica {
     ///
     /// The replica need not be a member. If it is about to become one, or was one, it accepts
     /// entries from a leader and does not stand for election.
-    pub fn new(settings: ReplicaSettings, restored: &Restored) -> Result<Self, RestoreError> {
+    pub fn new(settings: ReplicaSettings, restored: &RestoredState) -> Result<Self, RestoreError> {
         let id = settings.id;
         let terms = restored.check()?;
         let last = restored.last;
@@ -345,7 +345,7 @@ impl Replica {
     fn leader_unreachable(&mut self, leader: ReplicaId, newcomers: &[ReplicaId]) {
         if self.consensus.forget_leader(leader) {
             let voters = self.configurations.electorate(self.id).all_voters();
-            let turn = Turn::of(self.id, leader, voters, newcomers);
+            let turn = CandidateOrder::of(self.id, leader, voters, newcomers);
             self.early_election.leader_is_gone(turn);
         }
     }
@@ -376,7 +376,7 @@ impl Replica {
 
     /// Processes a ready outside of a proposal. If it contains an entry, that is the no-op of a
     /// newly elected leader.
-    fn process_ready_with_noop(&mut self, ready: Ready, effects: &mut Vec<Effect>) {
+    fn process_ready_with_noop(&mut self, ready: StepOutput, effects: &mut Vec<Effect>) {
         if let Some(&(index, term)) = ready.entries.first() {
             assert_eq!(
                 ready.entries.len(),
@@ -421,7 +421,7 @@ impl Replica {
 
     /// Records what a ready waits for, and queues its messages. Its entries have already been
     /// appended.
-    fn process_ready(&mut self, ready: Ready, effects: &mut Vec<Effect>) {
+    fn process_ready(&mut self, ready: StepOutput, effects: &mut Vec<Effect>) {
         self.pass_on_writes(ready.hard_state, effects);
         let last = self.positions.last().index;
         let through = match ready.entries.is_empty() {

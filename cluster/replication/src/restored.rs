@@ -10,7 +10,7 @@ use crate::{Members, Position};
 /// Journal and log of a replica. All of it must be fsynced before the replica is created, because
 /// raft-rs considers everything that it finds as persisted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Restored {
+pub struct RestoredState {
     /// Term, vote and last known commit from the journal.
     pub hard_state: HardState,
     /// The first existing entry; 1 for a complete log.
@@ -65,7 +65,7 @@ pub enum RestoreError {
     },
 }
 
-impl Restored {
+impl RestoredState {
     /// The state of a new replica, which knows no members.
     pub fn empty() -> Self {
         Self {

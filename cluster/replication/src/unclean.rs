@@ -10,7 +10,7 @@
 use klamm_model::raft::{HardState, MetaEntry, MetaKind};
 use klamm_model::{LogIndex, Offset, Term};
 
-use crate::{EntryId, Members, Position, ReplicaId, Restored};
+use crate::{EntryId, Members, Position, ReplicaId, RestoredState};
 
 /// The last unclean election of a group, as ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct UncleanElection {
 pub enum LogFate {
     /// Keep it: it is a prefix of the survivor's log, or will become one.
     Keep,
-    /// Continue alone with it, using [`Restored::continue_alone`]: this replica is the survivor.
+    /// Continue alone with it, using [`RestoredState::continue_alone`]: this replica is the survivor.
     ContinueAlone,
     /// Discard it. It may contain entries that the survivor never had and that would look
     /// committed. The replica has to start again with an empty log.
@@ -47,7 +47,7 @@ impl UncleanElection {
     /// does not extend further than the survivor's log did. All its committed entries are then in
     /// the survivor's log, because the log with the higher last term, or the longer one of the same
     /// term, contains everything committed until then (Raft, 5.4.1).
-    pub fn fate_of(&self, own: ReplicaId, log: &Restored) -> LogFate {
+    pub fn fate_of(&self, own: ReplicaId, log: &RestoredState) -> LogFate {
         let elections_in_log = log.unclean_elections();
         let rank = |entry: EntryId| (entry.term, entry.index);
         let is_empty = log.last.index == LogIndex::ZERO;
@@ -67,14 +67,14 @@ impl UncleanElection {
 
 /// The records that must be in the journal, in this order, before a replica continues alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Forced {
+pub struct ForcedRecords {
     /// A new term in which no other replica has led or will lead.
     pub hard_state: HardState,
     /// The no-op that begins the term, and the configuration.
     pub metas: [MetaEntry; 2],
 }
 
-impl Restored {
+impl RestoredState {
     /// The number of the last unclean election that the log has taken part in; 0 if there was none.
     pub fn unclean_elections(&self) -> u64 {
         let entries = self.memberships.iter().map(|(_, members)| members);
@@ -97,14 +97,14 @@ impl Restored {
     /// term in which no other replica can have led, with a committed configuration. If not all of
     /// the returned records became durable, this can be repeated, as long as no replica was created
     /// since.
-    pub fn continue_alone(&mut self, own: ReplicaId, election: &UncleanElection) -> Forced {
+    pub fn continue_alone(&mut self, own: ReplicaId, election: &UncleanElection) -> ForcedRecords {
         let members = Members::of_voters([own]).after_unclean_elections(election.number);
         self.continue_with(members, election.term)
     }
 
     /// Like [`continue_alone`](Self::continue_alone), for the only voter of `members`, in `term` or a
     /// later one.
-    pub fn continue_with(&mut self, members: Members, term: Term) -> Forced {
+    pub fn continue_with(&mut self, members: Members, term: Term) -> ForcedRecords {
         let term = Term::new(self.hard_state.term.get() + 1).max(term);
         self.hard_state = HardState {
             term,
@@ -115,7 +115,7 @@ impl Restored {
         self.terms.push((term, noop.index));
         let configuration = self.end_with(term, MetaKind::Membership(members.encode()));
         self.memberships.push((configuration.index, members));
-        Forced {
+        ForcedRecords {
             hard_state: self.hard_state,
             metas: [noop, configuration],
         }
@@ -166,14 +166,14 @@ mod tests {
     }
 
     /// A log that has taken part in this many elections and ends with this term and index.
-    fn log(unclean_elections: u64, (term, index): (u64, u64)) -> Restored {
-        let mut log = Restored {
+    fn log(unclean_elections: u64, (term, index): (u64, u64)) -> RestoredState {
+        let mut log = RestoredState {
             members: Members::of_voters([id(1), id(2), id(3)]),
             last: Position {
                 index: LogIndex(index),
                 offset: Offset::new(index as i64),
             },
-            ..Restored::empty()
+            ..RestoredState::empty()
         };
         if index > 0 {
             log.terms.push((Term::new(term), LogIndex(1)));
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_log_is_kept_if_the_survivor_has_all_its_committed_entries() {
-        let check = |own, log: Restored, fate| {
+        let check = |own, log: RestoredState, fate| {
             assert_eq!(second().fate_of(id(own), &log), fate, "{log:?}");
         };
         check(2, log(1, (4, 9)), LogFate::ContinueAlone);

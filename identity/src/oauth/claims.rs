@@ -14,9 +14,9 @@ use crate::refusal::ClaimedName;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRules {
     /// `expected.issuer`.
-    pub issuer: Expected,
+    pub issuer: ExpectedClaim,
     /// `expected.audience`.
-    pub audience: Expected,
+    pub audience: ExpectedClaim,
     /// By how much the clocks of broker and identity provider may differ (`clock.skew.seconds`).
     pub clock_skew: Duration,
     /// The claim with the user's name (`sub.claim.name`).
@@ -28,7 +28,7 @@ pub struct TokenRules {
 
 /// The allowed values of a claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Expected {
+pub enum ExpectedClaim {
     /// One of these.
     OneOf(Vec<String>),
     /// Any value or none, if `allow.unverified.issuer` or `allow.unverified.audience` says so.
@@ -88,7 +88,7 @@ impl TokenRules {
     }
 }
 
-impl Expected {
+impl ExpectedClaim {
     fn allows(&self, values: &[Value]) -> bool {
         let Self::OneOf(expected) = self else {
             return true;

@@ -34,8 +34,8 @@ fn jwks(key: Value) -> Jwks {
 
 pub(crate) fn rules() -> TokenRules {
     TokenRules {
-        issuer: Expected::OneOf(vec!["i".to_owned()]),
-        audience: Expected::OneOf(vec!["kafka".to_owned(), "other".to_owned()]),
+        issuer: ExpectedClaim::OneOf(vec!["i".to_owned()]),
+        audience: ExpectedClaim::OneOf(vec!["kafka".to_owned(), "other".to_owned()]),
         clock_skew: Duration::from_secs(30),
         subject_claim: "sub".to_owned(),
         scope_claim: "scope".to_owned(),
@@ -283,12 +283,12 @@ fn claims_can_have_other_names_and_any_issuer_if_the_settings_say_so() {
         check(&rules),
         Err(InvalidToken::Issuer(ClaimedName::new("null")))
     );
-    rules.issuer = Expected::Anything;
+    rules.issuer = ExpectedClaim::Anything;
     assert_eq!(
         check(&rules),
         Err(InvalidToken::Audience(ClaimedName::new("null")))
     );
-    rules.audience = Expected::Anything;
+    rules.audience = ExpectedClaim::Anything;
     assert_eq!(check(&rules), Ok("alice".to_owned()));
 }
 

@@ -9,7 +9,7 @@ use crate::refusal::{ClaimedName, Refusal};
 use crate::scram::credential::ITERATIONS;
 
 /// A job compares the password with the stored credentials.
-pub(super) struct Checking {
+pub(super) struct PasswordCheck {
     password: PasswordHash,
     login: Login,
     refusal: Refusal,
@@ -48,7 +48,7 @@ impl Exchange {
         if checked.contains(&hash, now) {
             return Ok(login.done(Vec::new()));
         }
-        self.state = State::CheckingPassword(Checking {
+        self.state = State::CheckingPassword(PasswordCheck {
             password: hash,
             login,
             refusal,
@@ -60,7 +60,7 @@ impl Exchange {
     }
 }
 
-impl Checking {
+impl PasswordCheck {
     pub(super) fn finish(self, is_password: bool, accounts: &dyn Accounts, now: Timestamp) -> Step {
         if !is_password {
             return Step::Refused {

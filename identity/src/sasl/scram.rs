@@ -13,7 +13,7 @@ use crate::scram::{Challenge, ClientFirst};
 use crate::token::TokenHmac;
 
 /// The exchange before the broker's first message.
-pub(super) struct Started {
+pub(super) struct OpeningPhase {
     mechanism: ScramMechanism,
     client: ClientFirst,
     /// A decoy if the login is refused.
@@ -22,10 +22,10 @@ pub(super) struct Started {
 }
 
 /// A job derives the credential of a delegation token.
-pub(super) struct Deriving(Started);
+pub(super) struct DerivationPhase(OpeningPhase);
 
 /// The client has to prove that it knows the password.
-pub(super) struct Challenged {
+pub(super) struct ProofPhase {
     challenge: Challenge,
     login: Result<Login, Refusal>,
 }
@@ -51,7 +51,7 @@ impl Exchange {
             Ok(stored) => (stored, Ok(Login::of_user(&client.user))),
             Err(refusal) => (decoy, Err(refusal)),
         };
-        Ok(self.challenge(Started {
+        Ok(self.challenge(OpeningPhase {
             mechanism,
             client,
             credential,
@@ -87,7 +87,7 @@ impl Exchange {
             hmac,
             salt: decoy.salt.clone(),
         };
-        self.state = State::DerivingCredential(Deriving(Started {
+        self.state = State::DerivingCredential(DerivationPhase(OpeningPhase {
             mechanism,
             client,
             credential: decoy,
@@ -96,8 +96,8 @@ impl Exchange {
         Step::Work(Job(task))
     }
 
-    pub(super) fn challenge(&mut self, started: Started) -> Step {
-        let Started {
+    pub(super) fn challenge(&mut self, started: OpeningPhase) -> Step {
+        let OpeningPhase {
             mechanism,
             client,
             credential,
@@ -106,13 +106,13 @@ impl Exchange {
         let nonce = BASE64.encode(self.nonce);
         let challenge = Challenge::new(mechanism, credential, client, &nonce);
         let message = challenge.message().to_vec();
-        self.state = State::Challenged(Challenged { challenge, login });
+        self.state = State::Challenged(ProofPhase { challenge, login });
         Step::Challenge(message)
     }
 }
 
-impl Deriving {
-    pub(super) fn finish(self, credential: ScramCredential) -> Started {
+impl DerivationPhase {
+    pub(super) fn finish(self, credential: ScramCredential) -> OpeningPhase {
         let Self(mut started) = self;
         // The credential of an unknown token follows from constants, so a client could guess it.
         if started.login.is_ok() {
@@ -122,7 +122,7 @@ impl Deriving {
     }
 }
 
-impl Challenged {
+impl ProofPhase {
     pub(super) fn finish(self, message: &[u8]) -> Result<Step, Refusal> {
         // Checks the proof of unknown users as well, because it takes time.
         let proof = self.challenge.check(message);

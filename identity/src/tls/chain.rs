@@ -279,21 +279,21 @@ fn check_content(certificate: &X509Certificate<'_>, now: i64) -> Result<(), Reas
         return Err(Reason::Damaged);
     }
     for extension in certificate.iter_extensions() {
-        use ParsedExtension as Parsed;
+        use ParsedExtension as DecoderKind;
         match extension.parsed_extension() {
-            Parsed::PolicyConstraints(policy) if policy.require_explicit_policy.is_some() => {
+            DecoderKind::PolicyConstraints(policy) if policy.require_explicit_policy.is_some() => {
                 return Err(Reason::ExplicitPolicy);
             }
             // Unless a CA requires explicit policies, any policy will do.
-            Parsed::CertificatePolicies(_)
-            | Parsed::PolicyConstraints(_)
-            | Parsed::PolicyMappings(_)
-            | Parsed::InhibitAnyPolicy(_)
-            | Parsed::BasicConstraints(_)
-            | Parsed::KeyUsage(_)
-            | Parsed::ExtendedKeyUsage(_)
-            | Parsed::NameConstraints(_)
-            | Parsed::SubjectAlternativeName(_) => {}
+            DecoderKind::CertificatePolicies(_)
+            | DecoderKind::PolicyConstraints(_)
+            | DecoderKind::PolicyMappings(_)
+            | DecoderKind::InhibitAnyPolicy(_)
+            | DecoderKind::BasicConstraints(_)
+            | DecoderKind::KeyUsage(_)
+            | DecoderKind::ExtendedKeyUsage(_)
+            | DecoderKind::NameConstraints(_)
+            | DecoderKind::SubjectAlternativeName(_) => {}
             _ if extension.critical => {
                 return Err(Reason::CriticalExtension(extension.oid.to_id_string()));
             }

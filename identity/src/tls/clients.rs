@@ -130,7 +130,7 @@ impl ClientCertVerifier for ClientCertificates {
         let verified = self.verify(certificate, issuers, now);
         verified.map_err(|reason| {
             let subject = Certificate::parse(certificate).map(|one| one.subject);
-            let rejected = Rejected {
+            let rejected = RejectedClient {
                 reason,
                 subject: subject.unwrap_or_default(),
             };
@@ -166,7 +166,7 @@ impl ClientCertVerifier for ClientCertificates {
 /// A rejected client, for the log.
 #[derive(Debug, thiserror::Error)]
 #[error("the client's certificate was rejected: {reason} subject={subject}")]
-struct Rejected {
+struct RejectedClient {
     reason: Reason,
     subject: String,
 }

@@ -10,7 +10,7 @@ fn validate(
     records: Option<Bytes>,
     rules: &ProduceRules,
     now: Timestamp,
-) -> Result<Validated, ProduceError> {
+) -> Result<ValidBatch, ProduceError> {
     super::validate(records, rules, now, &mut 0)
 }
 

@@ -44,10 +44,10 @@ impl FramedValue {
 
 /// Decodes the values of one schema.
 #[derive(Debug)]
-pub struct Decoder(Parsed);
+pub struct Decoder(DecoderKind);
 
 #[derive(Debug)]
-enum Parsed {
+enum DecoderKind {
     Avro(AvroType),
     /// A text such as `{"type": "string"}`, which is valid in both languages.
     AvroOrJson(AvroType),
@@ -68,7 +68,7 @@ pub enum SchemaKind {
 
 /// A decoded value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decoded {
+pub struct DecodedValue {
     /// The language of its schema.
     pub kind: SchemaKind,
     /// Valid JSON.
@@ -82,18 +82,18 @@ impl Decoder {
     }
 
     /// Decodes a value that names this decoder's schema.
-    pub fn decode(&self, value: FramedValue) -> Result<Decoded, NotDecoded> {
+    pub fn decode(&self, value: FramedValue) -> Result<DecodedValue, NotDecoded> {
         let Frame {
             mut rest, value, ..
         } = value.0;
         match &self.0 {
-            Parsed::Avro(schema) => avro(schema, value.unwrap_or(rest)),
-            Parsed::AvroOrJson(schema) => {
+            DecoderKind::Avro(schema) => avro(schema, value.unwrap_or(rest)),
+            DecoderKind::AvroOrJson(schema) => {
                 let bytes = value.unwrap_or(rest);
                 avro(schema, bytes.clone()).or_else(|fault| json(&bytes).map_err(|_| fault))
             }
-            Parsed::Json => json(&value.unwrap_or(rest)),
-            Parsed::Protobuf(schema) => {
+            DecoderKind::Json => json(&value.unwrap_or(rest)),
+            DecoderKind::Protobuf(schema) => {
                 let path = take_path(&mut rest).ok_or(NotDecoded::NoSchemaId)?;
                 let name = schema.name_at(&path).map_err(NotDecoded::UnusableSchema)?;
                 written(SchemaKind::Protobuf, |out| {
@@ -104,7 +104,7 @@ impl Decoder {
     }
 }
 
-fn parse(schema: &RegisteredSchema) -> Result<Parsed, String> {
+fn parse(schema: &RegisteredSchema) -> Result<DecoderKind, String> {
     /// The types that JSON Schema does not have.
     const ONLY_AVRO: [&str; 10] = [
         "record", "error", "enum", "fixed", "map", "int", "long", "float", "double", "bytes",
@@ -113,20 +113,20 @@ fn parse(schema: &RegisteredSchema) -> Result<Parsed, String> {
     let Ok(json) = serde_json::from_str::<Json>(&schema.schema) else {
         // The name of an Avro type may come without quotes.
         return avro
-            .map(Parsed::Avro)
-            .or_else(|_| schema.protobuf(RULES).map(Parsed::Protobuf));
+            .map(DecoderKind::Avro)
+            .or_else(|_| schema.protobuf(RULES).map(DecoderKind::Protobuf));
     };
     let has_avro_type = ONLY_AVRO.iter().any(|name| json["type"] == *name);
     if json.is_string() || json.is_array() || has_avro_type {
-        return avro.map(Parsed::Avro);
+        return avro.map(DecoderKind::Avro);
     }
     Ok(match avro {
-        Ok(avro) if json.get("$schema").is_none() => Parsed::AvroOrJson(avro),
-        _ => Parsed::Json,
+        Ok(avro) if json.get("$schema").is_none() => DecoderKind::AvroOrJson(avro),
+        _ => DecoderKind::Json,
     })
 }
 
-fn avro(schema: &AvroType, bytes: Bytes) -> Result<Decoded, NotDecoded> {
+fn avro(schema: &AvroType, bytes: Bytes) -> Result<DecodedValue, NotDecoded> {
     written(SchemaKind::Avro, |out| match schema {
         // For the type `bytes`, Java clients write the bytes alone, without their length.
         AvroType::Bytes => out.value(&Value::Bytes(bytes), &ColumnKind::Binary),
@@ -134,9 +134,9 @@ fn avro(schema: &AvroType, bytes: Bytes) -> Result<Decoded, NotDecoded> {
     })
 }
 
-fn json(bytes: &[u8]) -> Result<Decoded, NotDecoded> {
+fn json(bytes: &[u8]) -> Result<DecodedValue, NotDecoded> {
     check_json(bytes)?;
-    Ok(Decoded {
+    Ok(DecodedValue {
         kind: SchemaKind::Json,
         json: String::from_utf8_lossy(bytes).into_owned(),
     })
@@ -145,11 +145,11 @@ fn json(bytes: &[u8]) -> Result<Decoded, NotDecoded> {
 fn written(
     kind: SchemaKind,
     write: impl FnOnce(&mut JsonText) -> Result<(), String>,
-) -> Result<Decoded, NotDecoded> {
+) -> Result<DecodedValue, NotDecoded> {
     let mut out = JsonText::default();
     write(&mut out).map_err(NotDecoded::NotDecodable)?;
     let json = out.finish();
-    Ok(Decoded { kind, json })
+    Ok(DecodedValue { kind, json })
 }
 
 #[cfg(test)]
@@ -158,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    fn decode(schema: &str, value: &[u8]) -> Result<Decoded, NotDecoded> {
+    fn decode(schema: &str, value: &[u8]) -> Result<DecodedValue, NotDecoded> {
         let record = Record {
             offset: Offset::ZERO,
             timestamp: Timestamp(0),
@@ -175,7 +175,7 @@ mod tests {
 
     fn check(schema: &str, value: &[u8], kind: SchemaKind, json: &str) {
         let json = json.to_owned();
-        assert_eq!(decode(schema, value), Ok(Decoded { kind, json }));
+        assert_eq!(decode(schema, value), Ok(DecodedValue { kind, json }));
     }
 
     fn check_refused(schema: &str, value: &[u8], expected: &str) {

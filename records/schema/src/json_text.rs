@@ -27,21 +27,21 @@ const BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct JsonText(Vec<u8>);
 
-type Written = Result<(), String>;
+type WriteResult = Result<(), String>;
 
 impl JsonText {
     pub(crate) fn finish(self) -> String {
         String::from_utf8(self.0).expect("only text was written")
     }
 
-    pub(crate) fn array(&mut self, elements: impl FnOnce(&mut Self) -> Written) -> Written {
+    pub(crate) fn array(&mut self, elements: impl FnOnce(&mut Self) -> WriteResult) -> WriteResult {
         self.token("[")?;
         elements(self)?;
         self.0.push(b']');
         Ok(())
     }
 
-    pub(crate) fn object(&mut self, fields: impl FnOnce(&mut Self) -> Written) -> Written {
+    pub(crate) fn object(&mut self, fields: impl FnOnce(&mut Self) -> WriteResult) -> WriteResult {
         self.token("{")?;
         fields(self)?;
         self.0.push(b'}');
@@ -49,19 +49,19 @@ impl JsonText {
     }
 
     /// Writes the name of the field whose value follows.
-    pub(crate) fn name(&mut self, name: &[u8]) -> Written {
+    pub(crate) fn name(&mut self, name: &[u8]) -> WriteResult {
         self.string(name)?;
         self.0.push(b':');
         Ok(())
     }
 
     /// Writes text that is a JSON number.
-    pub(crate) fn number(&mut self, number: &str) -> Written {
+    pub(crate) fn number(&mut self, number: &str) -> WriteResult {
         self.token(number)
     }
 
     /// Writes a time, given in microseconds since midnight, or `sent` if no day has such a time.
-    pub(crate) fn time_of_day(&mut self, micros: i64, sent: i64) -> Written {
+    pub(crate) fn time_of_day(&mut self, micros: i64, sent: i64) -> WriteResult {
         if !(0..DAY_MICROS).contains(&micros) {
             return self.number(&sent.to_string());
         }
@@ -70,7 +70,7 @@ impl JsonText {
     }
 
     /// Writes a value without nested ones.
-    pub(crate) fn value(&mut self, value: &Value, kind: &ColumnKind) -> Written {
+    pub(crate) fn value(&mut self, value: &Value, kind: &ColumnKind) -> WriteResult {
         match (value, kind) {
             (Value::Null, _) => self.token("null"),
             (Value::Boolean(value), _) => self.token(&value.to_string()),
@@ -95,7 +95,7 @@ impl JsonText {
         }
     }
 
-    fn float(&mut self, number: &dyn Debug, is_finite: bool) -> Written {
+    fn float(&mut self, number: &dyn Debug, is_finite: bool) -> WriteResult {
         // Unlike `Display`, `Debug` uses an exponent instead of hundreds of zeros.
         let text = format!("{number:?}");
         match is_finite {
@@ -104,14 +104,14 @@ impl JsonText {
         }
     }
 
-    fn string(&mut self, text: &[u8]) -> Written {
+    fn string(&mut self, text: &[u8]) -> WriteResult {
         let text = std::str::from_utf8(text).map_err(|_| "a text is not UTF-8")?;
         self.token("")?;
         serde_json::to_writer(&mut self.0, text).map_err(|error| error.to_string())
     }
 
     /// Starts a value or a name.
-    fn token(&mut self, text: &str) -> Written {
+    fn token(&mut self, text: &str) -> WriteResult {
         if self.0.len() > BYTES_MAX {
             return Err(format!("its JSON is larger than {} MiB", BYTES_MAX >> 20));
         }

@@ -24,7 +24,7 @@ mod scalar;
 mod value;
 
 pub use column::{Column, ColumnKind, Source};
-pub use decoder::{Decoded, Decoder, FramedValue, SchemaKind};
+pub use decoder::{DecodedValue, Decoder, FramedValue, SchemaKind};
 pub use earlier::{EarlierColumns, earlier_name, is_variant_of};
 pub use error::NotDecoded;
 pub use frame::{Frame, SchemaId};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_model::record_batch::Record;
-use klamm_schema::{Decoded, FramedValue, RawJson, SchemaId, SchemaKind};
+use klamm_schema::{DecodedValue, FramedValue, RawJson, SchemaId, SchemaKind};
 use klamm_view::record::Content;
 
 use crate::offsets;
@@ -20,7 +20,7 @@ pub(crate) enum Decoders {
 
 /// The result of decoding a value.
 #[derive(Debug, Default)]
-pub(crate) struct Decoding {
+pub(crate) struct DecodeOutcome {
     /// The schema that the value names.
     pub(crate) schema: Option<SchemaId>,
     /// The format and the JSON, or the problem. `None` if there is nothing to decode.
@@ -53,15 +53,15 @@ impl Decoders {
         }
     }
 
-    pub(crate) fn decode(&mut self, record: &Record) -> Decoding {
+    pub(crate) fn decode(&mut self, record: &Record) -> DecodeOutcome {
         match self {
-            Self::Offsets => Decoding {
+            Self::Offsets => DecodeOutcome {
                 schema: None,
                 result: Some(offsets::to_json(record).map(|json| (Format::Offsets, json))),
             },
             Self::Registry(registry) => match FramedValue::of(record).filter(has_possible_id) {
-                None => Decoding::default(),
-                Some(value) => Decoding {
+                None => DecodeOutcome::default(),
+                Some(value) => DecodeOutcome {
                     schema: Some(value.id()),
                     result: Some(registry.decode(value).map(with_format)),
                 },
@@ -75,7 +75,7 @@ pub(crate) fn has_possible_id(value: &FramedValue) -> bool {
     !matches!(value.id(), SchemaId::Number(..=0))
 }
 
-fn with_format(decoded: Decoded) -> (Format, String) {
+fn with_format(decoded: DecodedValue) -> (Format, String) {
     let format = match decoded.kind {
         SchemaKind::Avro => Format::Avro,
         SchemaKind::Json => Format::Json,
@@ -84,7 +84,7 @@ fn with_format(decoded: Decoded) -> (Format, String) {
     (format, decoded.json)
 }
 
-impl Decoding {
+impl DecodeOutcome {
     pub(crate) fn has_failed(&self) -> bool {
         self.schema.is_some() && matches!(self.result, Some(Err(_)))
     }

@@ -8,7 +8,7 @@ use klamm_schema::SchemaId;
 use klamm_view::json::Object;
 use klamm_view::record::{Content, Line};
 
-use crate::decoding::{Decoders, Decoding, Format};
+use crate::decoding::{DecodeOutcome, Decoders, Format};
 use crate::keys::KeyDecoder;
 use crate::registry::Registry;
 use crate::subject::{self, Subject};
@@ -80,7 +80,7 @@ impl Matcher {
         let (decoded, decoded_key) = (|| &*decoding, || &*key);
         let subject = Subject::new(partition, record, &decoded, &decoded_key);
         if !self.query.matches(&subject) {
-            let has_failed = LazyCell::get(&decoding).is_some_and(Decoding::has_failed)
+            let has_failed = LazyCell::get(&decoding).is_some_and(DecodeOutcome::has_failed)
                 || LazyCell::get(&key).is_some_and(|key| key.has_failed);
             self.undecoded += u64::from(has_failed);
             return false;
@@ -153,7 +153,7 @@ struct Details<'a> {
 }
 
 impl<'a> Details<'a> {
-    fn new(decoding: &'a Decoding, key: Option<&'a str>, value: Content<'_>) -> Self {
+    fn new(decoding: &'a DecodeOutcome, key: Option<&'a str>, value: Content<'_>) -> Self {
         let (format, problem) = match &decoding.result {
             Some(Ok((format, _))) => (Some(*format), None),
             Some(Err(problem)) => (Format::of(value).0, Some(problem.clone())),

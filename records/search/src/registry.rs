@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_schema::{Decoded, Decoder, FramedValue, RegisteredSchema, SchemaId};
+use klamm_schema::{DecodedValue, Decoder, FramedValue, RegisteredSchema, SchemaId};
 
 /// A schema registry.
 pub trait Schemas: Send + Sync {
@@ -65,7 +65,7 @@ impl Registry {
         !self.failures.is_empty() && self.schemas.exists()
     }
 
-    pub(crate) fn decode(&mut self, value: FramedValue) -> Result<Decoded, String> {
+    pub(crate) fn decode(&mut self, value: FramedValue) -> Result<DecodedValue, String> {
         let id = value.id();
         if !self.decoders.contains_key(&id) {
             let schema = self.request(id, is_likely(&value))?;

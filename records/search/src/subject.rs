@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use klamm_model::record_batch::Record;
 use klamm_schema::RawJson;
 
-use crate::decoding::Decoding;
+use crate::decoding::DecodeOutcome;
 use crate::keys::DecodedKey;
 
 /// See the [module](self).
@@ -13,7 +13,7 @@ pub(crate) struct Subject<'a> {
     pub(crate) partition: i32,
     pub(crate) record: &'a Record,
     /// The caller owns the result, because `value_json` borrows from it.
-    decoding: &'a dyn Fn() -> &'a Decoding,
+    decoding: &'a dyn Fn() -> &'a DecodeOutcome,
     decoded_key: &'a dyn Fn() -> &'a DecodedKey,
     key_json: OnceCell<Option<RawJson<'a>>>,
     value_json: OnceCell<Option<RawJson<'a>>>,
@@ -23,7 +23,7 @@ impl<'a> Subject<'a> {
     pub(crate) fn new(
         partition: i32,
         record: &'a Record,
-        decoding: &'a dyn Fn() -> &'a Decoding,
+        decoding: &'a dyn Fn() -> &'a DecodeOutcome,
         decoded_key: &'a dyn Fn() -> &'a DecodedKey,
     ) -> Self {
         Self {

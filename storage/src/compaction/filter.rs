@@ -9,7 +9,7 @@ use super::{INFLATED_BYTES_MAX, LastRecord, OffsetMap};
 
 /// The part of a batch to keep.
 #[derive(Debug)]
-pub(super) enum Kept {
+pub(super) enum KeptPart {
     Nothing,
     Whole,
     Changed(RecordBatch),
@@ -28,21 +28,21 @@ impl Filter<'_> {
     /// Filters one batch. `can_discard` comes from
     /// [`CleanedTransactions`](super::CleanedTransactions); `is_last` marks the last batch of a
     /// segment.
-    pub(super) fn filter(&self, batch: &RecordBatch, can_discard: bool, is_last: bool) -> Kept {
+    pub(super) fn filter(&self, batch: &RecordBatch, can_discard: bool, is_last: bool) -> KeptPart {
         let header = batch.header();
         let stays_empty = is_last || self.recovers_producer(header);
         if header.record_count() == 0 {
             return match stays_empty {
-                true => Kept::Whole,
-                false => Kept::Nothing,
+                true => KeptPart::Whole,
+                false => KeptPart::Nothing,
             };
         }
         let emptied = || match stays_empty {
-            true => Kept::Changed(batch.emptied()),
-            false => Kept::Nothing,
+            true => KeptPart::Changed(batch.emptied()),
+            false => KeptPart::Nothing,
         };
         match (header.is_control(), can_discard) {
-            (true, _) if !can_discard => Kept::Whole,
+            (true, _) if !can_discard => KeptPart::Whole,
             (true, _) if self.is_past_horizon(header) => emptied(),
             (true, _) => self.filter_marker(batch),
             (false, true) => emptied(),
@@ -51,21 +51,21 @@ impl Filter<'_> {
     }
 
     /// Keeps a marker, but sets its delete horizon, after which a later compaction removes it.
-    fn filter_marker(&self, batch: &RecordBatch) -> Kept {
+    fn filter_marker(&self, batch: &RecordBatch) -> KeptPart {
         let records: Vec<_> = batch.facts(batch.record_bytes()).flatten().collect();
         if batch.header().delete_horizon().is_some() || records.is_empty() {
-            return Kept::Whole;
+            return KeptPart::Whole;
         }
-        Kept::Changed(batch.keeping(&records, Some(self.new_horizon())))
+        KeptPart::Changed(batch.keeping(&records, Some(self.new_horizon())))
     }
 
     /// Filters a batch of data; `None` if no record is kept.
-    fn filter_data(&self, batch: &RecordBatch) -> Option<Kept> {
+    fn filter_data(&self, batch: &RecordBatch) -> Option<KeptPart> {
         let Ok(inflated) = batch.inflated_record_bytes(INFLATED_BYTES_MAX) else {
-            return Some(Kept::Whole);
+            return Some(KeptPart::Whole);
         };
         let Ok(records) = batch.facts(&inflated).collect::<Result<Vec<_>, _>>() else {
-            return Some(Kept::Whole);
+            return Some(KeptPart::Whole);
         };
         let all = records.len();
         let kept: Vec<_> = records
@@ -79,8 +79,8 @@ impl Filter<'_> {
         let needs_horizon = has_tombstone && batch.header().delete_horizon().is_none();
         let horizon = needs_horizon.then(|| self.new_horizon());
         Some(match kept.len() == all && horizon.is_none() {
-            true => Kept::Whole,
-            false => Kept::Changed(batch.keeping(&kept, horizon)),
+            true => KeptPart::Whole,
+            false => KeptPart::Changed(batch.keeping(&kept, horizon)),
         })
     }
 

@@ -7,7 +7,7 @@ use klamm_model::{LogIndex, RecordBatch};
 
 use super::{CompactionError, Plan, Source};
 use crate::disk::{DiskError, DiskFile};
-use crate::log::Place;
+use crate::log::LogLocation;
 use crate::producer_state::AbortedTransaction;
 use crate::segment::{CleanedCopy, Segment};
 
@@ -18,7 +18,7 @@ const SYNC_BYTES: u64 = 8 << 20;
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Output {
-    place: Place,
+    place: LogLocation,
     segment: Segment,
     file: Arc<dyn DiskFile>,
     /// Batches that the segment's indexes already cover but that are not written yet.

@@ -4,11 +4,11 @@ use klamm_model::{Offset, RecordBatch};
 
 use super::CompactionError;
 use crate::DiskError;
-use crate::disk::Open;
-use crate::log::{Damage, Place};
+use crate::disk::OpenMode;
+use crate::log::{Damage, LogLocation};
 use crate::segment::file_name;
-use crate::segment::residency::{TryLoadError, Waiting};
-use crate::segment::walk::Written;
+use crate::segment::residency::{TryLoadError, WaitPolicy};
+use crate::segment::walk::WrittenBytes;
 
 /// A segment as it was when the compaction began.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl Source {
     /// Calls `each` for every batch, after verifying its checksum. Blocks on the disk.
     pub(super) fn walk(
         &self,
-        place: &Place,
+        place: &LogLocation,
         mut each: impl FnMut(&RecordBatch) -> Result<(), CompactionError>,
     ) -> Result<(), CompactionError> {
         let written = self.open(place)?;
@@ -53,7 +53,7 @@ impl Source {
 
     fn batch(
         &self,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         expected: Offset,
     ) -> Result<Option<RecordBatch>, TryLoadError> {
@@ -63,9 +63,9 @@ impl Source {
         }
     }
 
-    fn open(&self, place: &Place) -> Result<Written, CompactionError> {
+    fn open(&self, place: &LogLocation) -> Result<WrittenBytes, CompactionError> {
         let path = place.directory.join(file_name(self.base_offset, "log"));
-        let mapping = place.disk.open(&path, Open::Existing).and_then(|file| {
+        let mapping = place.disk.open(&path, OpenMode::Existing).and_then(|file| {
             match file.length()? < self.length {
                 // A new segment with the same name has replaced it.
                 true => Err(DiskError::NotFound { path: path.clone() }),
@@ -74,7 +74,7 @@ impl Source {
         });
         let mapping = mapping.map_err(unreadable)?;
         let at = (place.directory.clone(), self.base_offset);
-        let written = Written::new(mapping, self.length, self.length, Waiting::Here, at);
+        let written = WrittenBytes::new(mapping, self.length, self.length, WaitPolicy::Here, at);
         Ok(match self.is_sparse {
             true => written.sparse(self.end_offset),
             false => written,

@@ -15,7 +15,7 @@ mod room;
 mod swaps;
 
 /// A record: its offset, key and value.
-type Keyed = (i64, String, Option<String>);
+type KeyedRecord = (i64, String, Option<String>);
 
 const CONFIG: CleanerConfig = CleanerConfig {
     dedupe_buffer_bytes: 1 << 20,
@@ -95,7 +95,7 @@ fn begin(log: &mut Log) -> Compaction {
 
 /// The next copy. Disk errors become errors of the log; others are not expected.
 fn next(compaction: &mut Compaction) -> Result<Option<CleanedGroup>, AppendError> {
-    match compaction.next_group(&mut Unhurried) {
+    match compaction.next_group(&mut UnlimitedPace) {
         Err(CompactionError::Unwritable(error) | CompactionError::Unreadable(error)) => {
             Err(AppendError::of(error))
         }
@@ -105,7 +105,7 @@ fn next(compaction: &mut Compaction) -> Result<Option<CleanedGroup>, AppendError
 }
 
 /// All records that a consumer reads from the start.
-fn read_keyed(log: &mut Log) -> Vec<Keyed> {
+fn read_keyed(log: &mut Log) -> Vec<KeyedRecord> {
     let mut records = Vec::new();
     let (mut next, end) = (log.log_start_offset(), log.log_end_offset());
     while next < end {
@@ -132,7 +132,7 @@ fn read_keyed(log: &mut Log) -> Vec<Keyed> {
 }
 
 /// The newest record of each key.
-fn newest(records: &[Keyed]) -> BTreeMap<String, Keyed> {
+fn newest(records: &[KeyedRecord]) -> BTreeMap<String, KeyedRecord> {
     let by_key = records
         .iter()
         .map(|record| (record.1.clone(), record.clone()));
@@ -397,7 +397,10 @@ fn damage_stops_compaction_and_stays_for_readers_to_see() {
     let end = world.log.log_end_offset();
     let cleanable = world.log.cleanable(&RULE, NOW, end).unwrap().unwrap();
     let compaction = world.log.begin_compaction(&cleanable, &RULE, &CONFIG, NOW);
-    let error = compaction.unwrap().next_group(&mut Unhurried).unwrap_err();
+    let error = compaction
+        .unwrap()
+        .next_group(&mut UnlimitedPace)
+        .unwrap_err();
     assert!(matches!(error, CompactionError::Damaged(_)), "{error}");
     world.log.set_uncleanable();
     assert_eq!(world.log.cleanable(&RULE, NOW, end).unwrap(), None);
@@ -428,7 +431,7 @@ fn a_damaged_copy_is_told_from_compaction() {
     // Truncated at the end of a batch, the damage shows only in the missing end.
     let length = world.bytes_of("00000000000000000000.log").len() as u64;
     let mut world = world.reopen_clean();
-    let file = crate::Disk::open(&world.disk, &path, crate::disk::Open::Existing).unwrap();
+    let file = crate::Disk::open(&world.disk, &path, crate::disk::OpenMode::Existing).unwrap();
     let last = RecordBatch::parse(&mut last_batch(&mut world.log)).unwrap();
     file.truncate(length - last.size_bytes() as u64).unwrap();
     let mut world = world.reopen_after(Crash::Kill);

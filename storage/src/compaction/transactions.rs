@@ -14,7 +14,7 @@ use crate::producer_state::AbortedTransaction;
 pub(super) struct CleanedTransactions {
     /// Aborted transactions that begin further on in the log, in reverse order.
     ahead: Vec<AbortedTransaction>,
-    aborted: BTreeMap<ProducerId, Aborted>,
+    aborted: BTreeMap<ProducerId, TrackedAbort>,
     /// Producers with records of a transaction that was not aborted.
     committed: BTreeSet<ProducerId>,
     /// Aborted transactions whose markers are kept.
@@ -22,7 +22,7 @@ pub(super) struct CleanedTransactions {
 }
 
 #[derive(Debug)]
-struct Aborted {
+struct TrackedAbort {
     transaction: AbortedTransaction,
     /// Whether the log still holds batches of it.
     has_batches: bool,
@@ -59,7 +59,7 @@ impl CleanedTransactions {
 
     fn begin_until(&mut self, offset: Offset) {
         while let Some(transaction) = self.ahead.pop_if(|next| next.first_offset <= offset) {
-            let began = Aborted {
+            let began = TrackedAbort {
                 transaction,
                 has_batches: false,
             };

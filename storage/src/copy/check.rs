@@ -8,12 +8,12 @@ use klamm_model::{LogIndex, Offset, RecordBatch, Term};
 
 use super::{CopiedSegment, CopyError, LogManifest, Part, disk_failed};
 use crate::ProducerState;
-use crate::disk::{self, Disk, Open};
+use crate::disk::{self, Disk, OpenMode};
 use crate::log::{AppendError, epochs_of, has_expected_epoch, is_noop};
 use crate::producer_state::{self, AbortedTransaction};
 use crate::segment::file_name;
-use crate::segment::residency::{TryLoadError, Waiting};
-use crate::segment::walk::Written;
+use crate::segment::residency::{TryLoadError, WaitPolicy};
+use crate::segment::walk::WrittenBytes;
 
 /// Largest producer snapshot that is read.
 const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
@@ -36,7 +36,7 @@ pub(super) struct CopyChecker<'a> {
 }
 
 /// The base offset of a segment, and the rows of its `.txnindex`.
-pub(super) type Aborted = (Offset, Vec<AbortedTransaction>);
+pub(super) type SegmentAborts = (Offset, Vec<AbortedTransaction>);
 
 impl<'a> CopyChecker<'a> {
     pub(super) fn new(
@@ -61,7 +61,7 @@ impl<'a> CopyChecker<'a> {
 
     /// Checks all segments. Returns the aborted transactions by segment; compacted segments have
     /// none, because compaction has removed their records.
-    pub(super) fn run(mut self) -> Result<Vec<Aborted>, CopyError> {
+    pub(super) fn run(mut self) -> Result<Vec<SegmentAborts>, CopyError> {
         let mut aborted = Vec::new();
         let whole_from = self.offset;
         let segments = self.manifest.segments();
@@ -196,21 +196,30 @@ impl<'a> CopyChecker<'a> {
     }
 
     /// Maps a segment's `.log` file, which is no longer written to.
-    fn open(&self, segment: &CopiedSegment) -> Result<Written, CopyError> {
+    fn open(&self, segment: &CopiedSegment) -> Result<WrittenBytes, CopyError> {
         let path = self.path(segment, Part::Log);
-        let file = self.disk.open(&path, Open::Existing).map_err(disk_failed)?;
+        let file = self
+            .disk
+            .open(&path, OpenMode::Existing)
+            .map_err(disk_failed)?;
         let length = file.length().map_err(disk_failed)?;
         if length != segment.log_bytes {
             return Err(self.unsound(Some(segment), length, "the file has the wrong length"));
         }
         let mapping = file.map_read_only(length as usize).map_err(disk_failed)?;
         let at = (Arc::clone(self.directory), segment.base_offset);
-        Ok(Written::new(mapping, length, length, Waiting::Here, at))
+        Ok(WrittenBytes::new(
+            mapping,
+            length,
+            length,
+            WaitPolicy::Here,
+            at,
+        ))
     }
 
     fn batch(
         &self,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         expected: Offset,
     ) -> Result<Option<RecordBatch>, AppendError> {

@@ -20,7 +20,7 @@ use klamm_model::{LogIndex, Offset, Term, TopicId, TopicName};
 
 use super::{CopiedSegment, CopyEnd, LogManifest, Part, WantedPart};
 use crate::journal::{
-    Anchor, Copied, GroupState, PAYLOAD_BYTES_MAX, put_metas, put_sized_anchor, take_all,
+    Anchor, CopiedLog, GroupState, PAYLOAD_BYTES_MAX, put_metas, put_sized_anchor, take_all,
     take_index, take_metas, take_offset, take_sized_anchor, take_term,
 };
 
@@ -162,9 +162,9 @@ impl LogManifest {
     }
 
     /// The part of the manifest that the journal keeps.
-    pub(crate) fn copied(&self, topic: TopicName) -> Copied {
+    pub(crate) fn copied(&self, topic: TopicName) -> CopiedLog {
         let indexed = |segment: &CopiedSegment| Some((segment.base_offset, segment.base_index?));
-        Copied {
+        CopiedLog {
             topic,
             end_offset: self.end.offset,
             last_index: self.end.index,

@@ -31,7 +31,7 @@ pub(crate) fn compact(log: &mut Log) {
     let mut compaction = log
         .begin_compaction(&cleanable, &RULE, &config, NOW)
         .unwrap();
-    while let Some(group) = compaction.next_group(&mut Unhurried).unwrap() {
+    while let Some(group) = compaction.next_group(&mut UnlimitedPace).unwrap() {
         let ticket = log.begin_swap(group).unwrap().unwrap();
         log.swapped(ticket.run()).unwrap();
     }
@@ -156,7 +156,7 @@ type Producer = (i64, i16, i32, Option<Offset>, Option<Offset>);
 
 /// Everything that can be observed about a log.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Said {
+pub(crate) struct LogObservation {
     range: (Offset, Offset, Offset, LogIndex, LogIndex),
     terms: (Term, Term),
     members: Bytes,
@@ -170,7 +170,7 @@ pub(crate) struct Said {
     newest: Option<crate::TimestampOffset>,
 }
 
-pub(crate) fn said(log: &mut Log) -> Said {
+pub(crate) fn said(log: &mut Log) -> LogObservation {
     assert!(log.damages().is_empty(), "{:?}", log.damages());
     let (start, whole, end) = (
         log.log_start_offset(),
@@ -183,7 +183,7 @@ pub(crate) fn said(log: &mut Log) -> Said {
         let (epoch, sequence) = (entry.epoch().0, entry.last_sequence());
         (id.0, epoch, sequence, last, entry.transaction_start())
     });
-    Said {
+    LogObservation {
         range: (start, whole, end, log.first_index(), log.last_index()),
         terms: (log.prev_term(), log.last_term()),
         members: log.anchored_members(),
@@ -478,7 +478,7 @@ fn a_segment_is_not_copied_while_compaction_replaces_it() {
         hash_seed: 7,
     };
     let compaction = source.log.begin_compaction(&cleanable, &RULE, &config, NOW);
-    let group = compaction.unwrap().next_group(&mut Unhurried).unwrap();
+    let group = compaction.unwrap().next_group(&mut UnlimitedPace).unwrap();
     let ticket = source.log.begin_swap(group.unwrap()).unwrap().unwrap();
     let through = source.log.last_index();
     assert!(matches!(

@@ -13,8 +13,8 @@ use klamm_model::{Offset, TopicId, TopicPartition};
 
 use super::check::CopyChecker;
 use super::{CopyError, LogManifest, Part, disk_failed, sync_failed};
-use crate::disk::{Disk, DiskError, DiskFile, Open};
-use crate::log::{AppendError, Offline};
+use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
+use crate::log::{AppendError, OfflineError};
 use crate::producer_state::AbortedTransaction;
 use crate::segment::file_name;
 use crate::segment::transaction_index::TransactionIndex;
@@ -38,8 +38,8 @@ pub struct LogCopy {
     /// Whether the copy is complete, verified and durable.
     is_finished: bool,
     /// The failure of the disk, if any. Nothing is retried after it.
-    failed: Option<Offline>,
-    _turn: Turn,
+    failed: Option<OfflineError>,
+    _turn: CopyGuard,
 }
 
 /// The file that was written last.
@@ -56,23 +56,23 @@ pub(crate) struct Turns(Arc<Mutex<BTreeSet<TopicPartition>>>);
 
 /// Marks a partition as being copied while it lives.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct CopyGuard {
     turns: Turns,
     topic_partition: TopicPartition,
 }
 
 impl Turns {
     /// Marks the partition as being copied; `None` if it already is.
-    pub(crate) fn take(&self, topic_partition: &TopicPartition) -> Option<Turn> {
+    pub(crate) fn take(&self, topic_partition: &TopicPartition) -> Option<CopyGuard> {
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        taken.insert(topic_partition.clone()).then(|| Turn {
+        taken.insert(topic_partition.clone()).then(|| CopyGuard {
             turns: self.clone(),
             topic_partition: topic_partition.clone(),
         })
     }
 }
 
-impl Drop for Turn {
+impl Drop for CopyGuard {
     fn drop(&mut self) {
         let mut taken = self.turns.0.lock().unwrap_or_else(PoisonError::into_inner);
         taken.remove(&self.topic_partition);
@@ -86,7 +86,7 @@ impl LogCopy {
         directory: PathBuf,
         (topic_partition, topic_id): (&TopicPartition, TopicId),
         manifest: &LogManifest,
-        turn: Turn,
+        turn: CopyGuard,
     ) -> Result<Self, DiskError> {
         remove_directory(&**disk, &directory)?;
         disk.create_dir_all(&directory)?;
@@ -209,8 +209,8 @@ impl LogCopy {
             let path = self.directory.join(file_name(base_offset, part.suffix()));
             // A file of an earlier manifest may have the same name.
             let open = match self.written_bytes(base_offset, part) {
-                0 => Open::Truncate,
-                _ => Open::Create,
+                0 => OpenMode::Truncate,
+                _ => OpenMode::Create,
             };
             let file = self.disk.open(&path, open).map_err(disk_failed)?;
             self.open = Some(OpenPart {
@@ -336,7 +336,7 @@ impl LogCopy {
         remove_directory(&*self.disk, &self.directory)
     }
 
-    fn check_online(&self) -> Result<(), Offline> {
+    fn check_online(&self) -> Result<(), OfflineError> {
         match &self.failed {
             Some(offline) => Err(offline.clone()),
             None => Ok(()),

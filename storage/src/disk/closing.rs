@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 /// A file or a mapping that is no longer needed. Dropping it closes it, which may block on the
 /// disk.
-pub struct Closing {
+pub struct ReleasedHandle {
     _last_reference: Box<dyn Any + Send>,
 }
 
-impl fmt::Debug for Closing {
+impl fmt::Debug for ReleasedHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Closing").finish_non_exhaustive()
     }
@@ -25,10 +25,10 @@ impl fmt::Debug for Closing {
 /// Passes files and mappings to a function that closes them. By default, the thread that drops the
 /// last reference closes them.
 #[derive(Clone, Default)]
-pub(crate) struct Closer(Option<Arc<dyn Fn(Closing) + Send + Sync>>);
+pub(crate) struct Closer(Option<Arc<dyn Fn(ReleasedHandle) + Send + Sync>>);
 
 impl Closer {
-    pub(crate) fn new(close: impl Fn(Closing) + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(close: impl Fn(ReleasedHandle) + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(close)))
     }
 }
@@ -72,7 +72,7 @@ impl<T: Send + 'static> Deref for ClosedBy<T> {
 impl<T: Send + 'static> Drop for ClosedBy<T> {
     fn drop(&mut self) {
         if let (Some(close), Some(open)) = (&self.closer.0, self.open.take()) {
-            close(Closing {
+            close(ReleasedHandle {
                 _last_reference: Box::new(open),
             });
         }

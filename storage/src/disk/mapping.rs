@@ -13,7 +13,7 @@ use rustix::mm::Advice;
 use super::{ClosedBy, Closer};
 
 /// Bytes of a file, readable without a system call or a copy. Cheap to clone. The file is unmapped
-/// when the last clone and the last slice are dropped (see [`Closing`](super::Closing)).
+/// when the last clone and the last slice are dropped (see [`ReleasedHandle`](super::ReleasedHandle)).
 ///
 /// A mapping may be longer than its file. The caller must only slice bytes that have been written:
 /// reading a page beyond the end of the file ends the process with SIGBUS. So does reading a page
@@ -21,12 +21,12 @@ use super::{ClosedBy, Closer};
 /// [`populate`](Self::populate) exist to prevent that.
 #[derive(Clone)]
 pub struct Mapping {
-    inner: Inner,
+    inner: MappingKind,
     length: usize,
 }
 
 #[derive(Clone)]
-enum Inner {
+enum MappingKind {
     /// Pages of a real file, shared.
     Mapped(Bytes),
     /// A simulated file, copied on each read.
@@ -56,7 +56,7 @@ impl Mapping {
     ) -> io::Result<Self> {
         if length == 0 {
             return Ok(Self {
-                inner: Inner::Mapped(Bytes::new()),
+                inner: MappingKind::Mapped(Bytes::new()),
                 length,
             });
         }
@@ -66,7 +66,7 @@ impl Mapping {
         // truncates them only after readers of the truncated part are gone.
         let map = unsafe { memmap2::MmapOptions::new().len(length).map(file)? };
         Ok(Self {
-            inner: Inner::Mapped(Bytes::from_owner(Pages(ClosedBy::new(closer, map)))),
+            inner: MappingKind::Mapped(Bytes::from_owner(Pages(ClosedBy::new(closer, map)))),
             length,
         })
     }
@@ -74,7 +74,7 @@ impl Mapping {
     /// Maps a simulated file.
     pub(crate) fn of_memory(memory: Arc<dyn Memory>, length: usize) -> Self {
         Self {
-            inner: Inner::Memory(memory),
+            inner: MappingKind::Memory(memory),
             length,
         }
     }
@@ -94,8 +94,8 @@ impl Mapping {
     pub fn slice(&self, range: Range<usize>) -> Bytes {
         self.assert_holds(&range);
         match &self.inner {
-            Inner::Mapped(bytes) => bytes.slice(range),
-            Inner::Memory(memory) => {
+            MappingKind::Mapped(bytes) => bytes.slice(range),
+            MappingKind::Memory(memory) => {
                 let mut copy = vec![0; range.len()];
                 memory.read(&mut copy, range.start);
                 copy.into()
@@ -111,8 +111,10 @@ impl Mapping {
     pub fn is_resident(&self, range: Range<usize>) -> bool {
         self.assert_holds(&range);
         match &self.inner {
-            Inner::Mapped(bytes) => pages_are_resident(&bytes[page_start(range.start)..range.end]),
-            Inner::Memory(memory) => memory.is_resident(range),
+            MappingKind::Mapped(bytes) => {
+                pages_are_resident(&bytes[page_start(range.start)..range.end])
+            }
+            MappingKind::Memory(memory) => memory.is_resident(range),
         }
     }
 
@@ -124,8 +126,10 @@ impl Mapping {
     pub fn populate(&self, range: Range<usize>) -> io::Result<()> {
         self.assert_holds(&range);
         match &self.inner {
-            Inner::Mapped(bytes) => populate_pages(&bytes[page_start(range.start)..range.end]),
-            Inner::Memory(memory) => memory.populate(range),
+            MappingKind::Mapped(bytes) => {
+                populate_pages(&bytes[page_start(range.start)..range.end])
+            }
+            MappingKind::Memory(memory) => memory.populate(range),
         }
     }
 
@@ -146,8 +150,8 @@ impl Mapping {
             self.length
         );
         match &self.inner {
-            Inner::Mapped(bytes) => buffer.copy_from_slice(&bytes[position..end]),
-            Inner::Memory(memory) => memory.read(buffer, position),
+            MappingKind::Mapped(bytes) => buffer.copy_from_slice(&bytes[position..end]),
+            MappingKind::Memory(memory) => memory.read(buffer, position),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::{Disk, Open};
+use super::{Disk, OpenMode};
 
 /// A temporary directory that is removed when dropped.
 pub(crate) struct TemporaryDirectory(PathBuf);
@@ -50,7 +50,7 @@ pub(crate) fn run(disk: &dyn Disk, root: &Path) {
 }
 
 fn writes_are_read_back(disk: &dyn Disk, root: &Path) {
-    let file = disk.open(&root.join("a"), Open::Create).unwrap();
+    let file = disk.open(&root.join("a"), OpenMode::Create).unwrap();
     let slices = &mut [
         IoSlice::new(b""),
         IoSlice::new(b"hello "),
@@ -68,7 +68,7 @@ fn writes_are_read_back(disk: &dyn Disk, root: &Path) {
 
 fn lengths_follow_writes_and_truncation(disk: &dyn Disk, root: &Path) {
     let path = root.join("b");
-    let file = disk.open(&path, Open::Create).unwrap();
+    let file = disk.open(&path, OpenMode::Create).unwrap();
     assert_eq!(file.length().unwrap(), 0);
     file.write_at(&mut [IoSlice::new(&[7; 5000])], 0).unwrap();
     assert_eq!(file.length().unwrap(), 5000);
@@ -80,21 +80,30 @@ fn lengths_follow_writes_and_truncation(disk: &dyn Disk, root: &Path) {
     assert!(buffer[100..].iter().all(|byte| *byte == 0));
     drop(file);
     assert_eq!(
-        disk.open(&path, Open::Existing).unwrap().length().unwrap(),
+        disk.open(&path, OpenMode::Existing)
+            .unwrap()
+            .length()
+            .unwrap(),
         200
     );
     assert_eq!(
-        disk.open(&path, Open::Create).unwrap().length().unwrap(),
+        disk.open(&path, OpenMode::Create)
+            .unwrap()
+            .length()
+            .unwrap(),
         200
     );
     assert_eq!(
-        disk.open(&path, Open::Truncate).unwrap().length().unwrap(),
+        disk.open(&path, OpenMode::Truncate)
+            .unwrap()
+            .length()
+            .unwrap(),
         0
     );
 }
 
 fn allocation_does_not_change_the_length(disk: &dyn Disk, root: &Path) {
-    let file = disk.open(&root.join("c"), Open::Create).unwrap();
+    let file = disk.open(&root.join("c"), OpenMode::Create).unwrap();
     file.allocate(0, 1 << 20).unwrap();
     assert_eq!(file.length().unwrap(), 0);
     file.write_at(&mut [IoSlice::new(b"x")], 0).unwrap();
@@ -103,7 +112,7 @@ fn allocation_does_not_change_the_length(disk: &dyn Disk, root: &Path) {
 }
 
 fn mappings_see_later_writes(disk: &dyn Disk, root: &Path) {
-    let file = disk.open(&root.join("d"), Open::Create).unwrap();
+    let file = disk.open(&root.join("d"), OpenMode::Create).unwrap();
     let mapping = file.map_read_only(1 << 20).unwrap();
     file.write_at(&mut [IoSlice::new(b"first")], 0).unwrap();
     assert_eq!(mapping.slice(0..5), &b"first"[..]);
@@ -121,12 +130,12 @@ fn mappings_see_later_writes(disk: &dyn Disk, root: &Path) {
         &b"irst"[..],
         "a mapping outlives the name"
     );
-    let empty = disk.open(&root.join("e"), Open::Create).unwrap();
+    let empty = disk.open(&root.join("e"), OpenMode::Create).unwrap();
     assert!(empty.map_read_only(0).unwrap().is_empty());
 }
 
 fn what_was_written_or_populated_is_resident(disk: &dyn Disk, root: &Path) {
-    let file = disk.open(&root.join("g"), Open::Create).unwrap();
+    let file = disk.open(&root.join("g"), OpenMode::Create).unwrap();
     let mapping = file.map_read_only(4 << 20).unwrap();
     let length = (1 << 20) + 4097;
     file.write_at(&mut [IoSlice::new(&vec![7; length])], 0)
@@ -137,14 +146,14 @@ fn what_was_written_or_populated_is_resident(disk: &dyn Disk, root: &Path) {
         let slice = mapping.slice(range);
         assert!(slice.iter().all(|byte| *byte == 7));
     }
-    let empty = disk.open(&root.join("h"), Open::Create).unwrap();
+    let empty = disk.open(&root.join("h"), OpenMode::Create).unwrap();
     let nothing = empty.map_read_only(0).unwrap();
     nothing.populate(0..0).unwrap();
     assert!(nothing.is_resident(0..0));
 }
 
 fn reading_at_once_reads_what_is_in_memory(disk: &dyn Disk, root: &Path) {
-    let file = disk.open(&root.join("i"), Open::Create).unwrap();
+    let file = disk.open(&root.join("i"), OpenMode::Create).unwrap();
     file.write_at(&mut [IoSlice::new(b"hello")], 0).unwrap();
     let mut buffer = [0; 5];
     assert_eq!(file.read_at_once(&mut buffer, 0).unwrap(), Some(5));
@@ -154,7 +163,7 @@ fn reading_at_once_reads_what_is_in_memory(disk: &dyn Disk, root: &Path) {
 }
 
 fn many_slices_are_one_write(disk: &dyn Disk, root: &Path) {
-    let file = disk.open(&root.join("f"), Open::Create).unwrap();
+    let file = disk.open(&root.join("f"), OpenMode::Create).unwrap();
     let pieces: Vec<Vec<u8>> = (0..3000_u32).map(|n| n.to_be_bytes().to_vec()).collect();
     let mut slices: Vec<IoSlice<'_>> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
     file.write_at(&mut slices, 0).unwrap();
@@ -167,9 +176,9 @@ fn names_are_renamed_listed_and_removed(disk: &dyn Disk, root: &Path) {
     let directory = root.join("names");
     disk.create_dir_all(&directory.join("inner")).unwrap();
     disk.create_dir_all(&directory.join("inner")).unwrap();
-    let file = disk.open(&directory.join("x"), Open::Create).unwrap();
+    let file = disk.open(&directory.join("x"), OpenMode::Create).unwrap();
     file.write_at(&mut [IoSlice::new(b"123")], 0).unwrap();
-    disk.open(&directory.join("y"), Open::Create).unwrap();
+    disk.open(&directory.join("y"), OpenMode::Create).unwrap();
     disk.rename(&directory.join("x"), &directory.join("y"))
         .unwrap();
     disk.sync_dir(&directory).unwrap();
@@ -191,12 +200,12 @@ fn names_are_renamed_listed_and_removed(disk: &dyn Disk, root: &Path) {
 fn what_is_missing_is_not_found(disk: &dyn Disk, root: &Path) {
     let missing = root.join("missing");
     assert!(
-        disk.open(&missing, Open::Existing)
+        disk.open(&missing, OpenMode::Existing)
             .unwrap_err()
             .is_not_found()
     );
     assert!(
-        disk.open(&missing.join("x"), Open::Create)
+        disk.open(&missing.join("x"), OpenMode::Create)
             .unwrap_err()
             .is_not_found()
     );

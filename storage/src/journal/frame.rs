@@ -100,7 +100,7 @@ pub(super) fn scan(bytes: &[u8], mut each: impl FnMut(&[u8]) -> bool) -> Scan {
     if position == bytes.len() {
         return Scan::Whole;
     }
-    let unfinished = matches!(read_frame(&bytes[position..]), Err(Unreadable::Unfinished));
+    let unfinished = matches!(read_frame(&bytes[position..]), Err(FrameDefect::Unfinished));
     Scan::Damaged {
         position: position as u64,
         durable: durable.max(durable_after(&bytes[position + 1..])),
@@ -143,15 +143,15 @@ struct Frame<'a> {
     payload: &'a [u8],
 }
 
-enum Unreadable {
+enum FrameDefect {
     /// The bytes end before the frame does.
     Unfinished,
     Damaged,
 }
 
-fn read_frame(bytes: &[u8]) -> Result<Frame<'_>, Unreadable> {
+fn read_frame(bytes: &[u8]) -> Result<Frame<'_>, FrameDefect> {
     let Some((header, rest)) = bytes.split_at_checked(FRAME_HEADER_BYTES) else {
-        return Err(Unreadable::Unfinished);
+        return Err(FrameDefect::Unfinished);
     };
     let mut fields = header;
     let length = fields.get_u32() as usize;
@@ -159,13 +159,13 @@ fn read_frame(bytes: &[u8]) -> Result<Frame<'_>, Unreadable> {
     let header_sum = fields.get_u32();
     let payload_sum = fields.get_u32();
     if header_sum != crc32fast::hash(&header[..12]) || length > PAYLOAD_BYTES_MAX {
-        return Err(Unreadable::Damaged);
+        return Err(FrameDefect::Damaged);
     }
     let Some(payload) = rest.get(..length) else {
-        return Err(Unreadable::Unfinished);
+        return Err(FrameDefect::Unfinished);
     };
     if payload_sum != crc32fast::hash(payload) {
-        return Err(Unreadable::Damaged);
+        return Err(FrameDefect::Damaged);
     }
     Ok(Frame { durable, payload })
 }

@@ -23,7 +23,7 @@ pub struct Anchor {
     /// First offset that clients may read: at or after `first_offset`.
     pub log_start_offset: Offset,
     /// The compacted part of the log; `None` if nothing was compacted.
-    pub compacted: Option<Compacted>,
+    pub compacted: Option<CompactedPart>,
     /// The group's members before the first membership entry that still exists, as encoded by the
     /// consensus core. Empty if it never recorded any.
     pub members: Bytes,
@@ -32,7 +32,7 @@ pub struct Anchor {
 /// The compacted part of a log. Batches may be missing in it, and its entries are no longer
 /// available to Raft.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Compacted {
+pub struct CompactedPart {
     /// Base offset of the first segment after it. [`Anchor::first_index`] is the first entry with
     /// records in that segment.
     pub end_offset: Offset,
@@ -50,7 +50,7 @@ impl Anchor {
 
 /// A log that was copied from another replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Copied {
+pub struct CopiedLog {
     /// The name of the topic, and so of the directory that the copy will get.
     pub topic: TopicName,
     /// The offset after the last entry.
@@ -178,7 +178,7 @@ impl GroupState {
         });
     }
 
-    fn become_copy(&mut self, copied: &Copied) {
+    fn become_copy(&mut self, copied: &CopiedLog) {
         let before = self.hard_state;
         let is_newer = copied.last_term > before.term;
         *self = Self {
@@ -201,14 +201,14 @@ impl GroupState {
 
     /// The record of a copy whose directory has not been renamed. The group's state has not changed
     /// since.
-    fn unplaced(&self) -> Option<Copied> {
+    fn unplaced(&self) -> Option<CopiedLog> {
         let Some(CopyState::Unplaced(topic)) = &self.copy else {
             return None;
         };
         let anchor = self.anchor.clone()?;
         let noops = self.metas.iter().rev();
         let mut noops = noops.filter(|meta| meta.kind == MetaKind::Noop);
-        Some(Copied {
+        Some(CopiedLog {
             topic: topic.clone(),
             end_offset: self.closed_at?.0,
             last_index: LogIndex(self.closed_at?.1.0 - 1),

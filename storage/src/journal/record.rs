@@ -1,7 +1,7 @@
 //! The journal's records: the payloads of its frames.
 //!
 //! Every record begins with its kind u8, topic id (16 bytes) and partition i32. Numbers are
-//! big-endian. The record of a [`Copied`] log, kind 10, continues with
+//! big-endian. The record of a [`CopiedLog`] log, kind 10, continues with
 //!
 //! ```text
 //! topic       length u16, name           names the directory that the copy gets
@@ -18,7 +18,7 @@ use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{HardState, MetaEntry, MetaKind};
 use klamm_model::{LeaderEpoch, LogIndex, Offset, PartitionIndex, Term, TopicId, TopicName};
 
-use super::{Anchor, Compacted, Copied, GroupId};
+use super::{Anchor, CompactedPart, CopiedLog, GroupId};
 use crate::EpochEntry;
 
 /// One change of a group's state.
@@ -59,7 +59,7 @@ pub(crate) enum Record {
     },
     Copied {
         group: GroupId,
-        copied: Box<Copied>,
+        copied: Box<CopiedLog>,
     },
     CopyPlaced {
         group: GroupId,
@@ -202,7 +202,7 @@ impl Record {
     }
 }
 
-fn put_copied(bytes: &mut Vec<u8>, copied: &Copied) {
+fn put_copied(bytes: &mut Vec<u8>, copied: &CopiedLog) {
     let topic = copied.topic.as_str();
     bytes.put_u16(topic.len() as u16);
     bytes.put_slice(topic.as_bytes());
@@ -218,10 +218,10 @@ fn put_copied(bytes: &mut Vec<u8>, copied: &Copied) {
     }
 }
 
-fn take_copied(bytes: &mut &[u8]) -> Option<Copied> {
+fn take_copied(bytes: &mut &[u8]) -> Option<CopiedLog> {
     let length = usize::from(bytes.try_get_u16().ok()?);
     let topic = std::str::from_utf8(take_bytes(bytes, length)?).ok()?;
-    Some(Copied {
+    Some(CopiedLog {
         topic: TopicName::new(topic).ok()?,
         end_offset: take_offset(bytes)?,
         last_index: take_index(bytes)?,
@@ -332,7 +332,7 @@ fn take_anchor(bytes: &mut &[u8], is_compacted: bool) -> Option<Anchor> {
     })
 }
 
-fn take_compacted(bytes: &mut &[u8]) -> Option<Compacted> {
+fn take_compacted(bytes: &mut &[u8]) -> Option<CompactedPart> {
     let end_offset = take_offset(bytes)?;
     let row = |bytes: &mut &[u8]| {
         Some(EpochEntry {
@@ -340,7 +340,7 @@ fn take_compacted(bytes: &mut &[u8]) -> Option<Compacted> {
             start_offset: take_offset(bytes)?,
         })
     };
-    Some(Compacted {
+    Some(CompactedPart {
         end_offset,
         epochs: take_all(bytes, row)?,
     })

@@ -16,7 +16,7 @@ use std::io::IoSlice;
 use std::sync::Arc;
 
 use super::{GroupId, GroupState, Journal, JournalError, REWRITE_BYTES_MIN, Record, frame};
-use crate::disk::{self, DiskError, DiskFile, Open};
+use crate::disk::{self, DiskError, DiskFile, OpenMode};
 
 /// The file that will replace the journal's.
 #[derive(Debug)]
@@ -127,7 +127,7 @@ impl Journal {
         let bytes = encode(groups, length);
         let write = || {
             let beside = disk::temporary_name(&self.path);
-            let file = self.disk.open(&beside, Open::Truncate)?;
+            let file = self.disk.open(&beside, OpenMode::Truncate)?;
             file.write_at(&mut [IoSlice::new(&bytes)], 0)?;
             file.sync_data()?;
             Ok(file)

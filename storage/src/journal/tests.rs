@@ -63,7 +63,7 @@ fn fill(journal: &Journal) {
         members: "members".into(),
     };
     journal.anchor(group(1), &anchor).unwrap();
-    let compacted = Compacted {
+    let compacted = CompactedPart {
         end_offset: Offset::new(30),
         epochs: vec![EpochEntry {
             epoch: LeaderEpoch(2),
@@ -139,7 +139,7 @@ fn a_copy_replaces_everything_but_the_vote() {
         prev_term: Term::new(7),
         first_offset: Offset::new(30),
         log_start_offset: Offset::new(33),
-        compacted: Some(Compacted {
+        compacted: Some(CompactedPart {
             end_offset: Offset::new(32),
             epochs: vec![crate::EpochEntry {
                 epoch: klamm_model::LeaderEpoch(5),
@@ -148,7 +148,7 @@ fn a_copy_replaces_everything_but_the_vote() {
         }),
         members: Bytes::from_static(b"three"),
     };
-    let copied = Copied {
+    let copied = CopiedLog {
         topic: klamm_model::TopicName::new("orders").unwrap(),
         end_offset: Offset::new(50),
         last_index: LogIndex(60),
@@ -225,7 +225,7 @@ fn an_unfinished_last_write_is_truncated_after_a_kill() {
     let length = journal.length_bytes();
     for cut in whole..length {
         let disk = disk.fork();
-        let file = disk.open(Path::new(PATH), Open::Existing).unwrap();
+        let file = disk.open(Path::new(PATH), OpenMode::Existing).unwrap();
         file.truncate(cut).unwrap();
         let journal = open(&disk, false).unwrap();
         assert_eq!(all(&journal), before, "cut at {cut}");
@@ -252,7 +252,7 @@ fn every_flipped_bit_is_found_and_nothing_is_truncated() {
             ),
             "at {position}: {opened:?}"
         );
-        let file = disk.open(Path::new(PATH), Open::Existing).unwrap();
+        let file = disk.open(Path::new(PATH), OpenMode::Existing).unwrap();
         assert_eq!(file.length().unwrap(), length);
     }
 }
@@ -334,7 +334,7 @@ fn a_full_disk_is_a_clean_refusal() {
 #[test]
 fn a_foreign_file_is_not_taken_for_a_journal() {
     let disk = MemDisk::new(1);
-    let file = disk.open(Path::new(PATH), Open::Create).unwrap();
+    let file = disk.open(Path::new(PATH), OpenMode::Create).unwrap();
     file.write_at(&mut [IoSlice::new(b"hello, I am a text file")], 0)
         .unwrap();
     assert!(matches!(

@@ -15,8 +15,8 @@ use klamm_model::Timestamp;
 use klamm_model::raft::{DataEntry, Placement};
 
 use super::plan::Run;
-use super::write::{ActiveEnd, AppendDone, AppendTicket, Rolling};
-use super::{AppendError, AppendRefused, Appended, Log};
+use super::write::{ActiveEnd, AppendDone, AppendTicket, RollState};
+use super::{AppendError, AppendOutcome, AppendRefused, Log};
 use crate::disk::DiskError;
 use crate::segment::Segment;
 
@@ -54,7 +54,7 @@ impl Log {
         &mut self,
         entries: &[DataEntry],
         now: Timestamp,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendOutcome, AppendError> {
         let ticket = self.begin_append(entries.to_vec(), now)?;
         Ok(self.append_done(ticket.run())?)
     }
@@ -118,8 +118,8 @@ impl Log {
         Ok(ActiveEnd { file, position })
     }
 
-    fn rolling(&mut self, now: Timestamp) -> Rolling {
-        Rolling {
+    fn rolling(&mut self, now: Timestamp) -> RollState {
+        RollState {
             place: self.place.clone(),
             spare: self.spare.take(),
             segment_bytes: u64::from(self.config.segment_bytes),
@@ -134,7 +134,7 @@ impl Log {
     }
 
     /// Completes an append after its ticket has run. After an error the log is unchanged.
-    pub fn append_done(&mut self, done: AppendDone) -> Result<Appended, AppendRefused> {
+    pub fn append_done(&mut self, done: AppendDone) -> Result<AppendOutcome, AppendRefused> {
         assert!(self.appending, "an append is in progress");
         self.appending = false;
         let AppendDone {
@@ -145,7 +145,7 @@ impl Log {
         } = done;
         let rolled = !new_segments.is_empty();
         match self.finish_append(&entries, runs, new_segments, result) {
-            Ok(()) => Ok(Appended {
+            Ok(()) => Ok(AppendOutcome {
                 log_end_offset: self.log_end_offset(),
                 last_index: self.last_index(),
                 rolled,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use klamm_model::{Offset, ProducerId, Timestamp};
 
-use super::{AppendError, Log, Place};
+use super::{AppendError, Log, LogLocation};
 use crate::compaction::{CleanerConfig, Compaction, LastRecord, Plan, Source};
 use crate::disk::DiskError;
 use crate::segment::Segment;
@@ -26,7 +26,7 @@ pub struct CompactionRule {
 
 /// The part of a log that can be compacted now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cleanable {
+pub struct CleanableRange {
     /// The end of the compacted part.
     pub first_dirty: Offset,
     /// The end of the part that can be compacted.
@@ -39,7 +39,7 @@ pub struct Cleanable {
     pub is_overdue: bool,
 }
 
-impl Cleanable {
+impl CleanableRange {
     /// The dirty share of the part, 0 to 1.
     pub fn dirty_ratio(&self) -> f64 {
         self.dirty_bytes as f64 / (self.clean_bytes + self.dirty_bytes).max(1) as f64
@@ -52,7 +52,7 @@ impl Cleanable {
     }
 }
 
-impl Place {
+impl LogLocation {
     /// Creates the segment for a compacted copy, under a temporary name.
     pub(crate) fn create_cleaned(
         &self,
@@ -92,7 +92,7 @@ impl Log {
         rule: &CompactionRule,
         now: Timestamp,
         bound: Offset,
-    ) -> Result<Option<Cleanable>, AppendError> {
+    ) -> Result<Option<CleanableRange>, AppendError> {
         self.online()?;
         if self.uncleanable || self.swapping.is_some() {
             return Ok(None);
@@ -106,7 +106,7 @@ impl Log {
         rule: &CompactionRule,
         now: Timestamp,
         bound: Offset,
-    ) -> Result<Option<Cleanable>, DiskError> {
+    ) -> Result<Option<CleanableRange>, DiskError> {
         let disk = self.disk();
         let first_dirty = match self.cleaned_to <= self.log_end_offset() {
             true => self.cleaned_to.max(self.log_start),
@@ -114,7 +114,7 @@ impl Log {
             false => self.log_start,
         };
         let bound = bound.min(self.recovery_point());
-        let mut cleanable = Cleanable {
+        let mut cleanable = CleanableRange {
             first_dirty,
             end: self.segments[0].base_offset(),
             clean_bytes: 0,
@@ -148,7 +148,7 @@ impl Log {
     /// meanwhile.
     pub fn begin_compaction(
         &mut self,
-        cleanable: &Cleanable,
+        cleanable: &CleanableRange,
         rule: &CompactionRule,
         config: &CleanerConfig,
         now: Timestamp,
@@ -163,7 +163,7 @@ impl Log {
 
     fn plan_compaction(
         &mut self,
-        cleanable: &Cleanable,
+        cleanable: &CleanableRange,
         rule: &CompactionRule,
         now: Timestamp,
     ) -> Result<Plan, DiskError> {

@@ -10,21 +10,21 @@ use bytes::Bytes;
 use klamm_model::raft::MetaEntry;
 use klamm_model::{LogIndex, Offset};
 
-use super::{Log, Offline, Place, next_data_index, read, snapshots};
+use super::{Log, LogLocation, OfflineError, next_data_index, read, snapshots};
 use crate::copy::{
     CopiedSegment, CopyEnd, LogManifest, MANIFEST_BYTES_MAX, ManifestError, Part, PartError,
     WantedPart,
 };
-use crate::disk::{DiskError, Open};
+use crate::disk::{DiskError, OpenMode};
 use crate::journal::Anchor;
-use crate::segment::residency::{TryLoadError, Waiting};
-use crate::segment::walk::Written;
+use crate::segment::residency::{TryLoadError, WaitPolicy};
+use crate::segment::walk::WrittenBytes;
 use crate::segment::{Segment, file_name};
 
 /// Creates a manifest, on any thread.
 #[derive(Debug)]
 pub struct ManifestTicket {
-    place: Place,
+    place: LogLocation,
     anchor: Anchor,
     metas: Vec<MetaEntry>,
     /// The segments of the copy. The last one may still include entries after `through`.
@@ -176,7 +176,7 @@ impl Log {
     }
 
     /// Whether the log still has a segment as it was listed.
-    fn still_has(&self, listed: &CopiedSegment) -> Result<bool, Offline> {
+    fn still_has(&self, listed: &CopiedSegment) -> Result<bool, OfflineError> {
         self.online()?;
         let base_offset = listed.base_offset;
         let swapping = self.swapping.as_ref();
@@ -271,9 +271,9 @@ impl ManifestTicket {
         Ok(())
     }
 
-    fn open(&self, segment: &CopiedSegment) -> Result<Written, DiskError> {
+    fn open(&self, segment: &CopiedSegment) -> Result<WrittenBytes, DiskError> {
         let path = self.path(segment, Part::Log);
-        let file = self.place.disk.open(&path, Open::Existing)?;
+        let file = self.place.disk.open(&path, OpenMode::Existing)?;
         if file.length()? < segment.log_bytes {
             // A new segment with the same name has replaced it.
             return Err(DiskError::NotFound { path });
@@ -281,7 +281,13 @@ impl ManifestTicket {
         let length = segment.log_bytes;
         let mapping = file.map_read_only(length as usize)?;
         let at = (self.place.directory.clone(), segment.base_offset);
-        Ok(Written::new(mapping, length, length, Waiting::Here, at))
+        Ok(WrittenBytes::new(
+            mapping,
+            length,
+            length,
+            WaitPolicy::Here,
+            at,
+        ))
     }
 
     /// Size of a producer snapshot; `None` if a power loss has torn it, which makes it useless.
@@ -311,7 +317,7 @@ fn unreadable(error: DiskError) -> ManifestError {
 #[derive(Debug)]
 #[must_use = "nothing is read until the ticket runs"]
 pub struct PartTicket {
-    place: Place,
+    place: LogLocation,
     path: PathBuf,
     segment: CopiedSegment,
     position: u64,
@@ -341,7 +347,7 @@ impl PartTicket {
     }
 
     fn read(&self) -> Result<Bytes, DiskError> {
-        let file = self.place.disk.open(&self.path, Open::Existing)?;
+        let file = self.place.disk.open(&self.path, OpenMode::Existing)?;
         let mut bytes = vec![0; self.length];
         let read = file.read_at(&mut bytes, self.position)?;
         match read == self.length {

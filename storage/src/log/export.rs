@@ -20,10 +20,10 @@ use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Offset, RecordBatch};
 
 use super::populate::TryReadError;
-use super::{Attempt, Damage, Log, Offline, Place, ReadError, snapshots};
-use crate::disk::{DiskError, DiskFile, Open};
+use super::{Attempt, Damage, Log, LogLocation, OfflineError, ReadError, snapshots};
+use crate::disk::{DiskError, DiskFile, OpenMode};
 use crate::producer_state::AbortedTransaction;
-use crate::segment::residency::Waiting;
+use crate::segment::residency::WaitPolicy;
 use crate::segment::{Segment, file_name};
 
 /// Why records cannot be exported.
@@ -46,14 +46,14 @@ pub enum ExportError {
     Unreadable(DiskError),
     /// The log went offline.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 /// An export that has begun. Must be opened, on any thread, before the log deletes the files.
 #[derive(Debug)]
 #[must_use = "nothing is read until the ticket is opened"]
 pub struct ExportTicket {
-    place: Place,
+    place: LogLocation,
     range: Range<Offset>,
     pieces: Vec<SegmentPiece>,
     aborted: Vec<AbortedTransaction>,
@@ -131,7 +131,7 @@ impl Log {
         // If the index is missing or not in memory, the segment is read from its beginning.
         let entry = self
             .indexed(first)
-            .position_before(&*disk, start, Waiting::Elsewhere);
+            .position_before(&*disk, start, WaitPolicy::Elsewhere);
         pieces[0].hint = entry
             .ok()
             .and_then(|(position, ends_with)| Some((position, ends_with?)));
@@ -165,7 +165,7 @@ impl Log {
         self.check_readable(from)?;
         let at = self.segment_of(from);
         let end = self.segments[at].end_offset().min(upper);
-        let written = self.written(at, Waiting::Elsewhere)?;
+        let written = self.written(at, WaitPolicy::Elsewhere)?;
         let (start, _) = self.entry_before(at, &written, from)?;
         if written.length() <= start.saturating_add(bytes_max) {
             return Ok(end);
@@ -213,11 +213,11 @@ impl ExportTicket {
     }
 
     fn open_piece(&self, piece: SegmentPiece) -> Result<OpenPiece, DiskError> {
-        let Place {
+        let LogLocation {
             directory, disk, ..
         } = &self.place;
         let path = directory.join(file_name(piece.base_offset, "log"));
-        let file = disk.open(&path, Open::Existing)?;
+        let file = disk.open(&path, OpenMode::Existing)?;
         Ok(OpenPiece { piece, path, file })
     }
 

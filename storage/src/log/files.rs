@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use klamm_model::Offset;
 
-use super::{Log, Offline, Place};
+use super::{Log, LogLocation, OfflineError};
 use crate::segment::Segment;
 
 /// The files of a log at one moment. The log can change afterwards; a later list shows how.
 #[derive(Clone, Debug)]
 pub struct LogFiles {
-    pub(crate) place: Place,
+    pub(crate) place: LogLocation,
     /// In order; at least one.
     pub(crate) segments: Vec<SegmentFiles>,
     pub(crate) snapshots: BTreeSet<Offset>,
@@ -34,7 +34,7 @@ pub(crate) struct SegmentFiles {
 
 impl Log {
     /// Lists the files.
-    pub fn files(&self) -> Result<LogFiles, Offline> {
+    pub fn files(&self) -> Result<LogFiles, OfflineError> {
         self.online()?;
         let last = self.segments.len() - 1;
         let files = |(at, segment): (usize, &Segment)| SegmentFiles {

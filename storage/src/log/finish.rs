@@ -3,12 +3,12 @@
 
 use klamm_model::{LogIndex, Offset};
 
-use super::sync::{Durable, Synced};
+use super::sync::{SyncState, SyncedEnd};
 use super::{Log, OpenLogError, next_data_index};
 use crate::LeaderEpochs;
 use crate::disk::DiskError;
 use crate::log_dir::BootKind;
-use crate::segment::residency::Waiting;
+use crate::segment::residency::WaitPolicy;
 
 impl Log {
     /// Derives the log's state from its segments and makes it durable.
@@ -97,7 +97,7 @@ impl Log {
     fn make_durable(&mut self, boot: BootKind, recovery_point: Offset) -> Result<(), OpenLogError> {
         let end = self.end();
         if boot == BootKind::Clean && recovery_point == end.offset {
-            self.durable = Durable::new(end);
+            self.durable = SyncState::new(end);
             return Ok(());
         }
         let disk = self.disk();
@@ -117,7 +117,7 @@ impl Log {
         }
         disk.sync_dir(&self.place.directory)?;
         self.place.journal.sync()?;
-        self.durable = Durable::new(Synced {
+        self.durable = SyncState::new(SyncedEnd {
             offset: end.offset,
             index: end.index,
         });
@@ -129,7 +129,7 @@ impl Log {
     pub(super) fn reindex_end(&mut self) -> Result<(), DiskError> {
         let at = self.segments.len() - 1;
         let disk = self.disk();
-        let written = self.written(at, Waiting::Here);
+        let written = self.written(at, WaitPolicy::Here);
         let written = written.map_err(|offline| offline.cause)?;
         let (end, length) = {
             let segment = &self.segments[at];

@@ -10,8 +10,8 @@ use super::populate::TryReadError;
 use super::read::{Content, LocatedBatch};
 use super::{Attempt, EntryInfo, Log, ReadError, TimestampOffset, next_data_index};
 use crate::producer_state::AbortedTransaction;
-use crate::segment::residency::{TryLoadError, Waiting};
-use crate::segment::walk::Written;
+use crate::segment::residency::{TryLoadError, WaitPolicy};
+use crate::segment::walk::WrittenBytes;
 use crate::segment::{Segment, TimeMark};
 
 /// Largest batch that is decompressed to read the timestamps of its records.
@@ -61,7 +61,7 @@ impl Log {
         timestamp: Timestamp,
         upper: Offset,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        Ok(self.search_time(timestamp, upper, Waiting::Here)?)
+        Ok(self.search_time(timestamp, upper, WaitPolicy::Here)?)
     }
 
     /// Like [`offset_for_timestamp`](Self::offset_for_timestamp), but does not block on the disk.
@@ -70,7 +70,7 @@ impl Log {
         timestamp: Timestamp,
         upper: Offset,
     ) -> Result<Attempt<Option<TimestampOffset>>, ReadError> {
-        let result = self.search_time(timestamp, upper, Waiting::Elsewhere);
+        let result = self.search_time(timestamp, upper, WaitPolicy::Elsewhere);
         self.attempt(result)
     }
 
@@ -78,7 +78,7 @@ impl Log {
         &mut self,
         timestamp: Timestamp,
         upper: Offset,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<Option<TimestampOffset>, TryReadError> {
         self.check_readable(self.log_start)?;
         for at in 0..self.segments.len() {
@@ -104,7 +104,7 @@ impl Log {
     fn search_segment(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         timestamp: Timestamp,
         offsets: Range<Offset>,
     ) -> Result<Option<TimestampOffset>, TryReadError> {
@@ -129,7 +129,7 @@ impl Log {
     /// The first record with the largest timestamp before `upper` (ListOffsets -3). Blocks on the
     /// disk if records are not in memory.
     pub fn max_timestamp(&mut self, upper: Offset) -> Result<Option<TimestampOffset>, ReadError> {
-        Ok(self.search_max_time(upper, Waiting::Here)?)
+        Ok(self.search_max_time(upper, WaitPolicy::Here)?)
     }
 
     /// Like [`max_timestamp`](Self::max_timestamp), but does not block on the disk.
@@ -137,14 +137,14 @@ impl Log {
         &mut self,
         upper: Offset,
     ) -> Result<Attempt<Option<TimestampOffset>>, ReadError> {
-        let result = self.search_max_time(upper, Waiting::Elsewhere);
+        let result = self.search_max_time(upper, WaitPolicy::Elsewhere);
         self.attempt(result)
     }
 
     fn search_max_time(
         &mut self,
         upper: Offset,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<Option<TimestampOffset>, TryReadError> {
         self.check_readable(self.log_start)?;
         let mut newest: Option<(usize, TimeMark)> = None;
@@ -175,7 +175,7 @@ impl Log {
         &mut self,
         at: usize,
         offsets: Range<Offset>,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<TimeMark, TryReadError> {
         let mark = self.segments[at].max_time();
         if mark.timestamp == Timestamp::NONE || offsets.contains(&mark.offset) {
@@ -217,7 +217,7 @@ impl Log {
     fn first_from(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         start: Offset,
     ) -> Result<Option<LocatedBatch>, TryReadError> {
         let mut start = start.max(self.segments[at].base_offset());
@@ -233,7 +233,7 @@ impl Log {
     fn next_batch(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         found: LocatedBatch,
     ) -> Result<Option<LocatedBatch>, TryLoadError> {
         let (mut position, mut expected) = (found.end_position(), found.next_offset());
@@ -348,7 +348,7 @@ impl Log {
         from: LogIndex,
         found: &mut Entries,
     ) -> Result<LogIndex, TryReadError> {
-        let written = self.written(at, Waiting::Here)?;
+        let written = self.written(at, WaitPolicy::Here)?;
         let mut next = from;
         let mut cursor = self.seek_index(at, &written, from)?;
         while let Some((index, batch)) = cursor {
@@ -374,7 +374,7 @@ impl Log {
     pub(super) fn seek_index(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         target: LogIndex,
     ) -> Result<Option<(LogIndex, LocatedBatch)>, TryReadError> {
         let disk = self.disk();
@@ -434,7 +434,7 @@ fn info(index: LogIndex, header: &BatchHeader) -> EntryInfo {
 /// The first record of a batch that `wanted` selects by timestamp and offset. A batch that cannot
 /// be decompressed counts as a single record.
 fn first_record(
-    written: &Written,
+    written: &WrittenBytes,
     found: &LocatedBatch,
     wanted: impl Fn(Timestamp, Offset) -> bool,
 ) -> Result<Option<TimestampOffset>, TryLoadError> {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use klamm_model::{LogIndex, Offset, Timestamp, TopicPartition};
 
-use super::sync::{Durable, Synced};
-use super::{Log, LogConfig, OpenLogError, Place};
+use super::sync::{SyncState, SyncedEnd};
+use super::{Log, LogConfig, LogLocation, OpenLogError};
 use crate::ProducerState;
 use crate::disk::DiskError;
 use crate::log_dir::BootKind;
@@ -16,7 +16,7 @@ use crate::segment::{FoundFiles, Segment};
 /// Arguments for opening a log.
 #[derive(Debug)]
 pub(crate) struct OpenLog {
-    pub(crate) place: Place,
+    pub(crate) place: LogLocation,
     pub(crate) topic_partition: TopicPartition,
     pub(crate) config: LogConfig,
     pub(crate) boot: BootKind,
@@ -56,7 +56,7 @@ impl OpenLog {
         let found = self.find(first_offset)?;
         let whole_from = raft.whole_from();
         let segments = self.segments(&found, first_offset, whole_from)?;
-        let start = Synced {
+        let start = SyncedEnd {
             offset: whole_from,
             index: LogIndex(raft.first_index().0 - 1),
         };
@@ -73,7 +73,7 @@ impl OpenLog {
             producers: ProducerState::default(),
             snapshots: found.snapshots,
             bytes_since_snapshot: 0,
-            durable: Durable::new(start),
+            durable: SyncState::new(start),
             spare: None,
             spare_wanted: true,
             spares_made: 0,

@@ -20,7 +20,7 @@ pub(super) struct Run {
 
 /// The planned end of the log: where it will be after all placed entries are appended.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Placed {
+pub(super) struct PlannedEnd {
     fill_level: FillLevel,
     last: LogIndex,
 }
@@ -42,7 +42,7 @@ impl Log {
                 false => Placement::Continues,
             };
         }
-        self.placed = Some(Placed { fill_level, last });
+        self.placed = Some(PlannedEnd { fill_level, last });
     }
 
     /// Whether entries are placed or being appended that the log does not contain yet.

@@ -1,9 +1,9 @@
 //! Reads that do not block on the disk. If bytes are not in memory, the caller gets a ticket that
 //! loads them.
 
-use super::{Log, Offline, ReadError};
+use super::{Log, OfflineError, ReadError};
 use crate::disk::DiskError;
-use crate::segment::residency::{Cold, TryLoadError};
+use crate::segment::residency::{ColdRange, TryLoadError};
 
 /// The result of a read that does not block on the disk.
 #[derive(Clone, Debug)]
@@ -12,7 +12,7 @@ pub enum Attempt<T> {
     /// The read has succeeded.
     Done(T),
     /// Some of the bytes are not in memory. Run the ticket, pass the result to [`Log::populated`],
-    /// then repeat the read. It may return `Cold` again, for other bytes or because the system has
+    /// then repeat the read. It may return `ColdRange` again, for other bytes or because the system has
     /// evicted them.
     Cold(PopulateTicket),
 }
@@ -21,14 +21,14 @@ pub enum Attempt<T> {
 #[derive(Clone, Debug)]
 #[must_use = "nothing is loaded until the ticket runs"]
 pub struct PopulateTicket {
-    cold: Cold,
+    cold: ColdRange,
     truncations: u64,
 }
 
 /// The result of a [`PopulateTicket`], to be passed to [`Log::populated`].
 #[derive(Debug)]
 #[must_use = "pass it to Log::populated"]
-pub struct Populated {
+pub struct PopulateDone {
     result: Result<(), DiskError>,
     truncations: u64,
 }
@@ -41,8 +41,8 @@ impl PopulateTicket {
     }
 
     /// Loads the bytes. Blocks on the disk.
-    pub fn run(self) -> Populated {
-        Populated {
+    pub fn run(self) -> PopulateDone {
+        PopulateDone {
             result: self.cold.populate(),
             truncations: self.truncations,
         }
@@ -53,8 +53,8 @@ impl PopulateTicket {
 #[derive(Debug)]
 pub(super) enum TryReadError {
     /// Some bytes are not in memory. Only for readers that do not
-    /// [wait](crate::segment::residency::Waiting).
-    Cold(Cold),
+    /// [wait](crate::segment::residency::WaitPolicy).
+    Cold(ColdRange),
     Failed(ReadError),
 }
 
@@ -73,8 +73,8 @@ impl From<ReadError> for TryReadError {
     }
 }
 
-impl From<Offline> for TryReadError {
-    fn from(offline: Offline) -> Self {
+impl From<OfflineError> for TryReadError {
+    fn from(offline: OfflineError) -> Self {
         Self::Failed(offline.into())
     }
 }
@@ -96,7 +96,7 @@ impl Log {
     /// [`ReadError::Unreadable`] if the disk fails to read the bytes; repeating the read is
     /// useless. The log stays online, as it does with damaged records, because nothing in memory
     /// differs from the disk: other records can still be read, and new ones appended.
-    pub fn populated(&mut self, populated: Populated) -> Result<(), ReadError> {
+    pub fn populated(&mut self, populated: PopulateDone) -> Result<(), ReadError> {
         match populated.result {
             // The log was truncated meanwhile, so the bytes may no longer exist. The repeated read
             // decides.

@@ -8,10 +8,10 @@ use klamm_model::Offset;
 use klamm_model::record_batch::BatchHeader;
 
 use super::populate::TryReadError;
-use super::{Attempt, Damage, Log, Offline, ReadError, ReadResult};
+use super::{Attempt, Damage, Log, OfflineError, ReadError, ReadResult};
 use crate::disk::DiskError;
-use crate::segment::residency::{TryLoadError, Waiting};
-use crate::segment::walk::Written;
+use crate::segment::residency::{TryLoadError, WaitPolicy};
+use crate::segment::walk::WrittenBytes;
 use crate::segment::{Hole, Segment};
 
 /// A batch and its position.
@@ -65,7 +65,7 @@ impl Log {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<ReadResult, ReadError> {
-        Ok(self.read_some(from, upper, max_bytes, at_least_one, Waiting::Here)?)
+        Ok(self.read_some(from, upper, max_bytes, at_least_one, WaitPolicy::Here)?)
     }
 
     /// Like [`read`](Self::read), but does not block on the disk. Bytes that were just written are
@@ -77,7 +77,7 @@ impl Log {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Attempt<ReadResult>, ReadError> {
-        let result = self.read_some(from, upper, max_bytes, at_least_one, Waiting::Elsewhere);
+        let result = self.read_some(from, upper, max_bytes, at_least_one, WaitPolicy::Elsewhere);
         self.attempt(result)
     }
 
@@ -87,7 +87,7 @@ impl Log {
         upper: Offset,
         max_bytes: usize,
         at_least_one: bool,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<ReadResult, TryReadError> {
         self.check_readable(from)?;
         let upper = upper.min(self.log_end_offset());
@@ -126,7 +126,7 @@ impl Log {
     fn extend(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         first: LocatedBatch,
         upper: Offset,
         max_bytes: usize,
@@ -160,7 +160,7 @@ impl Log {
     fn jump(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         start: u64,
         limit: u64,
         upper: Offset,
@@ -231,7 +231,11 @@ impl Log {
     }
 
     /// The written bytes of a segment.
-    pub(super) fn written(&mut self, at: usize, waiting: Waiting) -> Result<Written, Offline> {
+    pub(super) fn written(
+        &mut self,
+        at: usize,
+        waiting: WaitPolicy,
+    ) -> Result<WrittenBytes, OfflineError> {
         let place = &self.place;
         let active = at + 1 == self.segments.len();
         let segment_bytes = u64::from(self.config.segment_bytes);
@@ -258,7 +262,7 @@ impl Log {
     pub(super) fn seek(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         target: Offset,
     ) -> Result<Option<LocatedBatch>, TryReadError> {
         let start = self.start_of_seek(at, written, target, 0)?;
@@ -271,7 +275,7 @@ impl Log {
     fn start_of_seek(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         target: Offset,
         wanted_bytes: u64,
     ) -> Result<(u64, Offset), TryReadError> {
@@ -289,7 +293,7 @@ impl Log {
     fn walk_to(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         (mut position, mut expected): (u64, Offset),
         target: Offset,
     ) -> Result<Option<LocatedBatch>, TryReadError> {
@@ -315,7 +319,7 @@ impl Log {
     pub(super) fn entry_before(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         target: Offset,
     ) -> Result<(u64, Option<Offset>), TryReadError> {
         let disk = self.disk();
@@ -330,7 +334,7 @@ impl Log {
     pub(super) fn entry_before_position(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
     ) -> Result<(u64, Option<Offset>), TryReadError> {
         let disk = self.disk();
@@ -354,7 +358,7 @@ impl Log {
     pub(super) fn check_index_entry(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         ends_with: Option<Offset>,
     ) -> Result<Option<(u64, Offset)>, TryLoadError> {
@@ -374,7 +378,7 @@ impl Log {
     pub(super) fn content_at(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         expected: Offset,
     ) -> Result<Content, TryLoadError> {
@@ -402,7 +406,7 @@ impl Log {
     fn is_valid(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         header: &BatchHeader,
     ) -> Result<bool, TryLoadError> {
@@ -426,7 +430,7 @@ impl Log {
     fn measure_hole(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         expected: Offset,
     ) -> Result<Hole, TryLoadError> {

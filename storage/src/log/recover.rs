@@ -24,12 +24,12 @@ use klamm_model::{LogIndex, Offset};
 
 use super::finish::epochs_of;
 use super::read::has_expected_epoch;
-use super::sync::Durable;
+use super::sync::SyncState;
 use super::{Log, OpenLogError, next_data_index};
 use crate::disk::DiskError;
 use crate::log_dir::BootKind;
-use crate::segment::residency::Waiting;
-use crate::segment::walk::Written;
+use crate::segment::residency::WaitPolicy;
+use crate::segment::walk::WrittenBytes;
 use crate::segment::{FoundFiles, Hole, Segment};
 
 /// The rules for checking a segment.
@@ -103,7 +103,7 @@ impl Log {
         for snapshot in snapshots {
             self.remove_snapshot(snapshot)?;
         }
-        self.durable = Durable::new(self.end());
+        self.durable = SyncState::new(self.end());
         self.durable.directory_changed();
         Ok(())
     }
@@ -158,7 +158,7 @@ impl Log {
         else {
             return Ok(None);
         };
-        let written = self.written(at, Waiting::Here);
+        let written = self.written(at, WaitPolicy::Here);
         let written = written.map_err(|offline| offline.cause)?;
         let base = self.segments[at].base_offset();
         let base_index = self.segments[at].base_index().unwrap_or(index);
@@ -226,7 +226,7 @@ impl Log {
         let must_reach = check.recovery_point.max(base);
         let end = next_base.unwrap_or(Offset::new(i64::MAX));
         self.segments[at].set_end_offset(end);
-        let written = self.written(at, Waiting::Here);
+        let written = self.written(at, WaitPolicy::Here);
         let written = written.map_err(|offline| offline.cause)?;
         let mut index = self.begin_check(at, check, &written)?;
         let mut position = self.segments[at].length();
@@ -269,7 +269,7 @@ impl Log {
         &mut self,
         at: usize,
         check: &SegmentCheck,
-        written: &Written,
+        written: &WrittenBytes,
     ) -> Result<Option<LogIndex>, DiskError> {
         let disk = self.disk();
         let segment = &mut self.segments[at];
@@ -300,7 +300,7 @@ impl Log {
     fn valid_batch(
         &mut self,
         at: usize,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         expected: Offset,
         check: &SegmentCheck,
@@ -325,7 +325,7 @@ impl Log {
     /// The damaged range that begins at `expected`; `None` if the log ends there.
     fn hole(
         &self,
-        written: &Written,
+        written: &WrittenBytes,
         position: u64,
         expected: Offset,
         check: &SegmentCheck,

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use klamm_model::raft::MetaEntry;
 use klamm_model::{LogIndex, Offset, Term, Timestamp};
 
-use super::{AppendError, Log, Place, ReadError, Synced, is_noop};
+use super::{AppendError, Log, LogLocation, ReadError, SyncedEnd, is_noop};
 use crate::EpochEntry;
 use crate::disk::DiskError;
-use crate::journal::{Anchor, Compacted};
-use crate::segment::residency::Waiting;
+use crate::journal::{Anchor, CompactedPart};
+use crate::segment::residency::WaitPolicy;
 use crate::segment::{Segment, file_name};
 
 impl Log {
@@ -45,7 +45,7 @@ impl Log {
     /// The place of the first batch at or after a log index: segment, position, offset.
     fn place_of(&mut self, index: LogIndex) -> Result<(usize, u64, Offset), AppendError> {
         for at in self.segment_of_index(index)..self.segments.len() {
-            let written = self.written(at, Waiting::Here)?;
+            let written = self.written(at, WaitPolicy::Here)?;
             match self
                 .seek_index(at, &written, index)
                 .map_err(ReadError::from)
@@ -73,7 +73,7 @@ impl Log {
     ) -> Result<(), DiskError> {
         // Before anything can fail: a later checkpoint would otherwise cover records that are gone, and the
         // next start would take them for damaged ones.
-        self.durable.truncate(Synced {
+        self.durable.truncate(SyncedEnd {
             offset,
             index: LogIndex(index.0 - 1),
         });
@@ -258,7 +258,7 @@ impl Log {
             prev_term,
             first_offset,
             log_start_offset: log_start,
-            compacted: (whole > first).then(|| Compacted {
+            compacted: (whole > first).then(|| CompactedPart {
                 end_offset: self.segments[whole].base_offset(),
                 epochs: self.epochs_until(first_offset, prev_term),
             }),
@@ -310,7 +310,7 @@ fn age_ms(segment: &Segment, now: Timestamp, is_archived: bool) -> i64 {
 #[derive(Debug)]
 #[must_use = "the files stay until the ticket runs"]
 pub struct DeleteTicket {
-    place: Place,
+    place: LogLocation,
     segments: Vec<Segment>,
     snapshots: Vec<Offset>,
 }

@@ -8,11 +8,11 @@ use std::path::PathBuf;
 use klamm_model::Offset;
 
 use super::read::Content;
-use super::{Log, Place, ReadError};
-use crate::disk::{self, DiskError, Open};
+use super::{Log, LogLocation, ReadError};
+use crate::disk::{self, DiskError, OpenMode};
 use crate::producer_state::{self, ProducerState};
 use crate::segment::file_name;
-use crate::segment::residency::Waiting;
+use crate::segment::residency::WaitPolicy;
 
 /// A snapshot is taken after this many bytes even if no segment was closed. Limits how much an
 /// unclean start has to read.
@@ -28,16 +28,19 @@ const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 /// of each producer, but a producer with several batches in flight can send any of them again.
 const LOOK_BACK_BYTES: u64 = 1 << 20;
 
-fn path_of(place: &Place, offset: Offset) -> PathBuf {
+fn path_of(place: &LogLocation, offset: Offset) -> PathBuf {
     place.directory.join(file_name(offset, "snapshot"))
 }
 
-fn read(place: &Place, offset: Offset) -> Result<Vec<u8>, DiskError> {
+fn read(place: &LogLocation, offset: Offset) -> Result<Vec<u8>, DiskError> {
     disk::read_small(&*place.disk, &path_of(place, offset), SNAPSHOT_BYTES_MAX)
 }
 
 /// Reads a snapshot; `None` if a power loss has torn it, which makes it useless.
-pub(super) fn read_whole(place: &Place, offset: Offset) -> Result<Option<Vec<u8>>, DiskError> {
+pub(super) fn read_whole(
+    place: &LogLocation,
+    offset: Offset,
+) -> Result<Option<Vec<u8>>, DiskError> {
     let bytes = read(place, offset)?;
     let is_whole = producer_state::decode(&bytes).is_some();
     Ok(is_whole.then_some(bytes))
@@ -68,7 +71,7 @@ impl Log {
         let written = self
             .place
             .disk
-            .open(&path, Open::Truncate)
+            .open(&path, OpenMode::Truncate)
             .and_then(|file| {
                 file.write_at(&mut [IoSlice::new(&bytes)], 0)?;
                 Ok(file)
@@ -178,7 +181,7 @@ impl Log {
         let last = self.segment_of(before);
         let mut at = last;
         let segment = self.indexed(at);
-        let mut bytes = segment.position_before(&*disk, before, Waiting::Here)?.0;
+        let mut bytes = segment.position_before(&*disk, before, WaitPolicy::Here)?.0;
         while at > 0 && bytes < LOOK_BACK_BYTES {
             at -= 1;
             bytes += self.segments[at].length();
@@ -200,8 +203,8 @@ impl Log {
     ) -> Result<(), DiskError> {
         let disk = self.disk();
         let segment = self.indexed(at);
-        let (position, ends_with) = segment.last_entry_before(&*disk, limit, Waiting::Here)?;
-        let written = self.written(at, Waiting::Here);
+        let (position, ends_with) = segment.last_entry_before(&*disk, limit, WaitPolicy::Here)?;
+        let written = self.written(at, WaitPolicy::Here);
         let written = written.map_err(|offline| offline.cause)?;
         let base = self.segments[at].base_offset();
         let start = self.check_index_entry(at, &written, position, ends_with)?;
@@ -223,7 +226,7 @@ impl Log {
     fn replay_producers(&mut self, from: Offset) -> Result<(), DiskError> {
         let mut expected = from;
         for at in self.segment_of(from)..self.segments.len() {
-            let written = self.written(at, Waiting::Here);
+            let written = self.written(at, WaitPolicy::Here);
             let written = written.map_err(|offline| offline.cause)?;
             let start = match self.seek(at, &written, expected).map_err(ReadError::from) {
                 Ok(Some(found)) => Some((found.position, found.header.base_offset())),
@@ -260,7 +263,7 @@ impl Log {
     fn replay(
         &mut self,
         at: usize,
-        written: &crate::segment::walk::Written,
+        written: &crate::segment::walk::WrittenBytes,
         found: &super::read::LocatedBatch,
     ) -> Result<(), DiskError> {
         let mut bytes = written.slice(found.position, found.end_position())?;

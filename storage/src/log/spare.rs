@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::Log;
-use crate::disk::{Disk, DiskError, Open};
+use crate::disk::{Disk, DiskError, OpenMode};
 use crate::segment::{self, Spare};
 
 /// Fill level of a segment, in percent, at which the next one is prepared.
@@ -84,7 +84,7 @@ impl Log {
     }
 
     /// Takes the file that a [`PrepareTicket`] has created.
-    pub fn prepared(&mut self, prepared: Prepared) {
+    pub fn prepared(&mut self, prepared: PrepareDone) {
         let Some(spare) = prepared.spare else {
             return;
         };
@@ -116,7 +116,7 @@ impl Spare {
 }
 
 fn make_spare(disk: &dyn Disk, path: PathBuf) -> Result<Spare, DiskError> {
-    let file = disk.open(&path, Open::Truncate)?;
+    let file = disk.open(&path, OpenMode::Truncate)?;
     Ok(Spare {
         path,
         file,
@@ -136,20 +136,20 @@ pub struct PrepareTicket {
 
 /// The prepared file; `None` if creating it failed. A full disk is harmless at this point.
 #[derive(Debug)]
-pub struct Prepared {
+pub struct PrepareDone {
     spare: Option<Spare>,
 }
 
 impl PrepareTicket {
     /// Creates, allocates and maps the file.
-    pub fn run(self) -> Prepared {
+    pub fn run(self) -> PrepareDone {
         let path = self.path.clone();
         match self.make() {
-            Ok(spare) => Prepared { spare: Some(spare) },
+            Ok(spare) => PrepareDone { spare: Some(spare) },
             Err(error) => {
                 tracing::debug!(%error, "the next segment could not be prepared");
                 let _ = self.disk.remove_file(&path);
-                Prepared { spare: None }
+                PrepareDone { spare: None }
             }
         }
     }

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use klamm_model::Offset;
 
 use super::open::parse_name;
-use super::{AppendError, Log, Place};
+use super::{AppendError, Log, LogLocation};
 use crate::compaction::{CleanedGroup, Source};
 use crate::disk::{Disk, DiskError};
 use crate::segment::{CLEANED, CleanedCopy, Segment, file_name};
@@ -28,7 +28,7 @@ const SWAP: &str = ".swap";
 /// The file types of a segment, except `.log`.
 const INDEXES: [&str; 3] = ["index", "timeindex", "txnindex"];
 
-impl Place {
+impl LogLocation {
     /// Removes a copy that is not needed. If that fails, the next start removes it.
     pub(crate) fn remove_cleaned(&self, base: Offset) {
         let kinds = INDEXES.iter().chain(&["log"]);
@@ -118,7 +118,7 @@ impl Log {
 
     /// Switches to the copy. If the swap failed, the originals stay in use; the log goes offline
     /// unless the disk was full.
-    pub fn swapped(&mut self, swapped: Swapped) -> Result<(), AppendError> {
+    pub fn swapped(&mut self, swapped: SwapDone) -> Result<(), AppendError> {
         let range = self.swapping.take().expect("a swap is in progress");
         if self.closed || self.offline.is_some() {
             return Ok(());
@@ -156,7 +156,7 @@ impl Log {
 #[derive(Debug)]
 #[must_use = "the log waits for the result"]
 pub struct SwapTicket {
-    place: Place,
+    place: LogLocation,
     base: Offset,
     end: Offset,
     /// The replaced segments except the first.
@@ -168,15 +168,15 @@ pub struct SwapTicket {
 /// The result of a [`SwapTicket`], to be passed to [`Log::swapped`].
 #[derive(Debug)]
 #[must_use = "pass it to Log::swapped"]
-pub struct Swapped {
+pub struct SwapDone {
     copy: CleanedCopy,
     result: Result<(), AppendError>,
 }
 
 impl SwapTicket {
     /// Makes the log's new first index durable, then replaces the segments.
-    pub fn run(self) -> Swapped {
-        Swapped {
+    pub fn run(self) -> SwapDone {
+        SwapDone {
             copy: self.copy,
             result: self.swap(),
         }
@@ -190,7 +190,7 @@ impl SwapTicket {
         }
         // From here on the copy is valid, and the swap must be completed.
         self.complete()
-            .map_err(|cause| super::Offline { cause }.into())
+            .map_err(|cause| super::OfflineError { cause }.into())
     }
 
     fn announce(&self) -> Result<(), DiskError> {

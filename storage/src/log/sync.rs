@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use klamm_model::{Instant, LogIndex, Offset};
 
-use super::{Log, LogConfig, Offline};
+use super::{Log, LogConfig, OfflineError};
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::segment::Segment;
 
@@ -15,7 +15,7 @@ use crate::segment::Segment;
 pub struct SyncTicket {
     files: Vec<Arc<dyn DiskFile>>,
     directory: Option<(Arc<dyn Disk>, Arc<Path>)>,
-    through: Synced,
+    through: SyncedEnd,
 }
 
 /// The result of a [`SyncTicket`], to be passed to [`Log::sync_done`].
@@ -23,7 +23,7 @@ pub struct SyncTicket {
 #[must_use = "pass it to Log::sync_done"]
 pub struct SyncDone {
     result: Result<(), DiskError>,
-    through: Synced,
+    through: SyncedEnd,
 }
 
 /// Delay before a sync is retried that failed because no file descriptor was left.
@@ -31,7 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The durable part of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Synced {
+pub struct SyncedEnd {
     /// The offset before which everything is durable.
     pub offset: Offset,
     /// The last durable entry.
@@ -60,14 +60,14 @@ impl SyncTicket {
 
 /// The state of a log's durability.
 #[derive(Debug)]
-pub(super) struct Durable {
-    synced: Synced,
+pub(super) struct SyncState {
+    synced: SyncedEnd,
     /// Whether a [`SyncTicket`] is outstanding.
     ticket_outstanding: bool,
     /// The files of that ticket, which may or may not have been synced.
     ticket_files: Vec<Arc<dyn DiskFile>>,
     /// The lowest end to which the log was truncated while the ticket was outstanding.
-    truncated_to: Option<Synced>,
+    truncated_to: Option<SyncedEnd>,
     /// Whether file names in the directory have changed since the last sync began.
     directory_changed: bool,
     records: u64,
@@ -79,8 +79,8 @@ pub(super) struct Durable {
     extra_files: Vec<Arc<dyn DiskFile>>,
 }
 
-impl Durable {
-    pub(super) fn new(synced: Synced) -> Self {
+impl SyncState {
+    pub(super) fn new(synced: SyncedEnd) -> Self {
         Self {
             synced,
             ticket_outstanding: false,
@@ -95,7 +95,7 @@ impl Durable {
         }
     }
 
-    pub(super) fn synced(&self) -> Synced {
+    pub(super) fn synced(&self) -> SyncedEnd {
         self.synced
     }
 
@@ -124,12 +124,12 @@ impl Durable {
     }
 
     /// Called when everything up to `end` was synced and the log is closed.
-    pub(super) fn closed(&mut self, end: Synced) {
+    pub(super) fn closed(&mut self, end: SyncedEnd) {
         *self = Self::new(end);
     }
 
     /// Called when the log was truncated to `end`: durability beyond it no longer counts.
-    pub(super) fn truncate(&mut self, end: Synced) {
+    pub(super) fn truncate(&mut self, end: SyncedEnd) {
         self.synced = lower(self.synced, end);
         if self.ticket_outstanding {
             self.truncated_to = Some(self.truncated_to.map_or(end, |cut| lower(cut, end)));
@@ -164,7 +164,7 @@ impl Durable {
         self.is_postponed = true;
     }
 
-    fn done(&mut self, through: Synced) {
+    fn done(&mut self, through: SyncedEnd) {
         self.ticket_outstanding = false;
         self.ticket_files.clear();
         let through = match self.truncated_to.take() {
@@ -177,8 +177,8 @@ impl Durable {
     }
 }
 
-fn lower(a: Synced, b: Synced) -> Synced {
-    Synced {
+fn lower(a: SyncedEnd, b: SyncedEnd) -> SyncedEnd {
+    SyncedEnd {
         offset: a.offset.min(b.offset),
         index: a.index.min(b.index),
     }
@@ -186,7 +186,7 @@ fn lower(a: Synced, b: Synced) -> Synced {
 
 impl Log {
     /// Begins a sync; `None` if everything is durable or a ticket is outstanding.
-    pub fn begin_sync(&mut self) -> Result<Option<SyncTicket>, Offline> {
+    pub fn begin_sync(&mut self) -> Result<Option<SyncTicket>, OfflineError> {
         if let Some(offline) = &self.offline {
             return Err(offline.clone());
         }
@@ -266,8 +266,8 @@ impl Log {
     }
 
     /// The end of the log, which a sync beginning now would make durable.
-    pub(super) fn end(&self) -> Synced {
-        Synced {
+    pub(super) fn end(&self) -> SyncedEnd {
+        SyncedEnd {
             offset: self.log_end_offset(),
             index: self.last_index(),
         }
@@ -275,7 +275,7 @@ impl Log {
 
     /// Processes the result of a ticket. After a failure the log is offline. Only if no file
     /// descriptor was left, the sync is retried later ([`sync_deadline`](Self::sync_deadline)).
-    pub fn sync_done(&mut self, done: SyncDone) -> Result<Synced, Offline> {
+    pub fn sync_done(&mut self, done: SyncDone) -> Result<SyncedEnd, OfflineError> {
         match done.result {
             Ok(()) => {
                 self.durable.done(done.through);
@@ -290,7 +290,7 @@ impl Log {
     }
 
     /// Syncs the log on this thread. Blocks on the disk.
-    pub fn sync(&mut self) -> Result<Synced, Offline> {
+    pub fn sync(&mut self) -> Result<SyncedEnd, OfflineError> {
         match self.begin_sync()? {
             Some(ticket) => match ticket.run() {
                 // The caller waits for the result, so the sync cannot be postponed.
@@ -315,11 +315,11 @@ mod tests {
             flush_bytes: 1000,
             ..LogConfig::default()
         };
-        let start = Synced {
+        let start = SyncedEnd {
             offset: Offset::ZERO,
             index: LogIndex(0),
         };
-        let mut durable = Durable::new(start);
+        let mut durable = SyncState::new(start);
         durable.appended(1, 999);
         assert_eq!(durable.deadline(at(10), &config), Some(at(1010)));
         durable.appended(1, 1);

@@ -425,7 +425,7 @@ fn batches_of_a_term_whose_no_op_is_lost_are_truncated() {
     append_many(&mut world.log, 3);
     world.log.sync().unwrap();
     let journal = Path::new(ROOT).join("klamm.journal");
-    let length = world.disk.open(&journal, disk::Open::Existing).unwrap();
+    let length = world.disk.open(&journal, disk::OpenMode::Existing).unwrap();
     length
         .truncate(world.dir.journal().length_bytes() - 1)
         .unwrap();

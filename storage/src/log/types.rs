@@ -70,7 +70,7 @@ impl Default for LogConfig {
 /// it is reopened, or replaced by a copy.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("the log is offline: {cause}")]
-pub struct Offline {
+pub struct OfflineError {
     /// The first failure.
     pub cause: DiskError,
 }
@@ -84,7 +84,7 @@ pub enum AppendError {
     NoSpace(DiskError),
     /// The log went offline.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 /// A refused append with its entries. After [`AppendError::NoSpace`] it can be repeated.
@@ -124,7 +124,7 @@ pub enum ReadError {
     Unreadable(DiskError),
     /// The log went offline.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 /// A damaged range of a segment.
@@ -163,7 +163,7 @@ pub enum OpenLogError {
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendOutcome {
     /// The log end offset after the append.
     pub log_end_offset: Offset,
     /// The last log index after the append.
@@ -215,7 +215,7 @@ impl AppendError {
         if error.is_refusal() {
             Self::NoSpace(error)
         } else {
-            Self::Offline(Offline { cause: error })
+            Self::Offline(OfflineError { cause: error })
         }
     }
 }
@@ -227,10 +227,10 @@ impl From<JournalError> for AppendError {
                 operation: "write",
                 path,
             }),
-            JournalError::Offline { cause } => Self::Offline(Offline { cause }),
+            JournalError::Offline { cause } => Self::Offline(OfflineError { cause }),
             JournalError::Corrupt { path, .. } | JournalError::Foreign { path } => {
                 // These errors occur only when a journal is opened.
-                Self::Offline(Offline {
+                Self::Offline(OfflineError {
                     cause: DiskError::NotFound { path },
                 })
             }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_model::raft::DataEntry;
 use klamm_model::{Offset, Timestamp};
 
-use super::Place;
+use super::LogLocation;
 use super::plan::Run;
 use crate::disk::{DiskError, DiskFile};
 use crate::segment::{Segment, Spare};
@@ -20,7 +20,7 @@ pub struct AppendTicket {
     pub(super) runs: Vec<Run>,
     pub(super) active: ActiveEnd,
     /// `None` unless a run begins a new segment.
-    pub(super) rolling: Option<Rolling>,
+    pub(super) rolling: Option<RollState>,
 }
 
 /// The end of the active segment.
@@ -32,8 +32,8 @@ pub(super) struct ActiveEnd {
 
 /// State for creating new segments.
 #[derive(Debug)]
-pub(super) struct Rolling {
-    pub(super) place: Place,
+pub(super) struct RollState {
+    pub(super) place: LogLocation,
     pub(super) spare: Option<Spare>,
     pub(super) segment_bytes: u64,
     pub(super) preallocate: bool,
@@ -109,7 +109,7 @@ fn write_entries(
     file.write_at(&mut all, position)
 }
 
-impl Rolling {
+impl RollState {
     /// Creates a segment and allocates `bytes` for it.
     pub(super) fn create(&mut self, base_offset: Offset, bytes: u64) -> Result<Segment, DiskError> {
         let spare = self.spare.take();

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::disk::{self, Disk, DiskError, Open, Space};
+use crate::disk::{self, Disk, DiskError, OpenMode, Space};
 
 const BALLAST_FILE: &str = "klamm.ballast";
 
@@ -35,13 +35,13 @@ impl Ballast {
     /// Reserves the ballast again, if at least as much space remains free.
     pub(super) fn restore(&self, disk: &dyn Disk, root: &Path) -> Result<(), DiskError> {
         let path = root.join(BALLAST_FILE);
-        if self.bytes == 0 || disk::if_exists(disk.open(&path, Open::Existing))?.is_some() {
+        if self.bytes == 0 || disk::if_exists(disk.open(&path, OpenMode::Existing))?.is_some() {
             return Ok(());
         }
         if disk.space(root)?.available_bytes < 2 * self.bytes {
             return Ok(());
         }
-        let file = disk.open(&path, Open::Create)?;
+        let file = disk.open(&path, OpenMode::Create)?;
         match file.allocate(0, self.bytes) {
             Err(DiskError::NoSpace { .. }) => return disk.remove_file(&path),
             result => result?,

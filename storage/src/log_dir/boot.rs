@@ -63,7 +63,7 @@ pub(super) fn begin(
 ) -> Result<(Boot, bool), LogDirError> {
     let before = read(disk, root)?;
     let boot_id = disk.boot_id();
-    let mark = disk.open(&root.join(CLEAN_SHUTDOWN_FILE), disk::Open::Existing);
+    let mark = disk.open(&root.join(CLEAN_SHUTDOWN_FILE), disk::OpenMode::Existing);
     let clean = disk::if_exists(mark)?.is_some();
     let same_boot = boot_id.is_some() && before.boot_id == boot_id;
     let kind = match (is_new, clean, same_boot) {
@@ -115,7 +115,7 @@ pub(super) fn update(
 
 /// The boot file, for [`mark_unsynced`]. Each [`begin`] and [`update`] replaces the file.
 pub(super) fn open(disk: &dyn Disk, root: &Path) -> Result<Arc<dyn DiskFile>, DiskError> {
-    disk.open(&root.join(BOOT_FILE), disk::Open::Existing)
+    disk.open(&root.join(BOOT_FILE), disk::OpenMode::Existing)
 }
 
 /// Records that an fsync has failed. Once this returns `Ok`, the next process will find the mark.

@@ -2,7 +2,7 @@
 //!
 //! 1. A [`LogCopy`] is complete, verified and durable, in a directory whose name ends with `-copy`.
 //!    If the process ends now, the next start removes it.
-//! 2. One journal record ([`Copied`](crate::Copied)) replaces the state of the group, except its
+//! 2. One journal record ([`CopiedLog`](crate::CopiedLog)) replaces the state of the group, except its
 //!    vote, by that of the copy. It is synced. From here on the copy is the log; if a start finds
 //!    it under its old name, it continues with step 3.
 //! 3. The old log's directory, if there is one, is renamed to a name that ends with `-delete`, and
@@ -97,7 +97,7 @@ impl LogDir {
             return Ok(None);
         }
         let number = self.copies_placed.fetch_add(1, Ordering::Relaxed);
-        let place = Placing {
+        let place = CopyInstaller {
             disk: &*self.disk,
             root: &self.path,
             journal: &self.journal,
@@ -114,7 +114,7 @@ pub(super) fn place_all(
     journal: &Journal,
     mark: &Mark,
 ) -> Result<(), LogDirError> {
-    let placing = Placing {
+    let placing = CopyInstaller {
         disk,
         root,
         journal,
@@ -139,14 +139,14 @@ pub(super) fn place_all(
     Ok(())
 }
 
-struct Placing<'a> {
+struct CopyInstaller<'a> {
     disk: &'a dyn Disk,
     root: &'a Path,
     journal: &'a Journal,
     mark: &'a Mark,
 }
 
-impl Placing<'_> {
+impl CopyInstaller<'_> {
     /// `number` makes the old log's new name unique, because delete tickets for earlier ones may
     /// not have run yet.
     fn place(

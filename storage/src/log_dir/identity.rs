@@ -8,7 +8,7 @@ use klamm_model::{BrokerId, TopicId};
 use super::boot::BOOT_FILE;
 use super::{JOURNAL_FILE, LogDir, LogDirError, SMALL_FILE_BYTES_MAX, first_log};
 use crate::checkpoint;
-use crate::disk::{self, DirEntry, Disk, DiskError, Open};
+use crate::disk::{self, DirEntry, Disk, DiskError, OpenMode};
 
 const IDENTITY_FILE: &str = "meta.properties";
 
@@ -54,7 +54,7 @@ pub(super) fn check(
     };
     check_owner(path, &found, expected)?;
     // Apache Kafka's directories have the same identity file, but no journal.
-    let journal = disk.open(&path.join(JOURNAL_FILE), Open::Existing);
+    let journal = disk.open(&path.join(JOURNAL_FILE), OpenMode::Existing);
     if disk::if_exists(journal)?.is_none() {
         return Err(LogDirError::ForeignDirectory {
             path: path.to_owned(),

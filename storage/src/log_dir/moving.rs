@@ -39,7 +39,7 @@ use super::partitions::{COPY_SUFFIX, DeleteLogTicket, group_of, set_aside_name, 
 use super::{LogCheckpoint, LogDir, LogDirError};
 use crate::disk::{self, DiskError};
 use crate::journal::{CopyState, GroupState};
-use crate::log::{Log, LogFiles, Offline};
+use crate::log::{Log, LogFiles, OfflineError};
 
 /// File in the new directory of a moved partition, and in an unfinished copy. Names the old log
 /// directory and the partition.
@@ -57,7 +57,7 @@ pub struct LeftLog {
 impl LeftLog {
     /// Captures the state of a log. The caller must [retire](Log::retire) the log before it
     /// changes.
-    pub fn new(log: &Log, high_watermark: Offset) -> Result<Self, Offline> {
+    pub fn new(log: &Log, high_watermark: Offset) -> Result<Self, OfflineError> {
         let files = log.files()?;
         Ok(Self {
             checkpoint: LogCheckpoint {

@@ -11,7 +11,7 @@ use super::{LogDir, LogDirError, moving};
 use crate::checkpoint;
 use crate::disk::{self, Disk, DiskError};
 use crate::journal::{GroupId, Journal};
-use crate::log::{AppendError, Log, LogConfig, OpenLog, OpenLogError, Place};
+use crate::log::{AppendError, Log, LogConfig, LogLocation, OpenLog, OpenLogError};
 
 const METADATA_FILE: &str = "partition.metadata";
 const METADATA_BYTES_MAX: usize = 4096;
@@ -33,7 +33,7 @@ pub struct FoundPartition {
 
 /// An existing partition directory.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Known {
+pub(super) struct KnownDirectory {
     pub(super) topic_id: TopicId,
     /// Whether this broker wrote the records, so that the journal has the group. Otherwise someone
     /// copied the directory here.
@@ -45,7 +45,7 @@ pub(super) struct Known {
 /// The existing partitions. Shared by the threads that open logs.
 #[derive(Debug)]
 pub(super) struct Partitions {
-    by_name: Mutex<BTreeMap<TopicPartition, Known>>,
+    by_name: Mutex<BTreeMap<TopicPartition, KnownDirectory>>,
     /// Partitions with records but without a valid topic id. The directory's name contains the
     /// topic's name, and whoever opens the partition knows the id.
     nameless: Vec<TopicPartition>,
@@ -104,7 +104,7 @@ impl Partitions {
             match found {
                 Some(topic_id) => {
                     let is_known = groups.contains(&group_of(&topic_partition, topic_id));
-                    let known = Known {
+                    let known = KnownDirectory {
                         topic_id,
                         is_ours: is_known || !has_records(disk, &path)?,
                         is_used: false,
@@ -151,13 +151,13 @@ impl Partitions {
         Ok(())
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Known>> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, KnownDirectory>> {
         self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a partition whose log this broker writes.
     pub(super) fn insert(&self, topic_partition: &TopicPartition, topic_id: TopicId) {
-        let known = Known {
+        let known = KnownDirectory {
             topic_id,
             is_ours: true,
             is_used: true,
@@ -254,7 +254,7 @@ impl LogDir {
     /// The existing partitions: those found when the directory was opened and those created since.
     pub fn partitions(&self) -> Vec<FoundPartition> {
         let by_name = self.partitions.lock();
-        let found = |(name, known): (&TopicPartition, &Known)| FoundPartition {
+        let found = |(name, known): (&TopicPartition, &KnownDirectory)| FoundPartition {
             topic_partition: name.clone(),
             topic_id: known.topic_id,
         };
@@ -308,7 +308,7 @@ impl LogDir {
         self.checkpoints().accept_reports(topic_partition);
         let checkpoint = self.checkpoint(topic_partition).filter(|_| is_there);
         let open = OpenLog {
-            place: Place {
+            place: LogLocation {
                 disk: Arc::clone(&self.disk),
                 directory_id: self.identity.directory_id,
                 directory: directory.into(),

@@ -3,12 +3,12 @@ use std::io::IoSlice;
 use klamm_model::{BrokerId, Offset, TopicId};
 
 use super::*;
-use crate::disk::Open;
+use crate::disk::OpenMode;
 use crate::testing::*;
 use crate::{Crash, FileDisk, Log, LogConfig, MemDisk, checkpoint, disk};
 
 fn write(disk: &dyn Disk, path: &str, text: &str) {
-    let file = disk.open(Path::new(path), Open::Truncate).unwrap();
+    let file = disk.open(Path::new(path), OpenMode::Truncate).unwrap();
     file.write_at(&mut [IoSlice::new(text.as_bytes())], 0)
         .unwrap();
 }
@@ -387,7 +387,9 @@ fn copy_directory(disk: &MemDisk, from: &str, to: &str) {
     disk.create_dir_all(&to).unwrap();
     for entry in disk.list(&from).unwrap() {
         let bytes = disk::read_small(disk, &from.join(&entry.name), 1 << 20).unwrap();
-        let file = disk.open(&to.join(&entry.name), Open::Truncate).unwrap();
+        let file = disk
+            .open(&to.join(&entry.name), OpenMode::Truncate)
+            .unwrap();
         file.write_at(&mut [IoSlice::new(&bytes)], 0).unwrap();
     }
 }

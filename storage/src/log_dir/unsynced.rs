@@ -23,11 +23,11 @@ use klamm_model::{Offset, TopicPartition};
 use super::checkpoints::Checkpoints;
 use super::partitions::Partitions;
 use super::{LogDirError, boot};
-use crate::disk::{DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, Open, Space};
+use crate::disk::{DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, OpenMode, Space};
 use crate::journal::{Journal, JournalError};
 use crate::log::parse_name;
-use crate::segment::residency::Waiting;
-use crate::segment::walk::Written;
+use crate::segment::residency::WaitPolicy;
+use crate::segment::walk::WrittenBytes;
 
 /// Number of attempts to write the mark. A disk that fails an fsync may refuse a write as well, and
 /// there is no later opportunity.
@@ -134,7 +134,7 @@ pub(super) fn write_again(
         JournalError::Offline { cause } => failed(cause),
         error => error.into(),
     })?;
-    let again = Again { disk };
+    let again = Rewriter { disk };
     let mut bytes = 0;
     for entry in disk.list(root)?.into_iter().filter(|entry| entry.is_dir) {
         if let Some(partition) = TopicPartition::parse(&entry.name) {
@@ -166,11 +166,11 @@ fn recovery_point(
 }
 
 /// Writes the bytes of files again, in place.
-struct Again<'a> {
+struct Rewriter<'a> {
     disk: &'a dyn Disk,
 }
 
-impl Again<'_> {
+impl Rewriter<'_> {
     /// Rewrites the files of one log, except segments that recovery will trust without reading
     /// them.
     fn log(&self, directory: &Path, recovery_point: Offset) -> Result<u64, DiskError> {
@@ -200,14 +200,14 @@ impl Again<'_> {
         path: &Path,
         recovery_point: Offset,
     ) -> Result<u64, DiskError> {
-        let file = self.disk.open(path, Open::Existing)?;
+        let file = self.disk.open(path, OpenMode::Existing)?;
         let length = file.length()?;
         if length == 0 {
             return self.file(path, 0);
         }
         let mapping = file.map_read_only(length as usize)?;
         let place = (directory.into(), base);
-        let written = Written::new(mapping, length, length, Waiting::Here, place);
+        let written = WrittenBytes::new(mapping, length, length, WaitPolicy::Here, place);
         let mut position = 0;
         while let Some(header) = written.any_header(position)?
             && header.last_offset() < recovery_point
@@ -218,7 +218,7 @@ impl Again<'_> {
     }
 
     fn file(&self, path: &Path, from: u64) -> Result<u64, DiskError> {
-        let file = self.disk.open(path, Open::Existing)?;
+        let file = self.disk.open(path, OpenMode::Existing)?;
         let mut buffer = vec![0; STEP_BYTES];
         let mut position = from;
         loop {
@@ -262,7 +262,7 @@ impl Disk for MarkingDisk {
         self.disk.create_dir_all(path)
     }
 
-    fn open(&self, path: &Path, open: Open) -> Result<Arc<dyn DiskFile>, DiskError> {
+    fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError> {
         let file = self.disk.open(path, open)?;
         let mark = Arc::clone(&self.mark);
         Ok(Arc::new(MarkingFile { file, mark }))

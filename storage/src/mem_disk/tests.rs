@@ -14,7 +14,7 @@ fn read(disk: &MemDisk, path: &str) -> Vec<u8> {
 fn half_synced(seed: u64) -> MemDisk {
     let disk = MemDisk::new(seed);
     disk.create_dir_all(Path::new("/d")).unwrap();
-    let file = disk.open(Path::new("/d/f"), Open::Create).unwrap();
+    let file = disk.open(Path::new("/d/f"), OpenMode::Create).unwrap();
     write(&*file, &[1; 2048], 0);
     file.sync_data().unwrap();
     disk.sync_dir(Path::new("/d")).unwrap();
@@ -33,7 +33,7 @@ fn the_disk_suite_passes_in_memory() {
 #[test]
 fn evicted_pages_have_to_be_populated() {
     let disk = half_synced(1);
-    let file = disk.open(Path::new("/d/f"), Open::Existing).unwrap();
+    let file = disk.open(Path::new("/d/f"), OpenMode::Existing).unwrap();
     let mapping = file.map_read_only(8192).unwrap();
     let touch = || {
         let slice = std::panic::AssertUnwindSafe(|| mapping.slice(0..3000));
@@ -111,7 +111,7 @@ fn a_name_that_was_not_synced_may_be_lost_and_a_rename_is_whole() {
 #[test]
 fn a_planned_crash_stops_everything_until_the_restart() {
     let disk = MemDisk::new(3);
-    let file = disk.open(Path::new("/f"), Open::Create).unwrap();
+    let file = disk.open(Path::new("/f"), OpenMode::Create).unwrap();
     disk.crash_at(disk.operations() + 2);
     write(&*file, b"one", 0);
     assert!(file.write_at(&mut [IoSlice::new(b"two")], 3).is_err());
@@ -129,7 +129,7 @@ fn a_planned_crash_stops_everything_until_the_restart() {
 #[test]
 fn a_failed_sync_loses_what_it_should_have_kept() {
     let disk = half_synced(4);
-    let file = disk.open(Path::new("/d/f"), Open::Existing).unwrap();
+    let file = disk.open(Path::new("/d/f"), OpenMode::Existing).unwrap();
     disk.fail_at(disk.operations() + 1, Fault::Io);
     assert!(file.sync_data().is_err());
     file.sync_data().unwrap();
@@ -144,7 +144,7 @@ fn a_failed_sync_loses_what_it_should_have_kept() {
 #[test]
 fn a_full_disk_refuses_writes_and_allocations_until_there_is_space() {
     let disk = MemDisk::new(5);
-    let file = disk.open(Path::new("/f"), Open::Create).unwrap();
+    let file = disk.open(Path::new("/f"), OpenMode::Create).unwrap();
     disk.set_capacity(Some(8192));
     write(&*file, &[1; 8192], 0);
     assert!(

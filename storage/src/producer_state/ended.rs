@@ -9,10 +9,10 @@ use klamm_model::Offset;
 /// A transaction only matters if it began before all later ones that are kept: otherwise one of
 /// those hides its records for longer. So both offsets increase from entry to entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct EndedTransactions(VecDeque<Ended>);
+pub(super) struct EndedTransactions(VecDeque<EndedTransaction>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Ended {
+struct EndedTransaction {
     first: Offset,
     marker: Offset,
 }
@@ -21,7 +21,7 @@ impl EndedTransactions {
     /// Adds a transaction. Markers come in the order of the log.
     pub(super) fn push(&mut self, first: Offset, marker: Offset) {
         while self.0.pop_back_if(|ended| ended.first >= first).is_some() {}
-        self.0.push_back(Ended { first, marker });
+        self.0.push_back(EndedTransaction { first, marker });
     }
 
     /// The first offset of all transactions whose marker is at or after `bound`.

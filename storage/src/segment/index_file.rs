@@ -8,8 +8,8 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::residency::{Cold, TryLoadError, Waiting};
-use crate::disk::{Disk, DiskError, DiskFile, Open};
+use super::residency::{ColdRange, TryLoadError, WaitPolicy};
+use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 
 /// An index of `N`-byte entries.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl<const N: usize> IndexFile<N> {
         self.stored = 0;
         self.pending.clear();
         self.unsynced = true;
-        self.file = Some(disk.open(&self.path, Open::Truncate)?);
+        self.file = Some(disk.open(&self.path, OpenMode::Truncate)?);
         Ok(())
     }
 
@@ -59,7 +59,7 @@ impl<const N: usize> IndexFile<N> {
     /// there is none and the disk is full, the first flush creates the file.
     pub(crate) fn recreate(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
         match self.create(disk) {
-            Err(error) if error.is_no_space() => match disk.open(&self.path, Open::Existing) {
+            Err(error) if error.is_no_space() => match disk.open(&self.path, OpenMode::Existing) {
                 Err(DiskError::NotFound { .. }) => Ok(()),
                 _ => Err(error),
             },
@@ -90,7 +90,7 @@ impl<const N: usize> IndexFile<N> {
     /// The entry at position `at`, which must be below [`len`](Self::len). If the file is too
     /// short, the entry consists of zeros; the caller notices that when it checks the log.
     pub(crate) fn entry(&mut self, disk: &dyn Disk, at: usize) -> Result<[u8; N], DiskError> {
-        Ok(self.try_entry(disk, at, Waiting::Here)?)
+        Ok(self.try_entry(disk, at, WaitPolicy::Here)?)
     }
 
     /// Like [`entry`](Self::entry), for readers that may not block.
@@ -98,7 +98,7 @@ impl<const N: usize> IndexFile<N> {
         &mut self,
         disk: &dyn Disk,
         at: usize,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<[u8; N], TryLoadError> {
         if let Some(pending) = at.checked_sub(self.stored) {
             return Ok(self.pending[pending]);
@@ -107,12 +107,12 @@ impl<const N: usize> IndexFile<N> {
         let position = (at * N) as u64;
         let file = Self::open(&mut self.file, disk, &self.path).map_err(TryLoadError::Failed)?;
         let read = match waiting {
-            Waiting::Here => file.read_at(&mut entry, position).map(Some),
-            Waiting::Elsewhere => file.read_at_once(&mut entry, position),
+            WaitPolicy::Here => file.read_at(&mut entry, position).map(Some),
+            WaitPolicy::Elsewhere => file.read_at_once(&mut entry, position),
         };
         if read.map_err(TryLoadError::Failed)?.is_none() {
             let length = (self.stored * N) as u64;
-            let cold = Cold::of_file(self.path.clone(), Arc::clone(file), length);
+            let cold = ColdRange::of_file(self.path.clone(), Arc::clone(file), length);
             return Err(TryLoadError::Cold(cold));
         }
         Ok(entry)
@@ -133,14 +133,14 @@ impl<const N: usize> IndexFile<N> {
         disk: &dyn Disk,
         before: impl Fn(&[u8; N]) -> bool,
     ) -> Result<usize, DiskError> {
-        Ok(self.try_partition_point(disk, Waiting::Here, before)?)
+        Ok(self.try_partition_point(disk, WaitPolicy::Here, before)?)
     }
 
     /// Like [`partition_point`](Self::partition_point), for readers that may not block.
     pub(crate) fn try_partition_point(
         &mut self,
         disk: &dyn Disk,
-        waiting: Waiting,
+        waiting: WaitPolicy,
         before: impl Fn(&[u8; N]) -> bool,
     ) -> Result<usize, TryLoadError> {
         let (mut low, mut high) = (0, self.len());
@@ -220,7 +220,7 @@ impl<const N: usize> IndexFile<N> {
     ) -> Result<&'a Arc<dyn DiskFile>, DiskError> {
         match file {
             Some(file) => Ok(file),
-            None => Ok(file.insert(disk.open(path, Open::Create)?)),
+            None => Ok(file.insert(disk.open(path, OpenMode::Create)?)),
         }
     }
 }

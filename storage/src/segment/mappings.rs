@@ -98,12 +98,12 @@ mod tests {
 
     use super::*;
     use crate::MemDisk;
-    use crate::disk::{Disk as _, Open};
+    use crate::disk::{Disk as _, OpenMode};
 
     #[test]
     fn the_least_recently_used_mapping_is_dropped_first() {
         let disk = MemDisk::new(1);
-        let file = disk.open(Path::new("/f"), Open::Create).unwrap();
+        let file = disk.open(Path::new("/f"), OpenMode::Create).unwrap();
         let mappings = Mappings::new(2, 1);
         let keys = [(); 3].map(|()| mappings.new_key());
         for key in &keys[..2] {

@@ -6,11 +6,11 @@ use klamm_model::{LogIndex, Offset, Timestamp};
 
 use super::entry::{parse_pair, parse_time};
 use super::mappings::Mappings;
-use super::residency::{TryLoadError, Waiting};
+use super::residency::{TryLoadError, WaitPolicy};
 use super::transaction_index::TransactionIndex;
-use super::walk::Written;
+use super::walk::WrittenBytes;
 use super::{FoundFiles, Segment, TimeMark};
-use crate::disk::{Disk, DiskError, Mapping, Open};
+use crate::disk::{Disk, DiskError, Mapping, OpenMode};
 
 /// Extra length of an active segment's mapping, for the last batch.
 const MAPPING_SLACK_BYTES: u64 = 4 << 20;
@@ -40,10 +40,15 @@ impl Segment {
     }
 
     /// The written bytes. The last `tail_bytes` of them are known to be in memory.
-    pub(crate) fn written(&self, mapping: Mapping, tail_bytes: u64, waiting: Waiting) -> Written {
+    pub(crate) fn written(
+        &self,
+        mapping: Mapping,
+        tail_bytes: u64,
+        waiting: WaitPolicy,
+    ) -> WrittenBytes {
         let resident_from = self.length.saturating_sub(tail_bytes);
         let place = (Arc::clone(&self.directory), self.base_offset);
-        let written = Written::new(mapping, self.length, resident_from, waiting, place);
+        let written = WrittenBytes::new(mapping, self.length, resident_from, waiting, place);
         match self.sparse {
             true => written.sparse(self.end_offset),
             false => written,
@@ -63,7 +68,7 @@ impl Segment {
         let file = match &self.file {
             Some(file) => Arc::clone(file),
             // The file is not kept open, because the mapping does not need it.
-            None => disk.open(&self.path(), Open::Existing)?,
+            None => disk.open(&self.path(), OpenMode::Existing)?,
         };
         let mapping = file.map_read_only(self.length as usize)?;
         mappings.put(self.mapping_key, mapping.clone());
@@ -82,7 +87,7 @@ impl Segment {
         &mut self,
         disk: &dyn Disk,
         offset: Offset,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<(u64, Option<Offset>), TryLoadError> {
         let base = self.base_offset;
         // A reader that continues from the previous segment needs no index.
@@ -103,7 +108,7 @@ impl Segment {
         &mut self,
         disk: &dyn Disk,
         limit: u64,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<(u64, Option<Offset>), TryLoadError> {
         let count = self
             .offset_index
@@ -117,7 +122,7 @@ impl Segment {
         &mut self,
         disk: &dyn Disk,
         count: usize,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<(u64, Option<Offset>), TryLoadError> {
         let Some(at) = count.checked_sub(1) else {
             return Ok((0, None));
@@ -158,7 +163,7 @@ impl Segment {
             return Ok((0, base, None));
         };
         let (relative, position) = parse_pair(&self.raft_index.entry(disk, at)?);
-        let (offset_position, ends_with) = self.index_entry(disk, at + 1, Waiting::Here)?;
+        let (offset_position, ends_with) = self.index_entry(disk, at + 1, WaitPolicy::Here)?;
         if offset_position != u64::from(position) {
             return Ok((0, base, None));
         }
@@ -231,7 +236,7 @@ impl Segment {
         &mut self,
         disk: &dyn Disk,
         offset: Offset,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<TimeMark, TryLoadError> {
         let relative = offset.since(self.base_offset);
         let count = self
@@ -254,7 +259,7 @@ impl Segment {
         &mut self,
         disk: &dyn Disk,
         timestamp: Timestamp,
-        waiting: Waiting,
+        waiting: WaitPolicy,
     ) -> Result<Offset, TryLoadError> {
         // Strictly earlier, because records with the same timestamp may lie before the entry's
         // batch.

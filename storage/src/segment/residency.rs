@@ -2,7 +2,7 @@
 //!
 //! Touching a page of a mapping that is not in memory blocks until the disk has delivered it, and
 //! ends the process if the disk fails. So each reader checks first. If bytes are missing, readers
-//! that may block load them; others get [`Cold`].
+//! that may block load them; others get [`ColdRange`].
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::disk::{DiskError, DiskFile, Mapping};
 
 /// Whether a reader may block on the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Waiting {
+pub(crate) enum WaitPolicy {
     /// The reader may block: missing bytes are loaded.
     Here,
     /// The reader may not block: missing bytes are reported as [`TryLoadError::Cold`], to be loaded
@@ -24,7 +24,7 @@ pub(crate) enum Waiting {
 #[derive(Debug)]
 pub(crate) enum TryLoadError {
     /// The bytes are not in memory. Only for readers that may not [block](Waiting::Elsewhere).
-    Cold(Cold),
+    Cold(ColdRange),
     /// The disk failed to read the bytes.
     Failed(DiskError),
 }
@@ -43,7 +43,7 @@ impl From<TryLoadError> for DiskError {
 
 /// Bytes that are not in memory. Any thread can load them.
 #[derive(Clone, Debug)]
-pub(crate) struct Cold {
+pub(crate) struct ColdRange {
     path: PathBuf,
     bytes: Bytes,
 }
@@ -60,7 +60,7 @@ enum Bytes {
 /// Number of bytes per read when loading an index.
 const READ_BYTES: usize = 256 << 10;
 
-impl Cold {
+impl ColdRange {
     pub(super) fn mapped(path: PathBuf, mapping: &Mapping, range: Range<usize>) -> Self {
         Self {
             path,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut};
 use klamm_model::{Offset, ProducerId};
 
-use crate::disk::{self, Disk, DiskError, DiskFile, Open};
+use crate::disk::{self, Disk, DiskError, DiskFile, OpenMode};
 use crate::producer_state::AbortedTransaction;
 
 const VERSION: i16 = 0;
@@ -82,7 +82,7 @@ impl TransactionIndex {
 
     /// Creates the file, or empties it.
     pub(crate) fn create(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
-        self.file = Some(disk.open(&self.path, Open::Truncate)?);
+        self.file = Some(disk.open(&self.path, OpenMode::Truncate)?);
         self.exists = true;
         self.entries = Some(Vec::new());
         self.stored = 0;
@@ -144,7 +144,7 @@ impl TransactionIndex {
         let bytes: Vec<u8> = entries[self.stored..].iter().flat_map(encode).collect();
         let file = match &self.file {
             Some(file) => file,
-            None => self.file.insert(disk.open(&self.path, Open::Create)?),
+            None => self.file.insert(disk.open(&self.path, OpenMode::Create)?),
         };
         self.exists = true;
         file.write_at(
@@ -163,7 +163,7 @@ impl TransactionIndex {
         if kept < self.stored {
             let file = match &self.file {
                 Some(file) => file,
-                None => self.file.insert(disk.open(&self.path, Open::Create)?),
+                None => self.file.insert(disk.open(&self.path, OpenMode::Create)?),
             };
             file.truncate((kept * ENTRY_BYTES) as u64)?;
             self.stored = kept;
@@ -195,7 +195,7 @@ impl TransactionIndex {
         }
         let file = match &self.file {
             Some(file) => Arc::clone(file),
-            None => disk.open(&self.path, Open::Create)?,
+            None => disk.open(&self.path, OpenMode::Create)?,
         };
         self.unsynced = false;
         Ok(Some(file))
@@ -254,7 +254,7 @@ mod tests {
         let path = PathBuf::from("/index");
         let zeros = vec![0; ENTRY_BYTES];
         let bytes = [encode(&entry(0)), zeros.clone(), encode(&entry(4)), zeros].concat();
-        let file = disk.open(&path, Open::Create).unwrap();
+        let file = disk.open(&path, OpenMode::Create).unwrap();
         file.write_at(&mut [IoSlice::new(&bytes)], 0).unwrap();
         let open = || TransactionIndex::new(path.clone(), Some(bytes.len() as u64));
         let mut index = open();

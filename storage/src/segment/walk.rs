@@ -9,15 +9,15 @@ use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Offset, RecordBatch};
 
 use super::file_name;
-use super::residency::{Cold, TryLoadError, Waiting};
+use super::residency::{ColdRange, TryLoadError, WaitPolicy};
 use crate::disk::{DiskError, Mapping};
 
 /// The written bytes of a segment. Ensures that bytes are in memory before they are read.
 #[derive(Clone, Debug)]
-pub(crate) struct Written {
+pub(crate) struct WrittenBytes {
     mapping: Mapping,
     length: u64,
-    waiting: Waiting,
+    waiting: WaitPolicy,
     /// The range that is known to be in memory.
     resident: Cell<(u64, u64)>,
     directory: Arc<Path>,
@@ -39,14 +39,14 @@ const AHEAD_BYTES_MAX: u64 = 16 << 20;
 /// Number of bytes that are searched at a time for the end of damage.
 const SEARCH_BYTES: u64 = 64 << 10;
 
-impl Written {
+impl WrittenBytes {
     /// The first `length` bytes of a segment. Those from `resident_from` on are known to be in
     /// memory.
     pub(crate) fn new(
         mapping: Mapping,
         length: u64,
         resident_from: u64,
-        waiting: Waiting,
+        waiting: WaitPolicy,
         (directory, base_offset): (Arc<Path>, Offset),
     ) -> Self {
         Self {
@@ -67,7 +67,7 @@ impl Written {
     }
 
     /// Whether the reader may block.
-    pub(crate) fn waiting(&self) -> Waiting {
+    pub(crate) fn waiting(&self) -> WaitPolicy {
         self.waiting
     }
 
@@ -100,12 +100,12 @@ impl Written {
     fn try_load(&self, start: u64, end: u64) -> Result<(), TryLoadError> {
         let range = start as usize..end as usize;
         match self.waiting {
-            Waiting::Here => self.mapping.populate(range).map_err(|error| {
+            WaitPolicy::Here => self.mapping.populate(range).map_err(|error| {
                 TryLoadError::Failed(DiskError::new("populate", &self.path(), error))
             }),
-            Waiting::Elsewhere if self.mapping.is_resident(range.clone()) => Ok(()),
-            Waiting::Elsewhere => {
-                let cold = Cold::mapped(self.path(), &self.mapping, range);
+            WaitPolicy::Elsewhere if self.mapping.is_resident(range.clone()) => Ok(()),
+            WaitPolicy::Elsewhere => {
+                let cold = ColdRange::mapped(self.path(), &self.mapping, range);
                 Err(TryLoadError::Cold(cold))
             }
         }
@@ -205,7 +205,7 @@ impl Written {
 
 /// Byte ranges of a segment whose checksums were verified since the log was opened.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Verified {
+pub(crate) struct VerifiedRanges {
     /// Disjoint ranges in ascending order.
     ranges: Vec<(u64, u64)>,
 }
@@ -213,7 +213,7 @@ pub(crate) struct Verified {
 /// Number of ranges to remember, for readers at different positions.
 const RANGES_MAX: usize = 8;
 
-impl Verified {
+impl VerifiedRanges {
     pub(crate) fn contains(&self, start: u64, end: u64) -> bool {
         self.ranges
             .iter()
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn verified_ranges_join_where_they_touch() {
-        let mut verified = Verified::default();
+        let mut verified = VerifiedRanges::default();
         verified.add(0, 10);
         verified.add(20, 30);
         assert!(!verified.contains(5, 25));

@@ -8,7 +8,7 @@ use klamm_model::{LogIndex, Offset, Timestamp};
 use super::entry::{pair, parse_pair, parse_time};
 use super::mappings::Mappings;
 use super::{Segment, TimeMark};
-use crate::disk::{Disk, DiskError, DiskFile, Open};
+use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 
 /// Smallest amount of space to allocate. It is small so that hundreds of little-used topics do not
 /// fill the disk.
@@ -23,7 +23,7 @@ impl Segment {
         match &self.file {
             Some(file) => Ok(Arc::clone(file)),
             None => {
-                let file = disk.open(&self.path(), Open::Existing)?;
+                let file = disk.open(&self.path(), OpenMode::Existing)?;
                 self.file = Some(Arc::clone(&file));
                 Ok(file)
             }

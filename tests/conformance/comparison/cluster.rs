@@ -52,7 +52,7 @@ pub(super) struct Topic {
 
 /// A group id or a transactional id, with the port of its coordinator.
 #[derive(Clone)]
-pub(super) struct Coordinated {
+pub(super) struct CoordinatedId {
     pub(super) id: String,
     pub(super) port: u16,
 }
@@ -177,7 +177,7 @@ impl Session<'_> {
     }
 
     /// A new group id.
-    pub(super) fn group(&mut self, alias: &str) -> Result<Coordinated> {
+    pub(super) fn group(&mut self, alias: &str) -> Result<CoordinatedId> {
         let group = self.coordinated(alias, 0)?;
         let body = json!({"groups": [{"groupId": group.id, "topics": null}]});
         self.await_coordinator(Request::new(ApiKey::OffsetFetch, group.port, body))?;
@@ -185,7 +185,7 @@ impl Session<'_> {
     }
 
     /// A new transactional id.
-    pub(super) fn transactional_id(&mut self, alias: &str) -> Result<Coordinated> {
+    pub(super) fn transactional_id(&mut self, alias: &str) -> Result<CoordinatedId> {
         let id = self.coordinated(alias, 1)?;
         self.await_coordinator(id.describe_transaction())?;
         Ok(id)
@@ -198,7 +198,7 @@ impl Session<'_> {
 
     /// Finds a name whose coordinator is on another broker than the leader of the first topic. With
     /// every fourth seed it is on the same one, so that one write can have requests for both.
-    fn coordinated(&mut self, alias: &str, key_type: i8) -> Result<Coordinated> {
+    fn coordinated(&mut self, alias: &str, key_type: i8) -> Result<CoordinatedId> {
         let leader = self.cluster.brokers[0].1;
         let is_with_leader = self.cluster.brokers.len() == 1 || self.seed % 4 == 3;
         for number_of_name in 0..NAMES_MAX {
@@ -208,7 +208,7 @@ impl Session<'_> {
             let port = number(&found, "port") as u16;
             if (port == leader) == is_with_leader {
                 self.aliases.add(&id, alias);
-                return Ok(Coordinated { id, port });
+                return Ok(CoordinatedId { id, port });
             }
         }
         self.note_disturbance();

@@ -3,7 +3,7 @@
 use klamm_protocol::ApiKey;
 use serde_json::{Value, json};
 
-use super::cluster::{Coordinated, PARTITIONS, Topic};
+use super::cluster::{CoordinatedId, PARTITIONS, Topic};
 use super::records::{Batches, records_of, show_record};
 use super::request::{Request, elements, is_ok, number};
 use super::session::{Result, Session};
@@ -67,7 +67,7 @@ impl Topic {
     }
 }
 
-impl Coordinated {
+impl CoordinatedId {
     /// A request for the group's coordinator.
     pub(super) fn request(&self, api: ApiKey, body: Value) -> Request {
         Request::new(api, self.port, body).with("groupId", &*self.id)

@@ -11,7 +11,7 @@ use crate::permissions::comparison::{Difference, without_keys};
 const MANUAL: &str = include_str!("../../../docs/compatibility.md");
 
 /// A kind of difference that does not fail the comparison.
-pub(super) struct Intended {
+pub(super) struct IntendedDifference {
     pub(super) title: &'static str,
     reason: &'static str,
     /// Whether the clusters are in different states afterwards, so that later steps are not compared.
@@ -19,15 +19,15 @@ pub(super) struct Intended {
     applies: fn(&Case) -> bool,
 }
 
-const INTENDED: &[Intended] = &[
+const INTENDED: &[IntendedDifference] = &[
     // Fetch.
-    Intended {
+    IntendedDifference {
         title: "Fetch responses have only whole batches",
         reason: "Kafka cuts the last batch at the byte limit, and clients discard that part",
         diverges: false,
         applies: |case| case.is("Fetch", "endsWithPartOfBatch") && case.difference.kafka == true,
     },
-    Intended {
+    IntendedDifference {
         title: "Empty batches are left out",
         reason: "some clients stall at the empty batches that compaction leaves",
         diverges: false,
@@ -35,7 +35,7 @@ const INTENDED: &[Intended] = &[
             case.is("Consume", "responseEndsWithEmptyBatch") && case.difference.kafka == true
         },
     },
-    Intended {
+    IntendedDifference {
         title: "A waiting fetch does not delay later requests",
         reason: "a producer on the same connection would wait for up to fetch.max.wait.ms",
         diverges: false,
@@ -48,7 +48,7 @@ const INTENDED: &[Intended] = &[
             has_waited && next.is_some_and(|it| it.name == "Produce") && case.is_without_error()
         },
     },
-    Intended {
+    IntendedDifference {
         title: "A deleted topic has the same error with and without a fetch session",
         reason: "Kafka's sessions remember the name. Clients ask for metadata after each of the errors",
         diverges: false,
@@ -61,7 +61,7 @@ const INTENDED: &[Intended] = &[
         },
     },
     // Offsets.
-    Intended {
+    IntendedDifference {
         title: "Lookups by time look past deleted records",
         reason: "Kafka searches one segment, and finds nothing if the matches there are deleted",
         diverges: false,
@@ -73,7 +73,7 @@ const INTENDED: &[Intended] = &[
                 && case.log_start().is_some_and(|start| ours >= start)
         },
     },
-    Intended {
+    IntendedDifference {
         title: "Lookups return no deleted offset",
         reason: "Kafka's last stable offset and newest record can lie below the log start",
         diverges: false,
@@ -83,14 +83,14 @@ const INTENDED: &[Intended] = &[
                 .is_some_and(|start| (0..start).contains(&theirs) && ours >= start)
         },
     },
-    Intended {
+    IntendedDifference {
         title: "Leader epochs begin at 1",
         reason: "they are Raft's terms",
         diverges: false,
         applies: |case| case.is("FirstLeaderEpoch", "epoch") && case.difference.kafka == 0,
     },
     // Producers.
-    Intended {
+    IntendedDifference {
         title: "A repeated batch gets the timestamp of the first response",
         reason: "Kafka returns the batch's newest timestamp, which clients take for a LogAppendTime",
         diverges: false,
@@ -101,7 +101,7 @@ const INTENDED: &[Intended] = &[
                 && case.difference.klamm == "-1"
         },
     },
-    Intended {
+    IntendedDifference {
         title: "A repeated batch is acknowledged even after its transaction",
         reason: "the batch is in the log. Kafka asks the coordinator first, and refuses it",
         diverges: false,
@@ -118,7 +118,7 @@ const INTENDED: &[Intended] = &[
                 && case.kafka[..case.at].iter().any(is_original)
         },
     },
-    Intended {
+    IntendedDifference {
         title: "A fenced producer cannot abort its successor's transaction",
         reason: "Kafka aborts the transaction before it checks the epoch of InitProducerId",
         diverges: true,
@@ -133,7 +133,7 @@ const INTENDED: &[Intended] = &[
         },
     },
     // Topics and groups.
-    Intended {
+    IntendedDifference {
         title: "Topic settings that Kafka 4 has removed are ignored",
         reason: "tools copy them from older clusters",
         diverges: false,
@@ -144,7 +144,7 @@ const INTENDED: &[Intended] = &[
                 && first(configs, "name") == "message.format.version"
         },
     },
-    Intended {
+    IntendedDifference {
         title: "A refused commit creates no group",
         reason: "Kafka keeps an empty group that is in no log, and loses it with its coordinator",
         diverges: false,
@@ -205,7 +205,7 @@ impl Case<'_> {
     }
 }
 
-pub(super) fn find(case: &Case) -> Option<&'static Intended> {
+pub(super) fn find(case: &Case) -> Option<&'static IntendedDifference> {
     INTENDED.iter().find(|intended| (intended.applies)(case))
 }
 
@@ -213,7 +213,7 @@ pub(super) fn find(case: &Case) -> Option<&'static Intended> {
 pub(super) fn check(occurred: &BTreeSet<&str>) -> Result<(), String> {
     let faults = INTENDED
         .iter()
-        .filter_map(|Intended { title, reason, .. }| {
+        .filter_map(|IntendedDifference { title, reason, .. }| {
             match (occurred.contains(title), MANUAL.contains(title)) {
                 (false, _) => Some(format!("has not occurred: {title} ({reason})")),
                 (_, false) => Some(format!(

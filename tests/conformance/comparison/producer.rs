@@ -7,7 +7,7 @@ use klamm_model::{ProducerEpoch, ProducerId, RecordBatch};
 use klamm_protocol::ApiKey;
 use serde_json::{Value, json};
 
-use super::cluster::{Coordinated, Topic};
+use super::cluster::{CoordinatedId, Topic};
 use super::records::{Batches, Contents};
 use super::request::{Request, elements, first, is_ok, number};
 use super::session::{Result, Session};
@@ -32,7 +32,7 @@ type Partition = (String, i64);
 #[derive(Clone)]
 pub(super) struct Producer {
     pub(super) kind: Kind,
-    transactional_id: Option<Coordinated>,
+    transactional_id: Option<CoordinatedId>,
     pub(super) timeout_ms: i64,
     id: i64,
     epoch: i64,
@@ -44,7 +44,7 @@ pub(super) struct Producer {
     added: BTreeSet<Partition>,
 }
 
-impl Coordinated {
+impl CoordinatedId {
     pub(super) fn describe_transaction(&self) -> Request {
         let body = json!({"transactionalIds": [self.id]});
         Request::new(ApiKey::DescribeTransactions, self.port, body)
@@ -204,7 +204,7 @@ impl Producer {
     }
 
     /// The requests that commit an offset with the transaction. The last one is TxnOffsetCommit.
-    pub(super) fn commit_offset(&self, group: &Coordinated, topics: Value) -> Vec<Request> {
+    pub(super) fn commit_offset(&self, group: &CoordinatedId, topics: Value) -> Vec<Request> {
         let add = self.request(ApiKey::AddOffsetsToTxn);
         let add = add.with("groupId", &*group.id);
         let commit = Request {
@@ -239,14 +239,14 @@ impl Producer {
         self.coordinated().describe_transaction()
     }
 
-    fn coordinated(&self) -> &Coordinated {
+    fn coordinated(&self) -> &CoordinatedId {
         let id = self.transactional_id.as_ref();
         id.expect("only transactional producers have a coordinator")
     }
 
     /// A request for the coordinator that names this producer.
     fn request(&self, api: ApiKey) -> Request {
-        let Coordinated { id, port } = self.coordinated();
+        let CoordinatedId { id, port } = self.coordinated();
         let body =
             json!({"transactionalId": id, "producerId": self.id, "producerEpoch": self.epoch});
         Request::new(api, *port, body)

@@ -51,7 +51,7 @@ pub(super) struct Session<'a> {
 
 /// Requests of one write whose responses have not been read.
 #[must_use]
-pub(super) struct Pending {
+pub(super) struct PendingRequests {
     client: String,
     /// Each with its step.
     requests: Vec<(usize, Request)>,
@@ -118,13 +118,17 @@ impl<'a> Session<'a> {
     }
 
     /// Sends requests to one broker in one write, without waiting for their responses.
-    pub(super) fn begin(&mut self, client: &str, requests: Vec<Request>) -> Result<Pending> {
+    pub(super) fn begin(
+        &mut self,
+        client: &str,
+        requests: Vec<Request>,
+    ) -> Result<PendingRequests> {
         let requests = self.record(client, requests);
         self.write(client, requests)
     }
 
     /// Reads the responses. A request without a response gets null.
-    pub(super) fn finish(&mut self, pending: Pending) -> Result<Vec<Value>> {
+    pub(super) fn finish(&mut self, pending: PendingRequests) -> Result<Vec<Value>> {
         let mut responses = Vec::new();
         for (step, request) in &pending.requests {
             if !request.has_response() {
@@ -241,7 +245,7 @@ impl<'a> Session<'a> {
         Ok(responses)
     }
 
-    fn write(&mut self, client: &str, requests: Vec<(usize, Request)>) -> Result<Pending> {
+    fn write(&mut self, client: &str, requests: Vec<(usize, Request)>) -> Result<PendingRequests> {
         let connection = self.connection(client, requests[0].1.port)?;
         let mut frames = Vec::new();
         for (step, request) in &requests {
@@ -250,7 +254,7 @@ impl<'a> Session<'a> {
         }
         let sent = Instant::now();
         connection.write(&frames)?;
-        Ok(Pending {
+        Ok(PendingRequests {
             client: client.to_owned(),
             requests,
             sent,

@@ -6,7 +6,7 @@ use super::users::{self, World};
 use crate::args::Target;
 use crate::broker::{KAFKA_SETTINGS, await_answers, formatted_kafka};
 use crate::client::tail;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::ports::Ports;
 use crate::process::{Invocation, Output, Process};
 use crate::security::{AUTHORIZER, LISTENER_PROTOCOLS, PLAIN};
@@ -64,7 +64,7 @@ impl Broker {
     pub(super) fn start(
         target: Target,
         world: &World,
-        places: &Places,
+        places: &RunnerPaths,
         dir: &Path,
     ) -> Result<Self, String> {
         std::fs::create_dir_all(dir).map_err(|error| error.to_string())?;
@@ -93,7 +93,7 @@ impl Broker {
     }
 }
 
-fn klamm(places: &Places, dir: &Path, settings: Settings) -> Invocation {
+fn klamm(places: &RunnerPaths, dir: &Path, settings: Settings) -> Invocation {
     let mut start = Invocation::new(places.binary.to_string_lossy())
         .args(["serve", "--set", "node.id=1"])
         .args(["--set", "klamm.admin.listener="])
@@ -105,7 +105,7 @@ fn klamm(places: &Places, dir: &Path, settings: Settings) -> Invocation {
 }
 
 fn kafka(
-    places: &Places,
+    places: &RunnerPaths,
     dir: &Path,
     settings: Settings,
     controller: u16,

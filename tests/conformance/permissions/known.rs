@@ -1,7 +1,7 @@
 //! What may differ between Apache Kafka and Klamm, with the reasons.
 
 /// A known difference. The test fails if it no longer occurs.
-pub(super) struct Known {
+pub(super) struct KnownDifference {
     pub(super) api: &'static str,
     /// The names of the fields that lead to the value. If elements of arrays have their keys in
     /// brackets, this is about a single value.
@@ -14,7 +14,7 @@ pub(super) struct Known {
 }
 
 /// Known differences.
-pub(super) const KNOWN: &[Known] = &[
+pub(super) const KNOWN: &[KnownDifference] = &[
     known(
         "ApiVersions",
         "apiKeys",
@@ -126,8 +126,8 @@ const fn known(
     kafka: Option<&'static str>,
     klamm: Option<&'static str>,
     reason: &'static str,
-) -> Known {
-    Known {
+) -> KnownDifference {
+    KnownDifference {
         api,
         path,
         kafka,

@@ -29,29 +29,29 @@ const NO_GROUP: &str = "nobody";
 pub(super) const UNKNOWN_ID: &str = "0123456789abcdef0123456789abcdef";
 
 /// A request in some versions of its API.
-pub(super) struct Ask {
+pub(super) struct RequestCase {
     pub(super) api: &'static str,
     /// The first version that supports what this request asks for.
     pub(super) since: i16,
     pub(super) body: Value,
 }
 
-fn ask(api: &'static str, body: Value) -> Ask {
-    Ask {
+fn ask(api: &'static str, body: Value) -> RequestCase {
+    RequestCase {
         api,
         since: 0,
         body,
     }
 }
 
-impl Ask {
+impl RequestCase {
     fn since(self, since: i16) -> Self {
         Self { since, ..self }
     }
 }
 
 /// All requests in their order. Those that change something come last.
-pub(super) fn all() -> Vec<Ask> {
+pub(super) fn all() -> Vec<RequestCase> {
     let parts = [
         topics::reads(),
         cluster::reads(),

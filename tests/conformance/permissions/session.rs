@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde_json::{Map, Value, json};
 
 use super::connection::{Connection, Schemas};
-use super::requests::{self, Ask, GROUPS, TOPICS, UNKNOWN_ID};
+use super::requests::{self, GROUPS, RequestCase, TOPICS, UNKNOWN_ID};
 use super::schema::NO_ID;
 use super::users::{self, ADMIN, Acls, World};
 use crate::broker::START_LIMIT;
@@ -90,7 +90,7 @@ impl<'a> Session<'a> {
     fn pass(
         &mut self,
         versions: &Versions,
-        asks: &[Ask],
+        asks: &[RequestCase],
         (user, acls): (usize, Acls),
         pass: Pass,
     ) -> Result<Vec<Exchange>, String> {

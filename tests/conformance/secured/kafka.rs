@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::broker::{KAFKA_SETTINGS, await_answers, formatted_kafka};
 use crate::certificates::Certificates;
-use crate::places::Places;
+use crate::places::RunnerPaths;
 use crate::ports::Ports;
 use crate::process::{Output, Process};
 use crate::security::{LISTENER_PROTOCOLS, PASSWORD, Protocol, USER, login_settings, tls_settings};
@@ -19,7 +19,7 @@ pub(super) struct SecuredKafka {
 
 impl SecuredKafka {
     pub(super) fn start(
-        places: &Places,
+        places: &RunnerPaths,
         dir: &Path,
         certificates: &Certificates,
     ) -> Result<Self, String> {

@@ -36,7 +36,7 @@ struct World {
 }
 
 /// The exit code and output of a command.
-pub(crate) struct Did {
+pub(crate) struct CommandResult {
     pub(crate) code: i32,
     pub(crate) out: String,
     pub(crate) err: String,
@@ -90,7 +90,7 @@ impl World {
     }
 
     /// Runs a command as a user, whose login is in a file for Kafka's Java tools.
-    fn run_as(&self, user: &str, password: &str, words: &[&str]) -> Did {
+    fn run_as(&self, user: &str, password: &str, words: &[&str]) -> CommandResult {
         let file = format!(
             "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n\
              sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n   \
@@ -119,7 +119,7 @@ impl World {
         command
     }
 
-    fn run(&self, words: &[&str]) -> Did {
+    fn run(&self, words: &[&str]) -> CommandResult {
         did(self.command(words).stdin(Stdio::null()))
     }
 
@@ -137,7 +137,7 @@ impl World {
     }
 
     /// Runs a command with `input` on its standard input.
-    fn feed(&self, words: &[&str], input: &[u8]) -> Did {
+    fn feed(&self, words: &[&str], input: &[u8]) -> CommandResult {
         let mut command = self.command(words);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().expect("it starts");
@@ -148,7 +148,7 @@ impl World {
     }
 }
 
-impl Did {
+impl CommandResult {
     /// Fails unless the command exited with this code and its standard error contains all texts.
     pub(crate) fn refused(&self, code: i32, texts: &[&str]) {
         assert_eq!(self.code, code, "{}{}", self.out, self.err);
@@ -168,15 +168,15 @@ pub(crate) fn limited() -> Command {
     command
 }
 
-pub(crate) fn did(command: &mut Command) -> Did {
+pub(crate) fn did(command: &mut Command) -> CommandResult {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     ended(command.spawn().expect("it starts"))
 }
 
-fn ended(child: Child) -> Did {
+fn ended(child: Child) -> CommandResult {
     let output = child.wait_with_output().expect("it ends");
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
-    Did {
+    CommandResult {
         code: output.status.code().unwrap_or(-1),
         out: text(output.stdout),
         err: text(output.stderr),

@@ -42,14 +42,14 @@ pub(crate) fn alter(client: &mut Client, (topic, partition): (&str, i32), to: &P
 
 /// The log directory of a replica, and the one that it is moving to.
 #[derive(Debug, Default, PartialEq)]
-struct Place {
+struct ReplicaDirectory {
     current: Option<PathBuf>,
     future: Option<PathBuf>,
 }
 
-fn place(client: &mut Client, (topic, partition): (&str, i32)) -> Place {
+fn place(client: &mut Client, (topic, partition): (&str, i32)) -> ReplicaDirectory {
     let request = DescribeLogDirsRequest::default().with_topics(None);
-    let mut place = Place::default();
+    let mut place = ReplicaDirectory::default();
     for dir in client.call(4, &request).results {
         let path = PathBuf::from(dir.log_dir.to_string());
         let mut topics = dir.topics.iter().filter(|found| **found.name == *topic);
@@ -67,7 +67,7 @@ fn place(client: &mut Client, (topic, partition): (&str, i32)) -> Place {
 }
 
 pub(crate) fn arrives(client: &mut Client, partition: (&str, i32), to: &Path) {
-    let there = Place {
+    let there = ReplicaDirectory {
         current: Some(to.to_owned()),
         future: None,
     };
@@ -180,7 +180,7 @@ fn a_throttled_move_is_shown_can_be_cancelled_and_continues_after_a_restart() {
     }
     let current = place(&mut client, ("t", 0)).current.expect("it exists");
     let to = disks.other(&mut client, ("t", 0));
-    let under_way = Place {
+    let under_way = ReplicaDirectory {
         current: Some(current.clone()),
         future: Some(to.clone()),
     };

@@ -2,12 +2,12 @@
 //! without immediate access.
 
 use crate::requests::CORRUPT_MESSAGE;
-use crate::tables::interrupted::Unreliable;
+use crate::tables::interrupted::ProxiedBroker;
 use crate::tables::recovery::{find_all, produce};
 
 #[test]
 fn a_denied_object_is_reported_to_consumers_and_operators() {
-    let store = Unreliable::start(&[("klamm.archive.cache.bytes", "0")]);
+    let store = ProxiedBroker::start(&[("klamm.archive.cache.bytes", "0")]);
     let world = &store.world;
     let archived = [
         ("remote.storage.enable", "true"),

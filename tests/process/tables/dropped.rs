@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::support::eventually;
-use crate::tables::interrupted::Unreliable;
+use crate::tables::interrupted::ProxiedBroker;
 use crate::tables::recovery::produce;
 use crate::tables::world::TABLE;
 
@@ -11,7 +11,7 @@ const ARCHIVED: i64 = 500;
 const ALL: i64 = 1500;
 
 /// Sets the disk usage from which an archive has an effect on the disk.
-fn set_limits(store: &Unreliable, limits: [(&str, &str); 3]) {
+fn set_limits(store: &ProxiedBroker, limits: [(&str, &str); 3]) {
     for (name, percent) in limits {
         let key = format!("klamm.archive.disk.{name}.percent");
         let altered = store.world.client().alter(4, "", &key, Some(percent));
@@ -21,7 +21,7 @@ fn set_limits(store: &Unreliable, limits: [(&str, &str); 3]) {
 
 #[test]
 fn dropped_records_leave_a_gap_and_the_archive_keeps_all_others() {
-    let mut store = Unreliable::start(&[]);
+    let mut store = ProxiedBroker::start(&[]);
     let drops = [
         ("klamm.archive.full.policy", "drop-oldest"),
         ("internal.segment.bytes", "2000"),
@@ -34,7 +34,7 @@ fn dropped_records_leave_a_gap_and_the_archive_keeps_all_others() {
     assert_eq!(created.0, 0);
     produce(&store.world, 0..ARCHIVED);
     store.world.wait_for_rows("orders", ARCHIVED);
-    let is_archived_to = |store: &Unreliable, end| {
+    let is_archived_to = |store: &ProxiedBroker, end| {
         let partitions = store.world.partitions("orders");
         (partitions[0]["log"]["end"].as_i64() == Some(end)).then_some(())
     };
@@ -44,7 +44,7 @@ fn dropped_records_leave_a_gap_and_the_archive_keeps_all_others() {
     produce(&store.world, ARCHIVED..ALL);
     // Every disk is fuller than this.
     set_limits(&store, [("tight", "1"), ("slow", "1"), ("full", "1")]);
-    let local_start = |store: &Unreliable| {
+    let local_start = |store: &ProxiedBroker| {
         let partitions = store.world.partitions("orders");
         partitions[0]["local_start"].as_i64().expect("an offset")
     };
@@ -61,7 +61,7 @@ fn dropped_records_leave_a_gap_and_the_archive_keeps_all_others() {
     store.lose_nothing();
     eventually("the rest is archived", || is_archived_to(&store, ALL));
     store.world.wait_for_rows("orders", ALL);
-    let offsets = |store: &Unreliable| -> Vec<i64> {
+    let offsets = |store: &ProxiedBroker| -> Vec<i64> {
         let read = store.world.client().read_all("orders", 0);
         read.iter().map(|record| record.offset).collect()
     };

@@ -12,7 +12,7 @@ use crate::tables::with_secret_of;
 use crate::tables::world::{TABLE, World};
 
 /// A broker that archives to a server through a proxy that can lose responses.
-pub(crate) struct Unreliable {
+pub(crate) struct ProxiedBroker {
     pub(crate) world: World,
     pub(crate) proxy: Proxy,
     pub(crate) server: S3Server,
@@ -20,7 +20,7 @@ pub(crate) struct Unreliable {
     _runtime: tokio::runtime::Runtime,
 }
 
-impl Unreliable {
+impl ProxiedBroker {
     pub(crate) fn start(settings: &[(&str, &str)]) -> Self {
         let bucket = TempDir::new();
         let server = S3Server::start(bucket.path(), &[]);
@@ -60,7 +60,7 @@ pub(crate) const COUNTS: &str =
 
 #[test]
 fn deleting_records_meanwhile_duplicates_no_row() {
-    let store = Unreliable::start(&[]);
+    let store = ProxiedBroker::start(&[]);
     let world = &store.world;
     assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
     store.lose_answers("/tables/");
@@ -81,7 +81,7 @@ fn deleting_records_meanwhile_duplicates_no_row() {
 
 #[test]
 fn a_file_is_counted_once_although_it_is_written_repeatedly() {
-    let store = Unreliable::start(&[]);
+    let store = ProxiedBroker::start(&[]);
     let world = &store.world;
     assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
     store.lose_answers("/tables/");
@@ -105,7 +105,7 @@ fn learn_late(folder: &str) -> (String, usize) {
     let registry = Registry::start([(1, FIRST)].into());
     registry.recover();
     let url = format!("http://{}", registry.address);
-    let mut store = Unreliable::start(&[("klamm.schema.registry.url", &url)]);
+    let mut store = ProxiedBroker::start(&[("klamm.schema.registry.url", &url)]);
     let topic = [&TABLE[..], &[("klamm.table.value.format", "avro")]].concat();
     let created = store.world.client().try_create_topic("orders", 1, &topic);
     assert_eq!(created.0, 0);
@@ -144,7 +144,7 @@ fn an_error_file_that_no_later_file_replaces_duplicates_no_row() {
     let registry = Registry::start([(1, FIRST)].into());
     registry.recover();
     let url = format!("http://{}", registry.address);
-    let mut store = Unreliable::start(&[("klamm.schema.registry.url", &url)]);
+    let mut store = ProxiedBroker::start(&[("klamm.schema.registry.url", &url)]);
     let topic = [&TABLE[..], &[("klamm.table.value.format", "avro")]].concat();
     let created = store.world.client().try_create_topic("orders", 1, &topic);
     assert_eq!(created.0, 0);
@@ -172,7 +172,7 @@ fn an_error_file_that_no_later_file_replaces_duplicates_no_row() {
 /// Changes the prefix of the table after the first of a plan's files was written.
 #[test]
 fn a_prefix_that_changes_between_two_files_duplicates_no_row() {
-    let store = Unreliable::start(&[]);
+    let store = ProxiedBroker::start(&[]);
     let world = &store.world;
     assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
     store.lose_answers("/tables/");

@@ -3,7 +3,7 @@
 use crate::requests::batch;
 use crate::s3_server::settings_at;
 use crate::support::eventually;
-use crate::tables::interrupted::{COUNTS, Unreliable};
+use crate::tables::interrupted::{COUNTS, ProxiedBroker};
 use crate::tables::recovery::{find_all, json_of, produce, wait_until_archived};
 use crate::tables::with_secret_of;
 use crate::tables::world::{TABLE, World};
@@ -12,8 +12,8 @@ const SELDOM: &str = "klamm.archive.interval.ms=3600000";
 
 /// Returns the store after the loss, and the recovered cluster. The interrupted plan has `archived`
 /// records that are in the archive, and two that are not: a row and an error.
-fn lose_and_recover(archived: i64) -> (Unreliable, World) {
-    let mut store = Unreliable::start(&[]);
+fn lose_and_recover(archived: i64) -> (ProxiedBroker, World) {
+    let mut store = ProxiedBroker::start(&[]);
     let world = &store.world;
     // Rows are written only of records that are on the disk.
     let late = [("klamm.table.flush.ms", "600000"), ("flush.messages", "1")];

@@ -11,7 +11,7 @@ use klamm_protocol::{ApiKey, ErrorCode};
 
 use crate::client::Client;
 use crate::wire::ask::topic_name;
-use crate::wire::raw::Raw;
+use crate::wire::raw::RawFrame;
 use crate::wire::world::World;
 
 #[test]
@@ -105,7 +105,7 @@ fn quirk_78_a_single_broker_can_accept_larger_replication_factors() {
 /// Sends ApiVersions version 5, which the client library does not support yet. Returns the error
 /// code and the number of APIs.
 fn api_versions_5(client: &mut Client, cluster: Option<&str>, node_id: i32) -> (i16, u8) {
-    let request = Raw::new(ApiVersionsRequest::KEY, 5, 7, None).no_tags();
+    let request = RawFrame::new(ApiVersionsRequest::KEY, 5, 7, None).no_tags();
     let request = request.compact("wire-test").compact("1");
     let request = match cluster {
         Some(cluster) => request.compact(cluster),

@@ -14,7 +14,7 @@ use crate::client::frame;
 use crate::requests::{batch, produce_request, text};
 use crate::support::LIMIT;
 use crate::wire::ask::{Fetch, topic_name};
-use crate::wire::raw::{Raw, correlation_id, framed};
+use crate::wire::raw::{RawFrame, correlation_id, framed};
 use crate::wire::world::World;
 
 const METADATA: i16 = MetadataRequest::KEY;
@@ -30,7 +30,7 @@ fn api_versions() -> ApiVersionsRequest {
 fn quirk_1_client_id_is_a_nullable_string_of_16_bits_in_both_headers() {
     let world = World::new();
     let check = |version: i16, client_id: Option<&str>, tags: &[u8], body: &[u8]| {
-        let frame = Raw::new(METADATA, version, 7, client_id);
+        let frame = RawFrame::new(METADATA, version, 7, client_id);
         let answer = world
             .client()
             .exchange(&frame.bytes(tags).bytes(body).framed());
@@ -76,7 +76,7 @@ fn quirk_3_the_response_to_an_unknown_version_of_api_versions_has_version_0() {
     let world = World::new();
     let mut client = world.client();
     for version in [6, 99, i16::MAX, -1] {
-        let request = Raw::new(API_VERSIONS, version, 7, None).bytes(b"\xff\xfewhatever");
+        let request = RawFrame::new(API_VERSIONS, version, 7, None).bytes(b"\xff\xfewhatever");
         let answer = client.exchange(&request.framed());
         assert_eq!(
             answer,
@@ -158,8 +158,8 @@ fn quirk_6_all_listed_versions_are_served() {
 #[test]
 fn quirk_7_unsupported_and_malformed_requests_close_the_connection() {
     let world = World::new();
-    let raw = |key: i16, version: i16| Raw::new(key, version, 7, Some("c"));
-    let closes = |request: Raw| world.client().closes_on(&request.framed());
+    let raw = |key: i16, version: i16| RawFrame::new(key, version, 7, Some("c"));
+    let closes = |request: RawFrame| world.client().closes_on(&request.framed());
     closes(raw(METADATA, 14).bytes(&[0; 32]));
     closes(raw(METADATA, -1).bytes(&[0; 32]));
     for version in 0..=2 {
@@ -229,7 +229,7 @@ fn quirk_9_nothing_is_throttled_and_unknown_tagged_fields_are_skipped() {
     assert_eq!(answer.throttle_time_ms, 0);
     assert_eq!(client.call(3, &api_versions()).throttle_time_ms, 0);
     // ApiVersions with an unknown tagged field (tag 99) in its body.
-    let request = Raw::new(API_VERSIONS, 3, 7, None)
+    let request = RawFrame::new(API_VERSIONS, 3, 7, None)
         .bytes(b"\0")
         .compact("a")
         .compact("1");

@@ -5,9 +5,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::client::Client;
 
 /// A request frame under construction, without its length prefix; [`framed`](Self::framed) adds it.
-pub(crate) struct Raw(BytesMut);
+pub(crate) struct RawFrame(BytesMut);
 
-impl Raw {
+impl RawFrame {
     /// Begins a request with header version 1, which has no tagged fields.
     pub(crate) fn new(
         key: i16,

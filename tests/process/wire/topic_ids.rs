@@ -12,7 +12,7 @@ use klamm_protocol::messages::Uuid;
 use crate::client::Client;
 use crate::requests::batch;
 use crate::wire::ask::{Fetch, batches, topic_name};
-use crate::wire::raw::Raw;
+use crate::wire::raw::RawFrame;
 use crate::wire::world::World;
 
 fn produce_by_id(client: &mut Client, id: Uuid) -> i16 {
@@ -34,7 +34,7 @@ fn produce_by_id(client: &mut Client, id: Uuid) -> i16 {
 /// Commits an offset with version 10, which the client library supports for responses but not for
 /// requests.
 fn commit_by_id(client: &mut Client, id: Uuid, offset: i64) -> i16 {
-    let request = Raw::new(OffsetCommitRequest::KEY, 10, 7, None)
+    let request = RawFrame::new(OffsetCommitRequest::KEY, 10, 7, None)
         .no_tags()
         .compact("g")
         .bytes(&(-1_i32).to_be_bytes()) // no generation
@@ -59,7 +59,7 @@ fn commit_by_id(client: &mut Client, id: Uuid, offset: i64) -> i16 {
 }
 
 fn committed_by_id(client: &mut Client, id: Uuid) -> (i16, i64) {
-    let request = Raw::new(OffsetFetchRequest::KEY, 10, 7, None)
+    let request = RawFrame::new(OffsetFetchRequest::KEY, 10, 7, None)
         .no_tags()
         .array(1)
         .compact("g")

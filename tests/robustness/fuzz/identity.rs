@@ -7,7 +7,7 @@ use klamm_identity::certificate::Certificate;
 use klamm_identity::http::HttpLogin;
 use klamm_identity::keystore::{self, Passwords};
 use klamm_identity::mapping::MappingRules;
-use klamm_identity::oauth::{Expected, Jwks, TokenRules};
+use klamm_identity::oauth::{ExpectedClaim, Jwks, TokenRules};
 use klamm_identity::plain::{CheckedPasswords, PlainUsers};
 use klamm_identity::sasl::{Accounts, Exchange, Mechanism, Step};
 use klamm_identity::scram::{credential, decoy::Decoys};
@@ -53,8 +53,8 @@ impl Logins {
             plain_users: PlainUsers::default(),
             credentials: ScramMechanism::ALL.map(credential),
             token_rules: TokenRules {
-                issuer: Expected::Anything,
-                audience: Expected::Anything,
+                issuer: ExpectedClaim::Anything,
+                audience: ExpectedClaim::Anything,
                 clock_skew: Duration::from_secs(30),
                 subject_claim: "sub".to_owned(),
                 scope_claim: "scope".to_owned(),

@@ -12,7 +12,7 @@ use klamm_model::{
     TopicPartition,
 };
 use klamm_protocol::Request;
-use klamm_storage::disk::Open;
+use klamm_storage::disk::OpenMode;
 use klamm_storage::{
     Crash, Disk, Log, LogCheckpoint, LogConfig, LogDir, LogDirIdentity, LogDirOptions, MemDisk,
     OpenLogError, ReadError,
@@ -92,7 +92,7 @@ impl Sample {
     }
 
     pub(crate) fn bytes_of(&self, path: &Path) -> Vec<u8> {
-        let file = self.disk.open(path, Open::Existing).expect("it exists");
+        let file = self.disk.open(path, OpenMode::Existing).expect("it exists");
         let mut bytes = vec![0; file.length().expect("nothing fails") as usize];
         file.read_at(&mut bytes, 0).expect("nothing fails");
         bytes
@@ -102,7 +102,7 @@ impl Sample {
     /// completely, and appends to it.
     pub(crate) fn open_with(&self, path: &Path, bytes: &[u8], crash: Option<Crash>) {
         let disk = self.disk.fork();
-        let file = disk.open(path, Open::Truncate).expect("nothing fails");
+        let file = disk.open(path, OpenMode::Truncate).expect("nothing fails");
         file.write_at(&mut [std::io::IoSlice::new(bytes)], 0)
             .expect("nothing fails");
         file.sync_data().expect("nothing fails");

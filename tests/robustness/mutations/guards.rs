@@ -461,8 +461,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "end-waits-for-fsync",
         loses: "a power failure aborts a transaction that some partitions have marked as committed",
         file: "cluster/coordinator/src/transactions/end.rs",
-        guard: "self.decide(turn, id, Some(ending), Durability::Synced)",
-        without: "self.decide(turn, id, Some(ending), Durability::Visible)",
+        guard: "self.decide(context, id, Some(ending), Durability::Synced)",
+        without: "self.decide(context, id, Some(ending), Durability::Visible)",
         noticed_by: Simulation::Coordinator,
     },
     Guard {
@@ -477,8 +477,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "init-waits-for-fsync",
         loses: "after a power failure, two producers have the same epoch",
         file: "cluster/coordinator/src/transactions/init.rs",
-        guard: "self.decide(turn, id, Some(next), Durability::Synced)",
-        without: "self.decide(turn, id, Some(next), Durability::Visible)",
+        guard: "self.decide(context, id, Some(next), Durability::Synced)",
+        without: "self.decide(context, id, Some(next), Durability::Visible)",
         noticed_by: Simulation::Coordinator,
     },
     Guard {

@@ -67,7 +67,7 @@ fn run(guards: &[&Guard]) -> ExitCode {
     let mut unnoticed = 0;
     for guard in guards {
         let verdict = tree.without(guard, |tree| {
-            simulation::live(tree, guard.noticed_by, WORLDS)
+            simulation::run(tree, guard.noticed_by, WORLDS)
         });
         println!("{:<34} {verdict}", guard.name);
         unnoticed += u32::from(!verdict.is_noticed());
@@ -88,7 +88,7 @@ fn simulations_pass(tree: &Tree, guards: &[&Guard]) -> bool {
     used.sort_unstable();
     used.dedup();
     used.into_iter().all(|simulation| {
-        let verdict = simulation::live(tree, simulation, WHOLE_WORLDS);
+        let verdict = simulation::run(tree, simulation, WHOLE_WORLDS);
         println!("with all guards, {simulation:?}: {verdict}");
         matches!(verdict, Verdict::Unnoticed)
     })

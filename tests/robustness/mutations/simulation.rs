@@ -118,7 +118,7 @@ impl fmt::Display for Verdict {
 }
 
 /// Builds the simulation and runs it with this number of seeds, until one fails.
-pub(crate) fn live(tree: &Tree, simulation: Simulation, worlds: u64) -> Verdict {
+pub(crate) fn run(tree: &Tree, simulation: Simulation, worlds: u64) -> Verdict {
     let target = simulation.target();
     let built = cargo(tree, target).arg("--no-run").output();
     let built = built.expect("cargo can be started");
@@ -142,13 +142,13 @@ pub(crate) fn live(tree: &Tree, simulation: Simulation, worlds: u64) -> Verdict 
     noticed.unwrap_or(Verdict::Unnoticed)
 }
 
-fn verdict_of(lived: &Output) -> Verdict {
-    match lived.status.code() {
+fn verdict_of(output: &Output) -> Verdict {
+    match output.status.code() {
         Some(0) => Verdict::Unnoticed,
         Some(TIMED_OUT) => Verdict::Stuck,
         _ => {
-            let mut said = String::from_utf8_lossy(&lived.stdout).into_owned();
-            said.push_str(&String::from_utf8_lossy(&lived.stderr));
+            let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
+            said.push_str(&String::from_utf8_lossy(&output.stderr));
             Verdict::Noticed {
                 seed: seed_in(&said),
                 why: first_panic(&said).to_owned(),

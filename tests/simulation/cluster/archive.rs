@@ -17,10 +17,10 @@ mod watch;
 use std::ops::Range;
 
 use klamm_model::Offset;
-use klamm_simulation::{Seeds, Tally, Trace, any_fails, lived_twice};
+use klamm_simulation::{Seeds, Tally, Trace, any_fails, run_twice};
 
-use super::world::{Lived, Sabotage, World};
-use agreed::Agreed;
+use super::world::{RunResult, Sabotage, World};
+use agreed::AgreedStates;
 use store::Store;
 use tending::Upload;
 
@@ -36,9 +36,14 @@ const SEEDS: Seeds = Seeds {
 /// writing any record twice (KAFKA-16511).
 #[test]
 fn no_record_is_deleted_before_it_is_archived_whichever_replica_leads() {
-    let lived = SEEDS.live(|seed, trace| live(seed, None, trace));
-    let tally = Tally::sum(lived.iter().map(|life| &life.tally));
-    let sum = |of: fn(&Archived) -> u64| lived.iter().map(|life| of(&life.archived)).sum::<u64>();
+    let results = SEEDS.run(|seed, trace| run(seed, None, trace));
+    let tally = Tally::sum(results.iter().map(|result| &result.tally));
+    let sum = |of: fn(&ArchiveCounts) -> u64| {
+        results
+            .iter()
+            .map(|result| of(&result.archived))
+            .sum::<u64>()
+    };
     let objects = sum(|archived| archived.objects);
     let removals = sum(|archived| archived.removals);
     let expiries = sum(|archived| archived.expiries);
@@ -47,7 +52,7 @@ fn no_record_is_deleted_before_it_is_archived_whichever_replica_leads() {
         "archived clusters: {tally}; {objects} objects, {placeholders} of them in place of dropped records; \
          {removals} logs and {expiries} archives shortened"
     );
-    let worlds = tally.lives();
+    let worlds = tally.runs();
     let is_little = objects < 3 * worlds
         || removals < worlds / 2
         || expiries < worlds / 5
@@ -57,7 +62,7 @@ fn no_record_is_deleted_before_it_is_archived_whichever_replica_leads() {
 
 #[test]
 fn a_seed_gives_the_same_run_with_an_archive_twice() {
-    lived_twice(1, |seed, trace| live(seed, None, trace));
+    run_twice(1, |seed, trace| run(seed, None, trace));
 }
 
 #[test]
@@ -85,17 +90,17 @@ fn objects_deleted_before_the_group_has_agreed_are_noticed() {
 
 fn check_noticed(sabotage: Sabotage) {
     const WORLDS: u64 = 100;
-    let noticed = any_fails(WORLDS, |seed, trace| live(seed, Some(sabotage), trace));
+    let noticed = any_fails(WORLDS, |seed, trace| run(seed, Some(sabotage), trace));
     assert!(noticed, "{sabotage:?} went unnoticed in {WORLDS} worlds");
 }
 
-fn live(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> Lived {
-    World::new(seed, sabotage, trace).with_archive().live()
+fn run(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> RunResult {
+    World::new(seed, sabotage, trace).with_archive().run()
 }
 
 pub(super) struct Archive {
     store: Store,
-    agreed: Agreed,
+    agreed: AgreedStates,
     uploads: Vec<Upload>,
     /// Number of archive operations per thousand steps.
     rate: u64,
@@ -107,12 +112,12 @@ pub(super) struct Archive {
     drops: bool,
     /// Records that a leader has deleted from its disk before they were archived.
     dropped: Vec<Range<Offset>>,
-    lived: Archived,
+    counts: ArchiveCounts,
 }
 
 /// Counts of the archive's operations.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Archived {
+pub(super) struct ArchiveCounts {
     /// Number of objects written.
     pub(super) objects: u64,
     /// Number of times that a log deleted archived records.
@@ -133,7 +138,7 @@ impl World<'_> {
         self.shortens = false;
         self.archive = Some(Archive {
             store: Store::default(),
-            agreed: Agreed::default(),
+            agreed: AgreedStates::default(),
             uploads: Vec::new(),
             rate: 50 + self.random.below(200),
             retention_bytes: match self.random.one_in(3) {
@@ -143,7 +148,7 @@ impl World<'_> {
             deleted_before: Offset::ZERO,
             drops: self.random.one_in(3),
             dropped: Vec::new(),
-            lived: Archived::default(),
+            counts: ArchiveCounts::default(),
         });
         self
     }
@@ -154,11 +159,11 @@ impl World<'_> {
 }
 
 impl Archive {
-    pub(super) fn ended(self) -> Archived {
+    pub(super) fn ended(self) -> ArchiveCounts {
         let objects = self.store.count();
-        Archived {
+        ArchiveCounts {
             objects,
-            ..self.lived
+            ..self.counts
         }
     }
 }

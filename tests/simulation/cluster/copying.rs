@@ -10,7 +10,7 @@ use super::segments;
 use super::world::{WALL, World};
 
 /// A log that is being copied from another replica.
-pub(super) struct Copying {
+pub(super) struct CopyInProgress {
     pub(super) from: ReplicaId,
     /// `None` until the copy has begun.
     pub(super) copy: Option<LogCopy>,
@@ -48,7 +48,8 @@ impl World<'_> {
         let node = &mut self.nodes[at];
         // On a full disk, copying has to wait.
         let process = node.process.as_mut().filter(|_| !node.is_full);
-        let Some(Copying { from, copy }) = process.and_then(|process| process.copying.take())
+        let Some(CopyInProgress { from, copy }) =
+            process.and_then(|process| process.copying.take())
         else {
             return;
         };
@@ -60,7 +61,7 @@ impl World<'_> {
                     let process = self.process(at);
                     let copy = process.dir.begin_copy(&partition(), TOPIC_ID, &manifest);
                     let copy = Some(copy.expect("the disk works"));
-                    process.copying = Some(Copying { from, copy });
+                    process.copying = Some(CopyInProgress { from, copy });
                 }
             }
         }
@@ -70,7 +71,7 @@ impl World<'_> {
         let Some((base_offset, part, position)) = copy.next_missing() else {
             copy.finish().expect("a sound copy");
             let copy = Some(copy);
-            self.process(at).copying = Some(Copying { from, copy });
+            self.process(at).copying = Some(CopyInProgress { from, copy });
             return;
         };
         let range = (position, PART_BYTES);
@@ -89,7 +90,7 @@ impl World<'_> {
             Err(error) => panic!("a part is not read: {error}"),
         }
         let copy = Some(copy);
-        self.process(at).copying = Some(Copying { from, copy });
+        self.process(at).copying = Some(CopyInProgress { from, copy });
     }
 
     /// Installs the finished copy, unless the log no longer needs it.

@@ -11,7 +11,7 @@ use klamm_replication::{Members, ReplicaId};
 use klamm_storage::log_dir::{LogDirIdentity, LogDirOptions};
 use klamm_storage::{AppendTicket, Crash, Disk, LogConfig, LogDir, MemDisk, SyncTicket};
 
-use super::copying::Copying;
+use super::copying::CopyInProgress;
 
 pub(super) struct Node {
     pub(super) id: ReplicaId,
@@ -34,7 +34,7 @@ pub(super) struct Process {
     pub(super) write: Option<AppendTicket>,
     pub(super) flush: Option<SyncTicket>,
     pub(super) dir: LogDir,
-    pub(super) copying: Option<Copying>,
+    pub(super) copying: Option<CopyInProgress>,
     /// Whether the replica has caught up.
     pub(super) has_recovered: bool,
 }
@@ -122,7 +122,9 @@ impl Node {
     /// Begins to copy another replica's log.
     pub(super) fn wants_copy(&mut self, from: ReplicaId) {
         if let Some(process) = &mut self.process {
-            process.copying.get_or_insert(Copying { from, copy: None });
+            process
+                .copying
+                .get_or_insert(CopyInProgress { from, copy: None });
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use klamm_storage::disk::{Disk, Open};
+use klamm_storage::disk::{Disk, OpenMode};
 use klamm_storage::{LogConfig, MemDisk};
 
 use super::node::partition;
@@ -26,7 +26,7 @@ pub(super) fn segments(disk: &MemDisk) -> BTreeMap<String, Vec<u8>> {
         .expect("the partition has a directory");
     let logs = all.into_iter().filter(|entry| entry.name.ends_with(".log"));
     let read = logs.map(|entry| {
-        let file = disk.open(&directory.join(&entry.name), Open::Existing);
+        let file = disk.open(&directory.join(&entry.name), OpenMode::Existing);
         let file = file.expect("it was listed");
         let mut bytes = vec![0; entry.length as usize];
         let length = file.read_at(&mut bytes, 0).expect("the disk works");

@@ -6,14 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{Instant, LeaderEpoch, Offset, Timestamp};
-use klamm_partition::{AppendOrigin, Outcome, PartitionDriver, Staged};
+use klamm_partition::{AppendOrigin, Outcome, PartitionDriver, StagedBatch};
 use klamm_replication::{Members, ReplicaId, frame};
 use klamm_simulation::members::{are_too_lossy, draw_change, draw_group, place};
 use klamm_simulation::network::{News, SUCCESSION_TICKS};
 use klamm_simulation::{Network, Pace, Packet, Random, Step, Tally, Trace};
 use klamm_storage::{Crash, Disk, LogConfig};
 
-use super::archive::{Archive, Archived};
+use super::archive::{Archive, ArchiveCounts};
 use super::ledger::{Ledger, content};
 use super::node::{Node, Process};
 use super::segments;
@@ -65,7 +65,7 @@ pub(super) struct World<'a> {
     /// How often a replica fell asleep.
     sleeps: u64,
     /// Batches that a leader has accepted but not acknowledged.
-    pending: Vec<Pending>,
+    pending: Vec<PendingAppend>,
     pub(super) ledger: Ledger,
     produced: u64,
     /// Recently requested members.
@@ -82,7 +82,7 @@ pub(super) struct World<'a> {
 
 /// The results of a simulation.
 #[derive(Clone, Debug)]
-pub(super) struct Lived {
+pub(super) struct RunResult {
     pub(super) tally: Tally,
     /// Number of acknowledged records.
     pub(super) records: u64,
@@ -93,10 +93,10 @@ pub(super) struct Lived {
     /// How often a replica fell asleep.
     pub(super) sleeps: u64,
     /// Counts of the archive's operations, if there was an archive.
-    pub(super) archived: Archived,
+    pub(super) archived: ArchiveCounts,
 }
 
-struct Pending {
+struct PendingAppend {
     node: usize,
     life: u64,
     epoch: LeaderEpoch,
@@ -150,7 +150,7 @@ impl<'a> World<'a> {
     }
 
     /// Runs the simulation.
-    pub(super) fn live(mut self) -> Lived {
+    pub(super) fn run(mut self) -> RunResult {
         for node in 0..self.nodes.len() {
             self.start(node);
         }
@@ -159,7 +159,7 @@ impl<'a> World<'a> {
         }
         self.heal();
         self.tally.ended(self.now.since_start());
-        Lived {
+        RunResult {
             tally: self.tally,
             records: self.ledger.records(),
             copies: self.copied,
@@ -167,7 +167,7 @@ impl<'a> World<'a> {
             sleeps: self.sleeps,
             archived: self
                 .archive
-                .map_or_else(Archived::default, |archive| archive.ended()),
+                .map_or_else(ArchiveCounts::default, |archive| archive.ended()),
         }
     }
 
@@ -274,11 +274,11 @@ impl<'a> World<'a> {
             _ => driver.high_watermark(),
         };
         let life = self.network.life(at);
-        let is_done = |pending: &mut Pending| {
+        let is_done = |pending: &mut PendingAppend| {
             pending.node == at && pending.life == life && pending.next_offset <= end
         };
-        let done: Vec<Pending> = self.pending.extract_if(.., is_done).collect();
-        for Pending {
+        let done: Vec<PendingAppend> = self.pending.extract_if(.., is_done).collect();
+        for PendingAppend {
             base_offset,
             next_offset,
             content,
@@ -328,11 +328,11 @@ impl<'a> World<'a> {
         let driver: &mut PartitionDriver = &mut node.process.as_mut().expect("it runs").driver;
         let content = content(&batch);
         match driver.stage(batch, AppendOrigin::Client) {
-            Ok(Staged::Appended {
+            Ok(StagedBatch::Appended {
                 base_offset,
                 last_offset,
                 ..
-            }) => self.pending.push(Pending {
+            }) => self.pending.push(PendingAppend {
                 node: at,
                 life: self.network.life(at),
                 epoch: driver.leader_epoch(),
@@ -340,7 +340,7 @@ impl<'a> World<'a> {
                 next_offset: last_offset.plus(1),
                 content,
             }),
-            Ok(Staged::Duplicate { .. }) => panic!("there are no idempotent producers"),
+            Ok(StagedBatch::Duplicate { .. }) => panic!("there are no idempotent producers"),
             Err(_) => {}
         }
     }

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use klamm_broker::server::{ServeError, SimulatedBroker};
-use klamm_data_plane::simulation::{self, Connecting, SimulatedMachine};
+use klamm_data_plane::simulation::{self, ConnectFuture, SimulatedMachine};
 use klamm_data_plane::tasks;
 use klamm_model::Timestamp;
 use klamm_simulation::Random;
@@ -271,7 +271,7 @@ impl SimulatedMachine for Machine {
         bytes.fill_with(|| self.world.below(256) as u8);
     }
 
-    fn connect(&self, host: &str, port: u16) -> Connecting {
+    fn connect(&self, host: &str, port: u16) -> ConnectFuture {
         Box::pin(self.world.clone().connect(self.place, place_at(host), port))
     }
 

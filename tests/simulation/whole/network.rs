@@ -34,7 +34,7 @@ const UNDELIVERED_MAX: Duration = Duration::from_secs(5);
 /// The connections that a listener has not accepted yet.
 type Backlog = mpsc::UnboundedSender<(Stream, SocketAddr)>;
 /// The bytes of one write, and when they were sent.
-type Sent = (Instant, Vec<u8>);
+type SentBytes = (Instant, Vec<u8>);
 
 /// The listeners, connections and cuts of a simulation.
 #[derive(Default)]
@@ -83,7 +83,7 @@ pub(super) struct Socket {
     ends: Rc<[End; 2]>,
     side: usize,
     /// `None` once this direction is closed.
-    sent: RefCell<Option<mpsc::UnboundedSender<Sent>>>,
+    sent: RefCell<Option<mpsc::UnboundedSender<SentBytes>>>,
 }
 
 impl Network {
@@ -167,7 +167,7 @@ impl World {
         self: Rc<Self>,
         ends: Rc<[End; 2]>,
         side: usize,
-        mut queue: mpsc::UnboundedReceiver<Sent>,
+        mut queue: mpsc::UnboundedReceiver<SentBytes>,
     ) {
         let (from, to) = (&ends[side], &ends[1 - side]);
         while !to.has_ended.get() {

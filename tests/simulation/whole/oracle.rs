@@ -15,14 +15,14 @@ use super::standing::METADATA;
 #[derive(Default)]
 pub(super) struct Oracle {
     leaders: BTreeMap<(Group, LeaderEpoch), (usize, u64)>,
-    shown: BTreeMap<Group, Shown>,
+    shown: BTreeMap<Group, ShownBatches>,
     images: BTreeMap<Offset, Arc<MetadataImage>>,
     /// How often the end of a log was truncated.
     pub(super) corrections: u64,
 }
 
 /// The batches that replicas of a group have shown.
-struct Shown {
+struct ShownBatches {
     batches: BTreeMap<Offset, Bytes>,
     end: Offset,
 }
@@ -40,7 +40,7 @@ impl Oracle {
 
     /// Records that a replica shows these batches.
     pub(super) fn shows(&mut self, group: Group, batches: &[RecordBatch]) {
-        let log = self.shown.entry(group).or_insert_with(|| Shown {
+        let log = self.shown.entry(group).or_insert_with(|| ShownBatches {
             batches: BTreeMap::new(),
             end: Offset::ZERO,
         });

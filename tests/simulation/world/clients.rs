@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use klamm_model::Offset;
-use klamm_partition::{AppendOrigin, Outcome, StageError, Staged};
+use klamm_partition::{AppendOrigin, Outcome, StageError, StagedBatch};
 
-use super::{PARTITIONS, Pending, Planted, World};
+use super::{PARTITIONS, PlantedFault, WaitingProducer, World};
 use crate::broker::{Partition, Write};
 use crate::checker;
-use crate::workload::Sent;
+use crate::workload::SentBatch;
 
 impl World {
     /// Lets several producers send batches, some of them twice, and then runs a turn.
@@ -30,14 +30,14 @@ impl World {
         self.turn();
     }
 
-    pub(super) fn send(&mut self, nth: usize, sent: Sent, is_next: bool) {
+    pub(super) fn send(&mut self, nth: usize, sent: SentBatch, is_next: bool) {
         let number = self.producers[nth].partition;
         let broker = self.broker.as_mut().expect("a broker runs");
         let driver = &mut broker.partitions[number].driver;
         let staged = driver.stage(sent.batch, AppendOrigin::Client);
         self.note(|line| write!(line, "send {nth} to {number}: {staged:?}"));
         let (base_offset, last_offset) = match staged {
-            Ok(Staged::Appended {
+            Ok(StagedBatch::Appended {
                 base_offset,
                 last_offset,
                 ..
@@ -46,7 +46,7 @@ impl World {
                 self.oracles[number].tried(base_offset.get(), &sent.records);
                 (base_offset, last_offset)
             }
-            Ok(Staged::Duplicate {
+            Ok(StagedBatch::Duplicate {
                 base_offset,
                 last_offset,
                 ..
@@ -61,13 +61,13 @@ impl World {
             return;
         }
         self.producers[nth].taken(base_offset.get());
-        self.pending.push(Pending {
+        self.pending.push(WaitingProducer {
             producer: nth,
             partition: number,
             end: last_offset.get() + 1,
             records: sent.records,
         });
-        if self.planted == Some(Planted::AckBeforeWrite) {
+        if self.planted == Some(PlantedFault::AckBeforeWrite) {
             self.acknowledge();
         }
     }
@@ -171,16 +171,16 @@ impl World {
 
     pub(super) fn acknowledge(&mut self) {
         let broker = self.broker.as_ref().expect("a broker runs");
-        let safe = |pending: &mut Pending| {
+        let safe = |pending: &mut WaitingProducer| {
             let driver = &broker.partitions[pending.partition].driver;
             let end = Offset::new(pending.end);
             match self.planted {
-                Some(Planted::AckBeforeWrite) => true,
-                Some(Planted::AckBeforeFlush) => end <= driver.log_end_offset(),
+                Some(PlantedFault::AckBeforeWrite) => true,
+                Some(PlantedFault::AckBeforeFlush) => end <= driver.log_end_offset(),
                 _ => end <= driver.high_watermark(),
             }
         };
-        let acknowledged: Vec<Pending> = self.pending.extract_if(.., safe).collect();
+        let acknowledged: Vec<WaitingProducer> = self.pending.extract_if(.., safe).collect();
         for pending in acknowledged {
             let strict = self.configs[pending.partition].flush_messages == 1
                 && pending.end > self.config_holds_after[pending.partition];

@@ -21,9 +21,9 @@ const CLEANER: CleanerConfig = CleanerConfig {
     hash_seed: 1,
 };
 
-struct Unhurried;
+struct UnlimitedPace;
 
-impl Pace for Unhurried {
+impl Pace for UnlimitedPace {
     fn moved(&mut self, _bytes: u64) -> bool {
         true
     }
@@ -67,7 +67,7 @@ fn next_copy(partition: &mut Partition) -> &'static str {
         return "not due";
     };
     let log = partition.driver.log_mut();
-    match compaction.next_group(&mut Unhurried) {
+    match compaction.next_group(&mut UnlimitedPace) {
         Ok(Some(group)) => {
             if let Ok(Some(ticket)) = log.begin_swap(group) {
                 partition.swap = Some(ticket);

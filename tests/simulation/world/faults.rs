@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_storage::disk::Open;
+use klamm_storage::disk::OpenMode;
 use klamm_storage::{Crash, Disk, Fault};
 
-use super::{PARTITIONS, Planted, World};
+use super::{PARTITIONS, PlantedFault, World};
 use crate::broker::{Broker, Partition};
 use crate::checker;
 use crate::disk::{Lie, LyingDisk};
@@ -96,7 +96,7 @@ impl World {
     fn is_marked(&self) -> bool {
         let path = Path::new("/data/klamm.boot");
         let mut bytes = [0; 64];
-        let file = self.disk.open(path, Open::Existing);
+        let file = self.disk.open(path, OpenMode::Existing);
         let read = file.and_then(|file| file.read_at(&mut bytes, 0));
         let length = read.expect("every start writes the boot file");
         String::from_utf8_lossy(&bytes[..length]).contains("unsynced=true")
@@ -129,9 +129,9 @@ impl World {
     pub(super) fn start(&mut self, crash: Option<Crash>) {
         self.pending.clear();
         let disk: Arc<dyn Disk> = match self.planted {
-            Some(Planted::SegmentSyncIsALie) => self.lying_about(".log", Lie::Synced),
-            Some(Planted::JournalSyncIsALie) => self.lying_about("klamm.journal", Lie::Synced),
-            Some(Planted::FailedSyncIsForgotten) => {
+            Some(PlantedFault::SegmentSyncIsALie) => self.lying_about(".log", Lie::Synced),
+            Some(PlantedFault::JournalSyncIsALie) => self.lying_about("klamm.journal", Lie::Synced),
+            Some(PlantedFault::FailedSyncIsForgotten) => {
                 self.lying_about("klamm.boot", Lie::Overwritten)
             }
             _ => Arc::new(self.disk.clone()),

@@ -22,7 +22,7 @@ const FOR_A_PERSON: [&str; 8] = [
 
 /// The target of a request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked<'a> {
+pub(crate) struct RequestTarget<'a> {
     pub(crate) bucket: &'a str,
     /// The key of the object, if the request concerns a single one.
     pub(crate) key: Option<&'a ObjectKey>,
@@ -37,7 +37,7 @@ struct Answer<'a> {
     status: u16,
 }
 
-impl Asked<'_> {
+impl RequestTarget<'_> {
     /// The error for the caller.
     pub(crate) fn refused<E>(self, error: &SdkError<E, HttpResponse>) -> StoreError
     where
@@ -135,7 +135,7 @@ mod tests {
 
     fn check(code: Option<&str>, status: u16, expected: &StoreError) {
         let key = ObjectKey::new("a").unwrap();
-        let asked = Asked {
+        let asked = RequestTarget {
             bucket: BUCKET,
             key: Some(&key),
         };
@@ -181,7 +181,7 @@ mod tests {
     }
 
     fn dispatched(cause: CredentialsError) -> StoreError {
-        let asked = Asked {
+        let asked = RequestTarget {
             bucket: BUCKET,
             key: None,
         };

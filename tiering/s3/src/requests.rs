@@ -8,7 +8,7 @@ use aws_sdk_s3::types::{ChecksumAlgorithm, ChecksumType, ServerSideEncryption};
 use bytes::Bytes;
 use klamm_tiering::{ObjectKey, ObjectTag, S3Checksum, S3Encryption, S3Settings, StoreError};
 
-use crate::refusal::Asked;
+use crate::refusal::RequestTarget;
 
 /// A bucket, or a prefix in a bucket.
 #[derive(Debug)]
@@ -39,15 +39,15 @@ impl Bucket {
         }
     }
 
-    pub(crate) fn about<'a>(&'a self, key: &'a ObjectKey) -> Asked<'a> {
-        Asked {
+    pub(crate) fn about<'a>(&'a self, key: &'a ObjectKey) -> RequestTarget<'a> {
+        RequestTarget {
             bucket: &self.name,
             key: Some(key),
         }
     }
 
-    pub(crate) fn about_all(&self) -> Asked<'_> {
-        Asked {
+    pub(crate) fn about_all(&self) -> RequestTarget<'_> {
+        RequestTarget {
             bucket: &self.name,
             key: None,
         }

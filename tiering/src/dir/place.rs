@@ -22,13 +22,13 @@ use crate::object_store::{ListedObject, ObjectHead, ObjectKey, ObjectTag, StoreE
 pub(super) const OWN_DIRECTORY: &str = ".klamm";
 
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct StoreRoot {
     pub(super) root: PathBuf,
     /// A counter for the names of unfinished objects.
     unfinished: AtomicU64,
 }
 
-impl Place {
+impl StoreRoot {
     /// Creates the directory, if it does not exist.
     pub(super) fn open(root: &Path) -> io::Result<Self> {
         fs::create_dir_all(root.join(OWN_DIRECTORY))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klamm_model::Offset;
 
-use super::publish::Published;
+use super::publish::PublishedHead;
 use super::requests::{FoundHead, chain_of, head_of, whole_chain_of};
 use super::{ArchiveError, PartitionArchive};
 use crate::archive_view::ArchiveView;
@@ -29,7 +29,7 @@ impl PartitionArchive {
         range: Range<Offset>,
     ) -> Result<Self, ArchiveError> {
         let found = head_of(&*store, &owner).await?;
-        let published = Published::of(&found);
+        let published = PublishedHead::of(&found);
         let head = match found {
             FoundHead::Missing => None,
             FoundHead::Read(_, head, _) => Some(head),

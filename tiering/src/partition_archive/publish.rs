@@ -55,7 +55,7 @@ impl From<StoreError> for PublishError {
 
 /// The known state of the head in the store.
 #[derive(Debug)]
-pub(super) struct Published {
+pub(super) struct PublishedHead {
     tag: Option<ObjectTag>,
     leader_epoch: LeaderEpoch,
     sequence: u64,
@@ -66,7 +66,7 @@ pub(super) struct Published {
     lost_epoch: Option<LeaderEpoch>,
 }
 
-impl Default for Published {
+impl Default for PublishedHead {
     fn default() -> Self {
         Self {
             tag: None,
@@ -78,7 +78,7 @@ impl Default for Published {
     }
 }
 
-impl Published {
+impl PublishedHead {
     pub(super) fn of(found: &FoundHead) -> Self {
         let mut published = Self::default();
         match found {
@@ -131,11 +131,11 @@ impl PartitionArchive {
             published.note_attempt(&body);
             match self.replace(published.tag.as_ref(), body).await {
                 Ok(tag) => {
-                    *published = Published {
+                    *published = PublishedHead {
                         tag: Some(tag),
                         leader_epoch: epoch,
                         sequence: head.sequence,
-                        ..Published::default()
+                        ..PublishedHead::default()
                     };
                     return Ok(());
                 }
@@ -173,13 +173,13 @@ impl PartitionArchive {
     /// Reads the head again, after it has changed unexpectedly.
     async fn look_again(
         &self,
-        published: &mut Published,
+        published: &mut PublishedHead,
         epoch: LeaderEpoch,
     ) -> Result<(), PublishError> {
         let found = head_of(&*self.store, &self.owner).await?;
         let before = published.sequence;
         let attempts = std::mem::take(&mut published.attempts);
-        *published = Published::of(&found);
+        *published = PublishedHead::of(&found);
         let FoundHead::Read(_, head, bytes) = found else {
             published.sequence = before;
             return Ok(());

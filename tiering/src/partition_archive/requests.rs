@@ -10,7 +10,7 @@ use klamm_storage::GroupId;
 use super::ArchiveError;
 use crate::archive_view::List;
 use crate::archived_object::ArchivedObject;
-use crate::chain::{Hole, Listed};
+use crate::chain::{Hole, ObjectList};
 use crate::layout::{self, ObjectName};
 use crate::listing::PAGE_KEYS;
 use crate::manifest::{
@@ -126,9 +126,9 @@ pub(super) async fn list(
     group: GroupId,
     mut after: Option<ObjectKey>,
     end: Offset,
-) -> Result<Listed, ArchiveError> {
+) -> Result<ObjectList, ArchiveError> {
     let prefix = layout::objects_prefix(group);
-    let mut listed = Listed::default();
+    let mut listed = ObjectList::default();
     loop {
         let page = store.list(&prefix, after.as_ref(), PAGE_KEYS).await?;
         let mut is_past = false;

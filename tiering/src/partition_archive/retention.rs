@@ -27,7 +27,7 @@ pub struct RetentionLimits {
 
 /// The oldest objects that exceed the retention limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Expired {
+pub struct ExpiredObjects {
     /// Number of objects.
     pub objects: u64,
     /// Total size of their batches in bytes.
@@ -39,14 +39,14 @@ pub struct Expired {
 /// Objects and lists that no longer belong to an archive. They may be deleted when no reader uses
 /// them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Removed {
+pub struct RemovedObjects {
     /// The objects completely below the new start.
     pub objects: Vec<ObjectName>,
     /// The ranges of the sealed lists completely below the new start.
     pub lists: Vec<Range<Offset>>,
 }
 
-impl Removed {
+impl RemovedObjects {
     /// The keys to delete, in a safe order: batches last, since everything else can be rebuilt from
     /// them.
     pub fn keys(&self, group: GroupId) -> Vec<ObjectKey> {
@@ -69,10 +69,10 @@ impl PartitionArchive {
     ///
     /// # Errors
     /// A list that starts below the new start cannot be read. Nothing has changed in this case.
-    pub async fn remove_below(&self, start: Offset) -> Result<Removed, ArchiveError> {
+    pub async fn remove_below(&self, start: Offset) -> Result<RemovedObjects, ArchiveError> {
         let before = self.range();
         let start = start.min(before.end);
-        let mut removed = Removed::default();
+        let mut removed = RemovedObjects::default();
         if start <= before.start {
             return Ok(removed);
         }
@@ -92,7 +92,7 @@ impl PartitionArchive {
     }
 
     /// The keys completely below the start that still exist, because the process that should have
-    /// deleted them has ended. They are in the order of [`Removed::keys`].
+    /// deleted them has ended. They are in the order of [`RemovedObjects::keys`].
     ///
     /// # Errors
     /// The store cannot be listed.
@@ -136,11 +136,11 @@ impl PartitionArchive {
     ///
     /// # Errors
     /// As for [`find_time`](Self::find_time).
-    pub async fn expired(&self, limits: RetentionLimits) -> Result<Expired, ArchiveError> {
+    pub async fn expired(&self, limits: RetentionLimits) -> Result<ExpiredObjects, ArchiveError> {
         let Range { start, end } = self.range();
         let total = self.bytes_from(start).await? + limits.bytes_beyond;
         let mut excess = limits.bytes_max.map_or(0, |max| total.saturating_sub(max));
-        let mut expired = Expired {
+        let mut expired = ExpiredObjects {
             objects: 0,
             bytes: 0,
             start,

@@ -14,7 +14,7 @@ use crate::single_flight::SingleFlight;
 
 type IndexCache = Lru<ObjectKey, Arc<SegmentIndex>>;
 
-type Fetched = Result<Arc<SegmentIndex>, ArchiveError>;
+type IndexResult = Result<Arc<SegmentIndex>, ArchiveError>;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Indexes {
     }
 
     /// The index of an object; `None` if the task that reads it was cancelled.
-    pub(super) async fn get(&self, group: GroupId, name: ObjectName) -> Option<Fetched> {
+    pub(super) async fn get(&self, group: GroupId, name: ObjectName) -> Option<IndexResult> {
         let key = layout::index_key(group, &name);
         if let Some(index) = cached(&self.cache, &key) {
             return Some(Ok(index));

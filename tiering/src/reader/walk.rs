@@ -27,9 +27,9 @@ pub(super) struct Window<'a> {
 
 /// The result of searching a window.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Walked {
+pub(super) enum WalkResult {
     /// Complete batches with valid checksums.
-    Found(Found),
+    Found(BatchRun),
     /// All batches in the window are earlier. Continue at this position.
     Earlier(PositionEntry),
     /// The first requested batch starts here, but is incomplete. This many bytes are needed from
@@ -43,7 +43,7 @@ pub(super) enum Walked {
 
 /// Consecutive batches.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct BatchRun {
     pub(super) records: Bytes,
     /// The start of the first batch.
     pub(super) at: PositionEntry,
@@ -52,24 +52,24 @@ pub(super) struct Found {
 }
 
 impl Window<'_> {
-    pub(super) fn walk(&self, wanted: ReadRequest) -> Walked {
+    pub(super) fn walk(&self, wanted: ReadRequest) -> WalkResult {
         let mut at = self.at;
         loop {
             let left = self.index.facts().bytes - at.position;
             if left == 0 {
-                return Walked::Nothing;
+                return WalkResult::Nothing;
             }
             if left < HEADER_BYTES {
-                return Walked::Bad(at.position);
+                return WalkResult::Bad(at.position);
             }
             if (self.rest(at).len() as u64) < HEADER_BYTES {
                 return match at == self.at {
-                    true => Walked::Needs(at, HEADER_BYTES),
-                    false => Walked::Earlier(at),
+                    true => WalkResult::Needs(at, HEADER_BYTES),
+                    false => WalkResult::Earlier(at),
                 };
             }
             let Some(header) = self.header(at) else {
-                return Walked::Bad(at.position);
+                return WalkResult::Bad(at.position);
             };
             if header.last_offset() >= wanted.from {
                 let at = PositionEntry {
@@ -83,7 +83,7 @@ impl Window<'_> {
     }
 
     /// The requested batches from `at` on that are complete.
-    fn collect(&self, at: PositionEntry, bytes_max: usize) -> Walked {
+    fn collect(&self, at: PositionEntry, bytes_max: usize) -> WalkResult {
         let mut next = at;
         while let Some(header) = self.header(next) {
             let taken = (next.position - at.position) as usize;
@@ -94,7 +94,7 @@ impl Window<'_> {
             let rest = self.rest(next);
             if rest.len() < size {
                 match taken {
-                    0 => return Walked::Needs(at, size as u64),
+                    0 => return WalkResult::Needs(at, size as u64),
                     _ => break,
                 }
             }
@@ -104,10 +104,10 @@ impl Window<'_> {
             next = after(next, &header);
         }
         if next == at {
-            return Walked::Bad(at.position);
+            return WalkResult::Bad(at.position);
         }
         let size = (next.position - at.position) as usize;
-        Walked::Found(Found {
+        WalkResult::Found(BatchRun {
             records: self.rest(at).slice(..size),
             at,
             next_offset: next.offset,

@@ -26,7 +26,7 @@ pub struct SegmentIndexBuilder {
 /// The batch cannot follow the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a batch does not follow the one before it base_offset={base}")]
-pub struct OutOfOrder {
+pub struct BatchOrderError {
     /// The first offset of the batch.
     pub base: Offset,
 }
@@ -69,14 +69,14 @@ impl SegmentIndexBuilder {
     /// # Errors
     /// The batch starts below the end of the previous one, or has a lower leader epoch. Neither
     /// field is covered by the batch's checksum. The batch is not added.
-    pub fn add(&mut self, batch: &BatchHeader) -> Result<(), OutOfOrder> {
+    pub fn add(&mut self, batch: &BatchHeader) -> Result<(), BatchOrderError> {
         let last_epoch = self.index.epochs.last().map(|entry| entry.epoch);
         let end = self.index.facts.end;
         let is_next = (batch.base_offset() >= end || self.is_first(batch))
             && last_epoch.is_none_or(|last| last <= batch.leader_epoch());
         if !is_next {
             let base = batch.base_offset();
-            return Err(OutOfOrder { base });
+            return Err(BatchOrderError { base });
         }
         self.note(batch);
         Ok(())

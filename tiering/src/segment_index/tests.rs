@@ -197,7 +197,7 @@ fn the_first_batch_may_begin_before_the_object() {
 fn a_batch_that_does_not_follow_is_refused() {
     let mut builder = SegmentIndexBuilder::new(Offset::new(10), 100, &[]);
     let refused = |offset| {
-        Err(OutOfOrder {
+        Err(BatchOrderError {
             base: Offset::new(offset),
         })
     };

@@ -25,7 +25,7 @@ use crate::prefix::Prefix;
 use crate::schema::TableSchema;
 use crate::{fault, lineage};
 pub(crate) use athena::hive_type;
-use place::Place;
+use place::TableLocation;
 
 /// The kind of definition to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct TableDefinition {
     topic_id: TopicId,
     columns: Vec<Column>,
     /// The places that contain its files. New files go to the first one.
-    places: Vec<Place>,
+    places: Vec<TableLocation>,
     /// The largest age of a row's folder, relative to its plan.
     past_max: Duration,
 }
@@ -132,7 +132,7 @@ impl TableDefinition {
     pub fn and_in(mut self, archive: &str, prefix: &Prefix, since: Timestamp) -> Self {
         let past_ms = i64::try_from(self.past_max.as_millis()).unwrap_or(i64::MAX);
         let since = since.plus_millis(-past_ms).max(Timestamp(0));
-        let place = Place::new(archive, prefix, self.topic_id, &self.columns, since);
+        let place = TableLocation::new(archive, prefix, self.topic_id, &self.columns, since);
         self.places.push(place);
         self
     }
@@ -146,7 +146,7 @@ impl TableDefinition {
 
     /// The definition for an engine.
     pub fn ddl(&self, engine: Engine) -> Result<String, NoFolder> {
-        if engine != Engine::DuckDb && self.places.iter().any(Place::is_whole_archive) {
+        if engine != Engine::DuckDb && self.places.iter().any(TableLocation::is_whole_archive) {
             return Err(NoFolder);
         }
         Ok(match engine {
@@ -169,7 +169,7 @@ impl TableDefinition {
         )
     }
 
-    fn place_of_new_files(&self) -> &Place {
+    fn place_of_new_files(&self) -> &TableLocation {
         self.places
             .first()
             .expect("a table is created with one place")

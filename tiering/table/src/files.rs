@@ -10,7 +10,7 @@ use parquet::file::properties::WriterPropertiesPtr;
 
 use crate::config::TableConfig;
 use crate::file::{FileWriter, TableFile, properties};
-use crate::layout::{self, Place};
+use crate::layout::{self, RowsLocation};
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::row_folder::FolderFinder;
@@ -31,7 +31,7 @@ impl Files {
     /// Starts without any files.
     pub(crate) fn new(
         columns: Vec<Column>,
-        place: Place,
+        place: RowsLocation,
         plan: &TablePlan,
         config: &TableConfig,
     ) -> Self {

@@ -12,7 +12,7 @@ use crate::config::{KeyFormat, ValueFormat};
 use crate::fault::Fault;
 use crate::lineage::FIRST_PAYLOAD_ID;
 use crate::schema::TableSchema;
-use typed::Typed;
+use typed::TypedDecoder;
 
 /// The converter for a format.
 pub(crate) enum Payload {
@@ -20,7 +20,7 @@ pub(crate) enum Payload {
     Raw,
     /// [`ValueFormat::Json`] in plans of older brokers.
     Json,
-    Typed(Box<Typed>),
+    Typed(Box<TypedDecoder>),
 }
 
 impl Payload {
@@ -30,7 +30,7 @@ impl Payload {
         match format {
             ValueFormat::Raw if is_older => Self::Raw,
             ValueFormat::Json if is_older => Self::Json,
-            typed => Self::Typed(Box::new(Typed::new(typed, schema))),
+            typed => Self::Typed(Box::new(TypedDecoder::new(typed, schema))),
         }
     }
 

@@ -21,23 +21,23 @@ use crate::plan::TablePlan;
 use crate::prefix::Prefix;
 
 /// The prefix and the file name for one kind of rows.
-pub(crate) struct Place {
+pub(crate) struct RowsLocation {
     pub(crate) prefix: Prefix,
     pub(crate) name: String,
 }
 
 /// The place for the rows of a plan.
-pub(crate) fn of_rows(plan: &TablePlan, config: &TableConfig) -> Place {
+pub(crate) fn of_rows(plan: &TablePlan, config: &TableConfig) -> RowsLocation {
     place(plan, config.prefix.as_ref(), || {
         Prefix::default_of_rows(&plan.topic, plan.topic_id)
     })
 }
 
 /// The place for rows that were errors of the plan and were converted in a later attempt.
-pub(crate) fn of_rows_again(plan: &TablePlan, config: &TableConfig, attempt: u32) -> Place {
-    let Place { prefix, name } = of_rows(plan, config);
+pub(crate) fn of_rows_again(plan: &TablePlan, config: &TableConfig, attempt: u32) -> RowsLocation {
+    let RowsLocation { prefix, name } = of_rows(plan, config);
     let name = name.trim_end_matches(ENDING);
-    Place {
+    RowsLocation {
         prefix,
         name: format!("{name}{AGAIN}{attempt}{ENDING}"),
     }
@@ -47,20 +47,20 @@ const ENDING: &str = ".parquet";
 const AGAIN: &str = "-again";
 
 /// The place for the errors of a plan.
-pub(crate) fn of_errors(plan: &TablePlan, config: &TableConfig) -> Place {
+pub(crate) fn of_errors(plan: &TablePlan, config: &TableConfig) -> RowsLocation {
     place(plan, config.errors_prefix.as_ref(), || {
         Prefix::default_of_errors(&plan.topic, plan.topic_id)
     })
 }
 
-fn place(plan: &TablePlan, own: Option<&Prefix>, default: impl FnOnce() -> Prefix) -> Place {
+fn place(plan: &TablePlan, own: Option<&Prefix>, default: impl FnOnce() -> Prefix) -> RowsLocation {
     let (partition, range) = (plan.partition.0, &plan.range);
     match own {
-        Some(prefix) => Place {
+        Some(prefix) => RowsLocation {
             prefix: prefix.clone(),
             name: format!("p{partition}-{range}-{}{ENDING}", plan.topic_id),
         },
-        None => Place {
+        None => RowsLocation {
             prefix: default(),
             name: format!("p{partition}-{range}{ENDING}"),
         },

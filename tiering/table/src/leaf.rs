@@ -53,23 +53,23 @@ struct Levels {
 pub(crate) fn leaves_of(columns: &[Column]) -> Vec<Leaf> {
     let mut leaves = Vec::new();
     for column in columns {
-        add_leaves(column, Around::default(), &mut leaves);
+        add_leaves(column, Nesting::default(), &mut leaves);
     }
     leaves
 }
 
 /// Whether anything around a column can be absent or is repeated.
 #[derive(Clone, Copy, Debug, Default)]
-struct Around {
+struct Nesting {
     can_miss: bool,
     is_repeated: bool,
 }
 
-fn add_leaves(column: &Column, mut around: Around, leaves: &mut Vec<Leaf>) {
+fn add_leaves(column: &Column, mut around: Nesting, leaves: &mut Vec<Leaf>) {
     around.can_miss |= column.is_nullable;
     match &column.kind {
         ColumnKind::List(element) | ColumnKind::Map(element) => {
-            let around = Around {
+            let around = Nesting {
                 can_miss: true,
                 is_repeated: true,
             };

@@ -108,7 +108,7 @@ impl TableSchema {
     /// Adds or widens columns so that `fields` fit, and returns how their values must be converted.
     pub(crate) fn admit(&mut self, fields: &[Column]) -> Fit {
         let before = self.clone();
-        let mut merging = Merging {
+        let mut merging = ColumnMerger {
             next_id: self.next_id,
             rules: self.rules,
         };
@@ -122,13 +122,13 @@ impl TableSchema {
 }
 
 /// Finds columns for fields or adds new ones.
-struct Merging {
+struct ColumnMerger {
     /// As in [`TableSchema`].
     next_id: i32,
     rules: RowRules,
 }
 
-impl Merging {
+impl ColumnMerger {
     /// Finds a column for each field, or adds one.
     fn fields(&mut self, columns: &mut Vec<Column>, fields: &[Column], depth: Depth) -> Fit {
         let has_owners = self.rules.include(Edition::Level11);

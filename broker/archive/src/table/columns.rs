@@ -18,7 +18,7 @@ use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout, list_keys};
 
 use super::{TableError, config_of};
 use crate::Archiver;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Limit for the size of a schema object. Klamm writes no larger ones.
@@ -29,7 +29,7 @@ const BYTES_MAX: u64 = 16 << 20;
 /// new version.
 pub(super) async fn latest(
     archiver: &Archiver,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<TableSchema, TableError> {
     let level = archiver.shard.image().feature(KLAMM_VERSION);
@@ -52,7 +52,7 @@ pub(super) async fn latest(
 /// Returns the same columns with the rules from the topic's settings, which may need a new version.
 pub(super) async fn with_rules(
     archiver: &Archiver,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     mut schema: TableSchema,
 ) -> Result<TableSchema, TableError> {
@@ -96,7 +96,10 @@ fn next_rules(archiver: &Archiver, settings: &TableSettings, schema: &TableSchem
 }
 
 /// Returns the latest version in the store.
-pub(super) async fn newest(archive: &Opened, topic_id: TopicId) -> Result<TableSchema, TableError> {
+pub(super) async fn newest(
+    archive: &OpenArchive,
+    topic_id: TopicId,
+) -> Result<TableSchema, TableError> {
     let store = archive.store.clone();
     let found = archive.run(async move {
         let prefix = layout::schemas_prefix(topic_id);
@@ -111,7 +114,7 @@ pub(super) async fn newest(archive: &Opened, topic_id: TopicId) -> Result<TableS
 
 /// Returns a given version.
 pub(super) async fn of_version(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     version: u32,
 ) -> Result<TableSchema, TableError> {
@@ -129,7 +132,7 @@ pub(super) async fn of_version(
 
 /// Adds a version, unless another partition was first. Returns the version's number.
 pub(super) async fn add(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     schema: TableSchema,
 ) -> Result<u32, TableError> {

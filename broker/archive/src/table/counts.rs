@@ -9,7 +9,7 @@ use klamm_model::{LeaderEpoch, Offset};
 use klamm_table::TableCounts;
 use klamm_tiering::{ObjectTag, StoreError, layout};
 
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Limit for the size of the object.
@@ -18,7 +18,7 @@ const BYTES_MAX: u64 = 64 << 10;
 /// The counts of one partition, as far as this broker knows them.
 #[derive(Debug, Default)]
 pub(crate) struct CountsCache {
-    stored: RefCell<Option<Stored>>,
+    stored: RefCell<Option<StoredCounts>>,
     /// Held while the counts are read or changed, which plans and redrives both do.
     changing: tokio::sync::Mutex<()>,
     /// The offset at which the table begins, if this broker has made its first plan.
@@ -27,7 +27,7 @@ pub(crate) struct CountsCache {
 
 /// The content of the store.
 #[derive(Clone, Debug)]
-struct Stored {
+struct StoredCounts {
     /// The epoch in which this leader has read it.
     epoch: LeaderEpoch,
     /// `None` if there is no object.
@@ -63,7 +63,7 @@ pub(super) fn needs_loading(partition: &ArchivedPartition) -> bool {
 
 /// Reads the counts from the store.
 pub(super) async fn load(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
 ) -> Result<(), StoreError> {
     let _turn = partition.local().counts.changing.lock().await;
@@ -72,7 +72,7 @@ pub(super) async fn load(
 
 /// The end of the last plan that the store has counted, if any.
 pub(super) async fn stored_end(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
 ) -> Result<Option<Offset>, StoreError> {
     if cached(partition).is_none() {
@@ -83,7 +83,7 @@ pub(super) async fn stored_end(
 
 /// Changes the counts in the store. `end` is the end of the table before the change.
 pub(super) async fn change(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
     end: Offset,
     change: impl Fn(&mut TableCounts),
@@ -134,12 +134,15 @@ fn or_empty(
     counts.unwrap_or_else(|| TableCounts::empty(end, is_start))
 }
 
-fn cached(partition: &ArchivedPartition) -> Option<Stored> {
+fn cached(partition: &ArchivedPartition) -> Option<StoredCounts> {
     let stored = partition.local().counts.stored.borrow().clone();
     stored.filter(|stored| stored.epoch == partition.driver().leader_epoch())
 }
 
-async fn read(archive: &Opened, partition: &ArchivedPartition) -> Result<Stored, StoreError> {
+async fn read(
+    archive: &OpenArchive,
+    partition: &ArchivedPartition,
+) -> Result<StoredCounts, StoreError> {
     let epoch = partition.driver().leader_epoch();
     let key = layout::counts_key(partition.topic_id(), partition.id().partition);
     let store = archive.store.clone();
@@ -153,7 +156,7 @@ async fn read(archive: &Opened, partition: &ArchivedPartition) -> Result<Stored,
         Err(StoreError::NotFound(_)) => (None, None),
         Err(error) => return Err(error),
     };
-    let stored = Stored { epoch, tag, counts };
+    let stored = StoredCounts { epoch, tag, counts };
     partition
         .local()
         .counts
@@ -163,7 +166,7 @@ async fn read(archive: &Opened, partition: &ArchivedPartition) -> Result<Stored,
 }
 
 async fn write(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
     tag: Option<ObjectTag>,
     counts: &TableCounts,

@@ -11,10 +11,10 @@ use klamm_table::{Engine, NoFolder, TableConfig, TableDefinition};
 use klamm_tiering::{ArchiveOwner, PartitionArchive};
 
 use super::first_file::first_file;
-use super::places::{self, Place, Side};
+use super::places::{self, Side, TablePrefix};
 use super::{TableError, columns, files, occupied};
 use crate::Archiver;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Why there is no definition.
@@ -74,7 +74,7 @@ pub async fn definition(
     // DuckDB cannot read a location without files.
     if first.is_some() || places.is_empty() || engine != Engine::DuckDb {
         let backlog = backlog_since(archiver, &archive, &name, topic_id).await?;
-        let place = Place {
+        let place = TablePrefix {
             prefix: current,
             since: first.map_or(backlog, |first| first.min(backlog)),
         };
@@ -125,7 +125,7 @@ fn find(
 /// records.
 async fn backlog_since(
     archiver: &Archiver,
-    archive: &Opened,
+    archive: &OpenArchive,
     topic: &TopicName,
     topic_id: TopicId,
 ) -> Result<Timestamp, TableError> {
@@ -153,7 +153,7 @@ async fn backlog_since(
 /// The earliest timestamp in the backlog of a partition that has a replica here; `None` if all of
 /// its backlog is still on the disk.
 async fn backlog_of(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<Option<Timestamp>, TableError> {
     let (end, archived, log_start) = {
@@ -172,7 +172,7 @@ async fn backlog_of(
 /// The earliest timestamp in the archive of a partition without a replica here. It covers the whole
 /// archive, because only the partition's replicas know where its table ends.
 async fn archived_since(
-    archive: &Opened,
+    archive: &OpenArchive,
     topic: &TopicName,
     group: GroupId,
 ) -> Result<Option<Timestamp>, TableError> {

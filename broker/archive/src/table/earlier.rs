@@ -12,12 +12,12 @@ use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
 use super::FILE_BYTES_MAX;
 use super::plans::plans_of;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Returns the files that earlier attempts at a plan have left, under any prefix.
 pub(super) async fn files(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     plan: ObjectName,
 ) -> Result<Vec<ObjectKey>, StoreError> {
@@ -64,7 +64,7 @@ pub(super) fn can_have_left_others(
 
 /// Returns the audit of an earlier attempt if all its files exist; `None` if none of them is left.
 pub(super) async fn settle(
-    archive: &Opened,
+    archive: &OpenArchive,
     files: Vec<ObjectKey>,
 ) -> Result<Option<Audit>, StoreError> {
     let store = archive.store.clone();

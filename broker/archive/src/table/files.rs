@@ -17,11 +17,11 @@ use super::records::{self, Records};
 use super::registry::Registry;
 use super::{TableError, columns, earlier, places};
 use crate::Archiver;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Result of carrying out a plan.
-pub(super) enum Made {
+pub(super) enum PlanOutput {
     /// The files exist, and every offset is accounted for.
     Files(ObjectName, Audit, Option<LastError>),
     /// Nothing was written: the plan's values need the columns of this version.
@@ -33,11 +33,11 @@ pub(super) enum Made {
 /// Writes the files of the table plan in `state`.
 pub(super) async fn write(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     state: ArchiveState,
     part: TablePart,
-) -> Result<Made, TableError> {
+) -> Result<PlanOutput, TableError> {
     let range = state.table_end()..part.end;
     let name = ObjectName::new(
         range.start,
@@ -84,7 +84,7 @@ pub(super) async fn write(
         .and_then(|files| files.last_error.clone());
     // An earlier attempt may have had other errors.
     let of_earlier =
-        |audit: Audit| Made::Files(name, audit, last_error.filter(|_| audit.errors > 0));
+        |audit: Audit| PlanOutput::Files(name, audit, last_error.filter(|_| audit.errors > 0));
     if !left.iter().all(is_known)
         && let Some(audit) = earlier::settle(archive, left).await?
     {
@@ -94,7 +94,7 @@ pub(super) async fn write(
         Ok(files) => files,
         Err(SchemaChanged(schema)) => {
             let version = columns::add(archive, partition, schema).await?;
-            return Ok(Made::NeedsColumns(version));
+            return Ok(PlanOutput::NeedsColumns(version));
         }
     };
     places::remember(archive, partition, &topic.table).await?;
@@ -115,12 +115,12 @@ fn all(files: &TableFiles) -> impl Iterator<Item = &TableFile> {
 
 async fn put_all(
     archiver: &Archiver,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &ArchivedPartition,
     epoch: LeaderEpoch,
     name: ObjectName,
     files: &TableFiles,
-) -> Result<Made, TableError> {
+) -> Result<PlanOutput, TableError> {
     // Another leader may create different files and remove these, even if this replica leads again
     // by now.
     let leads_still = || {
@@ -129,20 +129,24 @@ async fn put_all(
     };
     for file in all(files) {
         if !leads_still() {
-            return Ok(Made::LeadsNoMore);
+            return Ok(PlanOutput::LeadsNoMore);
         }
         let (store, file) = (archive.store.clone(), file.clone());
         archive.run(async move { put(&*store, file).await }).await?;
     }
     if !leads_still() {
-        return Ok(Made::LeadsNoMore);
+        return Ok(PlanOutput::LeadsNoMore);
     }
     // Counted once for the whole plan, because a retry passes all its files to the store again.
     let bytes = all(files).map(|file| file.content.len() as u64);
     let counters = archiver.shard.counters();
     counters.table_bytes.add(bytes.sum());
     counters.table_mismatches.add(files.mismatches);
-    Ok(Made::Files(name, files.audit, files.last_error.clone()))
+    Ok(PlanOutput::Files(
+        name,
+        files.audit,
+        files.last_error.clone(),
+    ))
 }
 
 /// The checks of new table settings.

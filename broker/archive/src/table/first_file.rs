@@ -8,7 +8,7 @@ use klamm_table::Prefix;
 use klamm_tiering::{ObjectKey, StoreError};
 
 use super::TableError;
-use crate::Opened;
+use crate::OpenArchive;
 
 /// Objects in one page of a listing.
 const PAGE_KEYS: usize = 1_000;
@@ -21,7 +21,7 @@ const PAGES_MAX: usize = 40;
 /// Returns the day of the earliest file that a topic has under a prefix, or an earlier one if there
 /// are too many folders; `None` if the topic has no files there.
 pub(super) async fn first_file(
-    archive: &Opened,
+    archive: &OpenArchive,
     prefix: &Prefix,
     topic_id: TopicId,
 ) -> Result<Option<Timestamp>, TableError> {

@@ -8,7 +8,7 @@ use klamm_table::{FileOwner, OwnPlaces, TableConfig};
 use klamm_tiering::{ObjectKey, StoreError};
 
 use super::{TableError, config_of};
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Objects in one page of a listing.
@@ -20,7 +20,7 @@ const PAGE_KEYS: usize = 1000;
 /// A topic that already has files there continues to write, because prefixes may be shared by
 /// topics that are older than this check.
 pub(super) async fn check(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let topic = partition.config();
@@ -44,7 +44,7 @@ pub(super) async fn check(
 
 /// Like [`check`], for any topic with a table.
 pub(super) async fn check_files(
-    archive: &Opened,
+    archive: &OpenArchive,
     topic_id: TopicId,
     config: &TableConfig,
 ) -> Result<(), TableError> {

@@ -15,13 +15,13 @@ use super::{FILE_BYTES_MAX, TableError, counts, end};
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
-use crate::{Archiver, Opened, location};
+use crate::{Archiver, OpenArchive, location};
 
 /// Moves the files beyond the end of the table, while it has no plan. Returns `false` if the caller has to
 /// begin again.
 pub(super) async fn remove(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
     let (epoch, table_end) = (partition.driver().leader_epoch(), end(&partition.driver()));

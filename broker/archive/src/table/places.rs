@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::TableError;
 use super::first_file::first_file;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Maximum number of bytes to read from a note.
@@ -27,7 +27,7 @@ pub(super) enum Side {
 }
 
 /// A prefix under which the table has files.
-pub(super) struct Place {
+pub(super) struct TablePrefix {
     pub(super) prefix: Prefix,
     /// Day of the earliest file.
     pub(super) since: Timestamp,
@@ -86,7 +86,7 @@ impl Side {
 
 /// Records the prefixes in a topic's settings, unless this broker has already done so.
 pub(super) async fn remember(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     settings: &TableSettings,
 ) -> Result<(), StoreError> {
@@ -160,12 +160,12 @@ async fn notes(store: &dyn ObjectStore, topic_id: TopicId) -> Result<Vec<Bytes>,
 
 /// Earlier prefixes under which a topic has files.
 pub(super) async fn earlier(
-    archive: &Opened,
+    archive: &OpenArchive,
     side: Side,
     topic: &TopicName,
     topic_id: TopicId,
     current: &Prefix,
-) -> Result<Vec<Place>, TableError> {
+) -> Result<Vec<TablePrefix>, TableError> {
     let store = archive.store.clone();
     let notes = archive.run(async move { notes(&*store, topic_id).await });
     let notes = notes.await?;
@@ -174,7 +174,7 @@ pub(super) async fn earlier(
     let mut places = Vec::new();
     for prefix in noted.chain([default]).filter(|prefix| prefix != current) {
         if let Some(since) = first_file(archive, &prefix, topic_id).await? {
-            places.push(Place { prefix, since });
+            places.push(TablePrefix { prefix, since });
         }
     }
     Ok(places)

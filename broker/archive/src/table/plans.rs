@@ -9,7 +9,7 @@ use klamm_table::TableFileName;
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError, layout, list_keys};
 
 use super::places;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// The plans of one partition, in order.
@@ -44,7 +44,7 @@ impl PlanFiles {
 
 /// Returns the table files of this partition's topic; empty if `partition` is `None`.
 pub(crate) async fn plans_of(
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: Option<&Rc<ArchivedPartition>>,
 ) -> Result<BTreeMap<PartitionIndex, Plans>, StoreError> {
     let Some(partition) = partition else {

@@ -10,9 +10,9 @@ use klamm_storage::{AbortedTransaction, Attempt, ExportReader, ReadError};
 
 use super::TableError;
 use crate::Archiver;
-use crate::Opened;
+use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
-use crate::reading::{self, Archived, Wanted};
+use crate::reading::{self, ArchiveFetch, ArchivedBatches};
 
 /// Bytes to read from the archive at once.
 const ARCHIVED_BYTES: usize = 16 << 20;
@@ -99,7 +99,7 @@ async fn end_in_log(
 /// Reads all records of a range.
 pub(super) async fn read(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     range: Range<Offset>,
 ) -> Result<Records, TableError> {
@@ -126,8 +126,8 @@ async fn read_archived(
     partition: &Rc<ArchivedPartition>,
     from: Offset,
     bytes_max: usize,
-) -> Result<Archived, TableError> {
-    let wanted = Wanted {
+) -> Result<ArchivedBatches, TableError> {
+    let wanted = ArchiveFetch {
         from,
         bytes_max,
         read_committed: true,

@@ -15,13 +15,13 @@ use serde_json::{Value, json};
 use super::plans::{PlanFiles, Plans, plans_of};
 use super::{FILE_BYTES_MAX, TableError, columns, config_of, counts, files, is_wanted, places};
 use crate::Archiver;
-use crate::job::{self, NotBegun};
+use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
-use crate::{Opened, led_partitions, report_on_led};
+use crate::{OpenArchive, led_partitions, report_on_led};
 
 /// Starts to retry the errors of a topic's partitions that are led here. Fails if a retry is
 /// running.
-pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, NotBegun> {
+pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartError> {
     archiver.open_when_needed();
     let work = all(archiver.clone(), topic);
     job::begin(archiver, |archive| &archive.redriving, work)
@@ -50,7 +50,7 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
 /// Retries the errors of a partition whose table ended at `listed_end` when `plans` were listed.
 async fn of_partition(
     archiver: &Rc<Archiver>,
-    archive: &Opened,
+    archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     plans: Plans,
     listed_end: Offset,
@@ -96,7 +96,7 @@ impl ErrorFile {
     async fn redrive(
         &self,
         archiver: &Rc<Archiver>,
-        archive: &Opened,
+        archive: &OpenArchive,
         partition: &Rc<ArchivedPartition>,
         config: &TableConfig,
     ) -> Result<Option<Redriven>, TableError> {
@@ -154,7 +154,7 @@ impl ErrorFile {
     /// attempt.
     async fn read(
         &self,
-        archive: &Opened,
+        archive: &OpenArchive,
     ) -> Result<(ObjectTag, bytes::Bytes, BTreeSet<Offset>), TableError> {
         let (store, key, again) = (
             archive.store.clone(),

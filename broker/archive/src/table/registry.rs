@@ -51,16 +51,16 @@ pub struct Registry {
     current: AtomicUsize,
     client: WebClient,
     runtime: Handle,
-    known: Mutex<BTreeMap<(String, SchemaId), Known>>,
+    known: Mutex<BTreeMap<(String, SchemaId), CachedAnswer>>,
 }
 
 /// A cached answer.
-struct Known {
+struct CachedAnswer {
     schema: Option<Arc<RegisteredSchema>>,
     since: Instant,
 }
 
-impl Known {
+impl CachedAnswer {
     fn is_recent(&self, now: Instant) -> bool {
         let limit = if self.is_complete() {
             KEPT_FOR
@@ -111,7 +111,7 @@ impl Registry {
             return Ok(known.schema.clone());
         }
         let schema = self.fetch(subject, id)?.map(Arc::new);
-        let answer = Known {
+        let answer = CachedAnswer {
             schema: schema.clone(),
             since: now,
         };
@@ -306,14 +306,14 @@ mod tests {
     use klamm_settings::{ClientTls, RegistryServer};
 
     use super::*;
-    use crate::http_client::Asked;
+    use crate::http_client::ResponseFuture;
 
     const SUBJECT: &str = "t-value";
     const ORDER: &str = "syntax = \"proto3\"; import \"id.proto\"; message Order { Id id = 1; }";
     const ID: &str = "message Id { optional int32 value = 1; }";
 
     /// Simulates a registry that has files as text only, and fails when asked for descriptors.
-    fn answer(WebRequest { url, .. }: WebRequest) -> Asked {
+    fn answer(WebRequest { url, .. }: WebRequest) -> ResponseFuture {
         let path = url.strip_prefix("http://registry/").expect("its URL");
         let (status, body) = match path {
             "schemas/ids/1?subject=t-value" => {

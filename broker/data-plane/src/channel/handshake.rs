@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 
 use super::Channel;
-use crate::tasks::Running;
+use crate::tasks::AbortOnDrop;
 
 /// Lets `shake` perform the handshake on `thread`. Returns the encrypted connection.
 pub(crate) async fn perform<E, F>(
@@ -25,6 +25,6 @@ where
         let (stream, session) = shake(TcpStream::from_std(stream)?).await?;
         Ok::<_, E>((stream.into_std()?, session))
     });
-    let (stream, session) = Running(shaking).ended().await?;
+    let (stream, session) = AbortOnDrop(shaking).ended().await?;
     Ok(Channel::encrypted(TcpStream::from_std(stream)?, session))
 }

@@ -25,7 +25,7 @@ pub struct Meter {
     /// When the first request after the last turn was read.
     begun: Cell<Option<Instant>>,
     /// Requests answered since the last turn. Bounded by the limits for requests in flight.
-    answered: RefCell<Vec<Answered>>,
+    answered: RefCell<Vec<AnsweredRequest>>,
     batches: Cell<u64>,
     records: Cell<u64>,
     is_wanted: Cell<bool>,
@@ -33,7 +33,7 @@ pub struct Meter {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Answered {
+struct AnsweredRequest {
     kind: RequestKind,
     arrived: Instant,
 }
@@ -104,7 +104,9 @@ impl Meter {
 
     /// Called when a request has been answered.
     pub(crate) fn answered(&self, kind: RequestKind, arrived: Instant) {
-        self.answered.borrow_mut().push(Answered { kind, arrived });
+        self.answered
+            .borrow_mut()
+            .push(AnsweredRequest { kind, arrived });
         self.want_turn();
     }
 
@@ -140,7 +142,7 @@ impl Meter {
     }
 
     fn count_answered(&self, now: Instant) {
-        for Answered { kind, arrived } in self.answered.borrow_mut().drain(..) {
+        for AnsweredRequest { kind, arrived } in self.answered.borrow_mut().drain(..) {
             self.counters
                 .request_time(kind)
                 .observe_time(now.since(arrived));

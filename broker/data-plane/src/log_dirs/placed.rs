@@ -7,14 +7,14 @@ use klamm_model::TopicPartition;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Placed {
+pub(super) struct Placements {
     by_partition: BTreeMap<TopicPartition, usize>,
     /// Number of partitions in each directory. Kept, because thousands of partitions can be created
     /// at once, and each of them needs the emptiest directory.
     counts: Vec<usize>,
 }
 
-impl Placed {
+impl Placements {
     /// No partitions yet, in this number of directories.
     pub(super) fn new(dirs: usize) -> Self {
         Self {
@@ -63,7 +63,7 @@ mod tests {
     fn new_partitions_go_to_the_emptiest_directory() {
         let partition =
             |index| TopicPartition::new(TopicName::new("t").unwrap(), PartitionIndex(index));
-        let mut placed = Placed::new(3);
+        let mut placed = Placements::new(3);
         for index in 0..6 {
             let emptiest = placed.emptiest();
             assert_eq!(emptiest, index as usize % 3);

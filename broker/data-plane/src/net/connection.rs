@@ -20,7 +20,7 @@ use super::budget::{OVERDRAFT_TIME, ReaderId, RequestBudget};
 use super::client::ClientInfo;
 use super::deadlines::Deadlines;
 use super::handshakes::HandshakeError;
-use super::order::Unfinished;
+use super::order::UnfinishedRequests;
 use super::outbox::{Outbox, SlotNumber};
 use super::quota::ConnectionQuota;
 use super::session::{Authentication, Session};
@@ -261,10 +261,10 @@ pub struct Connection {
     /// The client is throttled until this time: nothing is read, and no received request is handled
     /// (KIP-219).
     muted_until: Cell<Option<Instant>>,
-    unfinished: Unfinished,
+    unfinished: UnfinishedRequests,
     changed: Notify,
     /// Waiting requests, which are dropped if the client disconnects.
-    parked: RefCell<Vec<Rc<dyn Parked>>>,
+    parked: RefCell<Vec<Rc<dyn ParkedRequest>>>,
 }
 
 /// The process at the other end of a connection.
@@ -277,7 +277,7 @@ pub enum Sender {
 }
 
 /// A request that waits for records or for its timeout.
-pub trait Parked: std::fmt::Debug {
+pub trait ParkedRequest: std::fmt::Debug {
     /// Called when the client has disconnected, so the request no longer has to wait.
     fn abandoned(self: Rc<Self>);
 }
@@ -331,7 +331,7 @@ impl Connection {
             ending: Cell::new(false),
             paused: Cell::new(false),
             muted_until: Cell::new(None),
-            unfinished: Unfinished::default(),
+            unfinished: UnfinishedRequests::default(),
             changed: Notify::new(),
             parked: RefCell::default(),
         });
@@ -399,12 +399,12 @@ impl Connection {
     }
 
     /// Notifies `parked` if the connection ends, until it is [removed](Self::unpark).
-    pub fn park(&self, parked: Rc<dyn Parked>) {
+    pub fn park(&self, parked: Rc<dyn ParkedRequest>) {
         self.parked.borrow_mut().push(parked);
     }
 
     /// Removes a request that no longer waits.
-    pub fn unpark(&self, parked: &Rc<dyn Parked>) {
+    pub fn unpark(&self, parked: &Rc<dyn ParkedRequest>) {
         let mut all = self.parked.borrow_mut();
         if let Some(position) = all.iter().position(|other| Rc::ptr_eq(other, parked)) {
             all.swap_remove(position);

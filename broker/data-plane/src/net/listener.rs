@@ -65,7 +65,7 @@ pub fn bind(
 
 /// How the clients of a listener are authenticated.
 #[derive(Clone, Debug)]
-pub struct Entrance {
+pub struct ListenerSecurity {
     /// Encrypts connections; `None` for plaintext.
     pub tls: Option<(Arc<TlsListener>, Rc<Handshakes>)>,
     /// Whether clients have to log in (SASL).
@@ -81,7 +81,7 @@ pub struct Acceptor {
     /// The listener's name. Its limits for connections apply to all listeners with this name.
     pub name: Rc<str>,
     /// How its clients are authenticated.
-    pub entrance: Entrance,
+    pub security: ListenerSecurity,
     /// State that the connections of all listeners share.
     pub shared: Rc<NetShared>,
     /// Receives the requests of all accepted connections.
@@ -154,9 +154,9 @@ impl Acceptor {
             tracing::debug!(client = %peer, %error, "cannot set TCP_NODELAY");
         }
         let (shared, handler) = (self.shared.clone(), self.handler.clone());
-        let (entrance, listener, name) = (self.entrance.clone(), self.index, self.name.clone());
+        let (security, listener, name) = (self.security.clone(), self.index, self.name.clone());
         tasks::spawn(async move {
-            if let Some((channel, session)) = entrance.admit(stream, peer, &shared).await {
+            if let Some((channel, session)) = security.admit(stream, peer, &shared).await {
                 let origin = Origin {
                     peer,
                     sender: Sender::Client,
@@ -170,7 +170,7 @@ impl Acceptor {
     }
 }
 
-impl Entrance {
+impl ListenerSecurity {
     /// Performs the TLS handshake, if the listener has TLS. The session is `None` if the client still
     /// has to log in.
     async fn admit(

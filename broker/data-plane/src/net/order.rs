@@ -32,7 +32,7 @@ pub enum Pipeline {
 
 /// The requests of a connection that later ones may have to wait for.
 #[derive(Debug, Default)]
-pub(super) struct Unfinished {
+pub(super) struct UnfinishedRequests {
     count: Cell<usize>,
     /// The pipeline of these requests; `None` for one that is alone.
     pipeline: Cell<Option<Pipeline>>,
@@ -41,7 +41,7 @@ pub(super) struct Unfinished {
     waiting: Cell<Option<Order>>,
 }
 
-impl Unfinished {
+impl UnfinishedRequests {
     fn admits(&self, order: Order) -> bool {
         let joins = self.pipeline.get().map(Order::Pipelined) == Some(order);
         self.holds.get() == 0 && (self.count.get() == 0 || joins)
@@ -96,7 +96,7 @@ mod tests {
     fn only_requests_of_one_pipeline_overlap_and_only_passable_ones_are_overtaken() {
         for earlier in ALL {
             for later in ALL {
-                let unfinished = Unfinished::default();
+                let unfinished = UnfinishedRequests::default();
                 assert!(unfinished.begin(earlier));
                 let expected =
                     earlier == Order::Passable || (earlier == later && earlier != Order::Alone);
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn a_request_waits_for_all_earlier_ones_of_a_pipeline() {
-        let unfinished = Unfinished::default();
+        let unfinished = UnfinishedRequests::default();
         assert!(unfinished.begin(PRODUCE) && unfinished.begin(PRODUCE));
         assert_eq!(unfinished.admits_waiting(), None);
         assert!(!unfinished.begin(Order::Alone));
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_hold_stops_the_pipeline() {
-        let unfinished = Unfinished::default();
+        let unfinished = UnfinishedRequests::default();
         assert!(unfinished.begin(PRODUCE));
         unfinished.hold();
         assert!(!unfinished.begin(PRODUCE));

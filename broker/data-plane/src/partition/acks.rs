@@ -127,14 +127,14 @@ impl<P: Copy + Ord> AckQueue<P> {
 }
 
 /// Answers waiting appends. The queue is not borrowed meanwhile, so that a target may append again.
-trait Answering<P> {
+trait AckDelivery<P> {
     /// Answers all appends that wait for `watermark` or less.
     fn answer(&self, watermark: P, result: Result<(), ErrorCode>);
     /// Fails all appends.
     fn fail_all(&self, error: ErrorCode);
 }
 
-impl<P: Copy + Ord> Answering<P> for RefCell<AckQueue<P>> {
+impl<P: Copy + Ord> AckDelivery<P> for RefCell<AckQueue<P>> {
     fn answer(&self, watermark: P, result: Result<(), ErrorCode>) {
         loop {
             let Some(entry) = self.borrow_mut().pop_reached(watermark) else {
@@ -156,9 +156,9 @@ impl<P: Copy + Ord> Answering<P> for RefCell<AckQueue<P>> {
 mod tests {
     use super::*;
 
-    struct Told(RefCell<Vec<(usize, bool)>>);
+    struct RecordingTarget(RefCell<Vec<(usize, bool)>>);
 
-    impl AckTarget for Told {
+    impl AckTarget for RecordingTarget {
         fn acknowledged(self: Rc<Self>, part: usize, result: Result<(), ErrorCode>) {
             self.0.borrow_mut().push((part, result.is_ok()));
         }
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn appends_are_acknowledged_up_to_the_watermark_and_the_rest_can_fail() {
-        let told = Rc::new(Told(RefCell::default()));
+        let told = Rc::new(RecordingTarget(RefCell::default()));
         let acks = Acks::default();
         let visible = |offset| AckPoint::Visible(Offset::new(offset));
         for (part, next_offset) in [(0, 10), (1, 20), (2, 10), (3, 30)] {
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn appends_that_need_more_than_a_majority_have_their_own_queue() {
-        let told = Rc::new(Told(RefCell::default()));
+        let told = Rc::new(RecordingTarget(RefCell::default()));
         let acks = Acks::default();
         for part in 0..4 {
             let entry = LogIndex(10 + part as u64);

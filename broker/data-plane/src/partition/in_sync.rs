@@ -15,7 +15,7 @@ use klamm_model::{BrokerId, Instant, LogIndex};
 /// Followers and their progress. Only valid while this replica is the leader. See the
 /// [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct InSync {
+pub(crate) struct InSyncTracker {
     followers: Vec<Progress>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct Change {
     pub(crate) came: usize,
 }
 
-impl InSync {
+impl InSyncTracker {
     /// Called when this replica becomes the leader. `followers` are in sync at first.
     pub(crate) fn begin(&mut self, now: Instant, followers: impl Iterator<Item = BrokerId>) {
         let begun = |broker| Progress {
@@ -168,7 +168,7 @@ mod tests {
     /// A leader with one follower, on broker 2.
     #[derive(Default)]
     struct Pair {
-        in_sync: InSync,
+        in_sync: InSyncTracker,
     }
 
     impl Pair {
@@ -251,7 +251,7 @@ mod tests {
             written: LogIndex(10),
             is_reached,
         };
-        let mut in_sync = InSync::default();
+        let mut in_sync = InSyncTracker::default();
         let both = [follower(2, true), follower(3, true)];
         let came = in_sync.review(at(1), view, &both);
         assert_eq!(came, Change { left: 0, came: 2 });

@@ -12,14 +12,14 @@ use super::in_sync::{Change, Follower, View};
 
 /// The in-sync replicas of a partition, as its leader announces them to other brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Led {
+pub struct LeaderAnnouncement {
     pub(crate) group: GroupId,
     pub(crate) epoch: LeaderEpoch,
     /// Brokers whose replicas are in sync, including the leader's. Empty if it has resigned.
     pub(crate) in_sync: Vec<BrokerId>,
 }
 
-impl Led {
+impl LeaderAnnouncement {
     /// The announcement that the leader of `epoch` no longer leads.
     pub(crate) fn resigned(group: GroupId, epoch: LeaderEpoch) -> Self {
         let in_sync = Vec::new();
@@ -42,7 +42,7 @@ impl Partition {
         own: BrokerId,
         epoch: LeaderEpoch,
         reached: impl Iterator<Item = BrokerId>,
-    ) -> Led {
+    ) -> LeaderAnnouncement {
         let holds = |broker: &BrokerId| *broker != own && self.replica_on(*broker).is_some();
         self.in_sync.borrow_mut().begin(now, reached.filter(holds));
         self.led(own, epoch)
@@ -56,7 +56,7 @@ impl Partition {
         lag_max: Duration,
         own: BrokerId,
         is_reached: impl Fn(BrokerId) -> bool,
-    ) -> Option<(Change, Led)> {
+    ) -> Option<(Change, LeaderAnnouncement)> {
         let driver = self.driver.borrow();
         if !driver.is_leader() {
             return None;
@@ -87,9 +87,9 @@ impl Partition {
         in_sync.followers().any(|broker| broker == follower)
     }
 
-    fn led(&self, own: BrokerId, epoch: LeaderEpoch) -> Led {
+    fn led(&self, own: BrokerId, epoch: LeaderEpoch) -> LeaderAnnouncement {
         let followers = self.in_sync.borrow();
-        Led {
+        LeaderAnnouncement {
             group: self.group(),
             epoch,
             in_sync: std::iter::once(own).chain(followers.followers()).collect(),

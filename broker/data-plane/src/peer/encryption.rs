@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::socket::{LinkError, open};
-use super::wire::{Address, Refused, refusal};
+use super::wire::{Address, GreetingRefusal, refusal};
 use crate::channel::{Channel, handshake};
 use crate::clock::Clock;
 use crate::entropy;
@@ -209,7 +209,7 @@ async fn shake_hands(stream: TcpStream, side: Side) -> io::Result<(TcpStream, ru
 /// Tells a broker that it is the only one of the two that encrypts, or that does not. Both
 /// understand this answer.
 async fn refuse(mut stream: TcpStream) {
-    let refusal = refusal(&Refused::unencrypted());
+    let refusal = refusal(&GreetingRefusal::unencrypted());
     if stream.write_all(&refusal).await.is_ok() {
         linger(stream).await;
     }

@@ -15,7 +15,7 @@ use super::wire::Group;
 
 /// Why a replica should not lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unfit {
+pub enum Unfitness {
     /// The replica can lead, but its disk is nearly full or has begun to fail: others are better
     /// leaders.
     StepsDown,
@@ -24,7 +24,7 @@ pub enum Unfit {
 }
 
 /// The replicas of one broker that should not lead.
-pub(crate) type UnfitReplicas = BTreeMap<Group, Unfit>;
+pub(crate) type UnfitReplicas = BTreeMap<Group, Unfitness>;
 
 /// The lists of all brokers, including this one.
 #[derive(Debug, Default)]
@@ -64,14 +64,14 @@ impl Peers {
     }
 
     /// Why a broker's replica of a partition should not lead; `None` if it can.
-    pub(crate) fn unfit(&self, broker: BrokerId, group: Group) -> Option<Unfit> {
+    pub(crate) fn unfit(&self, broker: BrokerId, group: Group) -> Option<Unfitness> {
         let fitness = self.fitness.0.borrow();
         fitness.get(&broker)?.get(&group).copied()
     }
 
     /// Whether a broker is reachable, and its replica is not offline.
     pub fn is_serving(&self, broker: BrokerId, group: Group) -> bool {
-        self.is_alive(broker) && self.unfit(broker, group) != Some(Unfit::Offline)
+        self.is_alive(broker) && self.unfit(broker, group) != Some(Unfitness::Offline)
     }
 
     /// Whether a broker is reachable, and has not reported that its replica should not lead.
@@ -87,7 +87,7 @@ impl Peers {
             replicas.map(|(group, why)| (*broker, group, why))
         });
         let failed =
-            all.filter(|(_, group, why)| group.topic_id == topic_id && *why == Unfit::Offline);
+            all.filter(|(_, group, why)| group.topic_id == topic_id && *why == Unfitness::Offline);
         failed
             .map(|(broker, group, _)| (group.partition, broker))
             .collect()

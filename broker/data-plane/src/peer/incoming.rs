@@ -5,14 +5,14 @@ use tokio::sync::Notify;
 
 /// A connection that another broker has made.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct IncomingConnection {
     /// Identifies the process at the other end.
     pub(super) incarnation: TopicId,
     /// Notified when a newer connection replaces this one, whose messages no longer count.
     superseded: Notify,
 }
 
-impl Incoming {
+impl IncomingConnection {
     /// `incarnation` identifies the process at the other end.
     pub fn new(incarnation: TopicId) -> Self {
         Self {

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use klamm_model::{BrokerId, LeaderEpoch, TopicId};
 
-use super::wire::{Group, Led};
+use super::wire::{Group, LeaderAnnouncement};
 
 /// The leader of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +25,11 @@ pub struct Leader {
 /// The leaders that this broker knows.
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
-    known: BTreeMap<Group, Known>,
+    known: BTreeMap<Group, KnownLeader>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct KnownLeader {
     leader: Leader,
     in_sync: Rc<[BrokerId]>,
     /// Whether the broker no longer leads, and no successor is known.
@@ -39,8 +39,8 @@ struct Known {
 impl Leaders {
     /// Saves a broker's report that it leads a partition, or has resigned. Returns `false` if that
     /// was known, or is outdated.
-    pub(super) fn note_leader(&mut self, broker: BrokerId, led: &Led) -> bool {
-        let Led {
+    pub(super) fn note_leader(&mut self, broker: BrokerId, led: &LeaderAnnouncement) -> bool {
+        let LeaderAnnouncement {
             group,
             epoch,
             ref in_sync,
@@ -62,7 +62,7 @@ impl Leaders {
         if has_resigned {
             return is_news;
         }
-        let known = Known {
+        let known = KnownLeader {
             leader,
             in_sync: in_sync.as_slice().into(),
             has_resigned,
@@ -99,14 +99,16 @@ impl Leaders {
     }
 
     /// The reports that tell another broker which partitions this one leads, or has led last.
-    pub(super) fn led_by(&self, broker: BrokerId) -> Vec<Led> {
+    pub(super) fn led_by(&self, broker: BrokerId) -> Vec<LeaderAnnouncement> {
         let led = self.known.iter();
         let led = led.filter(|(_, known)| known.leader.broker == broker);
         let led = led.flat_map(|(group, known)| {
             let (group, epoch) = (*group, known.leader.epoch);
             let in_sync = known.in_sync.to_vec();
-            let resignation = known.has_resigned.then(|| Led::resigned(group, epoch));
-            std::iter::once(Led {
+            let resignation = known
+                .has_resigned
+                .then(|| LeaderAnnouncement::resigned(group, epoch));
+            std::iter::once(LeaderAnnouncement {
                 group,
                 epoch,
                 in_sync,
@@ -128,8 +130,8 @@ mod tests {
         partition: PartitionIndex(0),
     };
 
-    fn led(epoch: i32, in_sync: &[i32]) -> Led {
-        Led {
+    fn led(epoch: i32, in_sync: &[i32]) -> LeaderAnnouncement {
+        LeaderAnnouncement {
             group: GROUP,
             epoch: LeaderEpoch(epoch),
             in_sync: in_sync.iter().copied().map(BrokerId).collect(),

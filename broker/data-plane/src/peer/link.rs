@@ -23,7 +23,10 @@ use super::fitness::UnfitReplicas;
 use super::request::{Answer, Request};
 use super::send_buffer::SendBuffer;
 use super::socket::{self, Frames, KEEPALIVE_INTERVAL, LinkError};
-use super::wire::{self, Address, FRAME_BYTES_MAX, Frame, Greeting, Group, Led, Levels, Welcome};
+use super::wire::{
+    self, Address, FRAME_BYTES_MAX, Frame, Greeting, GreetingAcceptance, Group, LeaderAnnouncement,
+    Levels,
+};
 use crate::channel::{Channel, Writer};
 use crate::clock::Clock;
 use crate::log_limit::LogLimit;
@@ -33,7 +36,7 @@ use crate::log_limit::LogLimit;
 pub(crate) struct Link {
     broker: BrokerId,
     address: RefCell<Address>,
-    up: RefCell<Option<Up>>,
+    up: RefCell<Option<OpenConnection>>,
     /// When the current connection was made, or the last one was lost.
     since: Cell<Instant>,
     state: RefCell<LinkState>,
@@ -59,14 +62,14 @@ pub struct LinkState {
 }
 
 /// A new connection, for [`Link::serve`].
-pub(crate) struct Connected {
+pub(crate) struct NewConnection {
     replies: Frames,
     writer: Rc<Writer>,
 }
 
 /// An open connection.
 #[derive(Debug)]
-struct Up {
+struct OpenConnection {
     writer: Rc<Writer>,
     unsent: SendBuffer,
     incarnation: TopicId,
@@ -197,7 +200,7 @@ impl Link {
         });
     }
 
-    pub(super) fn send_leaders(&self, leaders: &[Led]) {
+    pub(super) fn send_leaders(&self, leaders: &[LeaderAnnouncement]) {
         self.send(|unsent| unsent.push(wire::leaders(leaders)));
     }
 
@@ -293,7 +296,7 @@ impl Link {
         greeting: &Greeting,
         encryption: &Encryption,
         clock: Clock,
-    ) -> Result<(Connected, Welcome), LinkError> {
+    ) -> Result<(NewConnection, GreetingAcceptance), LinkError> {
         let address = self.address();
         let (channel, welcome) = match socket::connect(&address, greeting, encryption).await {
             Ok(connected) => connected,
@@ -307,7 +310,7 @@ impl Link {
         self.broken.take();
         self.since.set(clock.now());
         self.state.borrow_mut().connections += 1;
-        self.up.replace(Some(Up {
+        self.up.replace(Some(OpenConnection {
             writer: writer.clone(),
             unsent: SendBuffer::default(),
             incarnation: welcome.incarnation,
@@ -315,7 +318,7 @@ impl Link {
             level: welcome.level,
         }));
         tracing::info!(broker = self.broker.0, address = %self.address(), "connected to a broker");
-        let connected = Connected {
+        let connected = NewConnection {
             replies: Frames::new(reader, FRAME_BYTES_MAX),
             writer,
         };
@@ -323,7 +326,7 @@ impl Link {
     }
 
     /// Writes queued messages and receives replies until the connection ends.
-    pub(crate) async fn serve(&self, connected: Connected, clock: Clock) {
+    pub(crate) async fn serve(&self, connected: NewConnection, clock: Clock) {
         let end = self.run(connected).await;
         self.up.take();
         self.since.set(clock.now());
@@ -335,8 +338,8 @@ impl Link {
         }
     }
 
-    async fn run(&self, connected: Connected) -> LinkError {
-        let Connected {
+    async fn run(&self, connected: NewConnection) -> LinkError {
+        let NewConnection {
             mut replies,
             writer,
         } = connected;
@@ -380,7 +383,7 @@ impl Link {
 
     fn has_unsent(&self) -> bool {
         let up = self.up.borrow();
-        up.as_ref().is_some_and(Up::has_unsent)
+        up.as_ref().is_some_and(OpenConnection::has_unsent)
     }
 
     fn handle_reply(&self, frame: Bytes) -> Result<(), LinkError> {
@@ -405,7 +408,7 @@ impl Link {
     }
 }
 
-impl Up {
+impl OpenConnection {
     fn has_unsent(&self) -> bool {
         self.unsent.bytes() > 0 || self.writer.has_unsent()
     }

@@ -3,14 +3,14 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use klamm_metadata::MetadataRecord;
 use klamm_model::{BrokerId, LogIndex, Offset, Term, TopicId};
-use klamm_partition::Holding;
+use klamm_partition::HoldingReport;
 use klamm_replication::{Configuration, EntryId, Members, ReplicaId};
 
 mod admin;
 mod transactions;
 
 pub use self::admin::{AdminRequest, AdminResponse};
-pub use self::transactions::{Enlist, Mark, Settle};
+pub use self::transactions::{Enlist, Mark, SettleRequest};
 use super::wire::{
     Address, Group, Levels, WireError, end, put_address, put_broker, put_group, put_text,
     take_address, take_broker, take_group, take_id, take_text, take_u8,
@@ -78,7 +78,7 @@ pub enum Request {
     /// Asks the leader of a partition to end a transaction there.
     Mark(Mark),
     /// Asks coordinators to end a transaction in a partition that has lost its marker.
-    Settle(Settle),
+    Settle(SettleRequest),
     /// Asks for the other broker's report: its disks, and the size and traffic of its replicas.
     Report,
     /// An operator's command for the controller, in JSON.
@@ -133,7 +133,7 @@ pub enum Answer {
         end: i64,
     },
     /// The report on a replica, in answer to [`Request::ReportLog`].
-    LogReport(Box<Holding>),
+    LogReport(Box<HoldingReport>),
     /// An answer whose encoding depends on the request, such as a report.
     Document(Bytes),
     /// The answer to [`Request::Admin`].
@@ -335,7 +335,7 @@ impl Request {
             kind::REPORT_LOG => Self::ReportLog(take_group(bytes)?),
             kind::ENLIST => Self::Enlist(Enlist::take(bytes)?),
             kind::MARK => Self::Mark(Mark::take(bytes)?),
-            kind::SETTLE => Self::Settle(Settle::take(bytes)?),
+            kind::SETTLE => Self::Settle(SettleRequest::take(bytes)?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(take_document(bytes)?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
@@ -443,7 +443,7 @@ impl Answer {
     }
 }
 
-fn put_holding(out: &mut BytesMut, held: &Holding) {
+fn put_holding(out: &mut BytesMut, held: &HoldingReport) {
     out.put_u64(held.replica.get());
     out.put_u64(held.last.index.0);
     out.put_u64(held.last.term.get());
@@ -458,7 +458,7 @@ fn put_holding(out: &mut BytesMut, held: &Holding) {
     }
 }
 
-fn take_holding(bytes: &mut Bytes) -> Result<Holding, WireError> {
+fn take_holding(bytes: &mut Bytes) -> Result<HoldingReport, WireError> {
     let number = |bytes: &mut Bytes| bytes.try_get_u64().map_err(|_| WireError::Truncated);
     let term = |bytes: &mut Bytes| {
         let term = number(bytes)?;
@@ -477,7 +477,7 @@ fn take_holding(bytes: &mut Bytes) -> Result<Holding, WireError> {
         term: term(bytes)?,
     };
     let end_offset = bytes.try_get_i64().map_err(|_| WireError::Truncated)?;
-    Ok(Holding {
+    Ok(HoldingReport {
         replica,
         last,
         end_offset: Offset::checked(end_offset).ok_or(WireError::Number("offset"))?,
@@ -593,7 +593,7 @@ mod tests {
                 },
                 epoch: MarkerEpoch::Increased,
             }),
-            Request::Settle(Settle {
+            Request::Settle(SettleRequest {
                 coordinators: vec![PartitionIndex(0), PartitionIndex(49)],
                 producer: (ProducerId(5), ProducerEpoch(6)),
                 topic: "orders".to_owned(),
@@ -608,9 +608,9 @@ mod tests {
         }
     }
 
-    fn holding() -> Holding {
+    fn holding() -> HoldingReport {
         let replica = ReplicaId::new(4).expect("not 0");
-        Holding {
+        HoldingReport {
             replica,
             last: EntryId {
                 index: LogIndex(9),
@@ -629,7 +629,7 @@ mod tests {
 
     #[test]
     fn a_report_without_members_can_be_decoded() {
-        let held = Holding {
+        let held = HoldingReport {
             configuration: Configuration::default(),
             ..holding()
         };

@@ -14,8 +14,8 @@ use tokio::time::timeout;
 
 use super::encryption::Encryption;
 use super::wire::{
-    Address, Cause, GREETING_BYTES_MAX, Greeting, LENGTH_BYTES, Refused, Welcome, WireError,
-    frame_length,
+    Address, Cause, GREETING_BYTES_MAX, Greeting, GreetingAcceptance, GreetingRefusal,
+    LENGTH_BYTES, WireError, frame_length,
 };
 use crate::channel::{Channel, Reader, Stream};
 use crate::simulation;
@@ -60,7 +60,7 @@ pub enum LinkError {
     Silent,
     /// The other broker rejected the greeting.
     #[error("the other broker refuses this one: {}", .0.reason)]
-    Refused(Refused),
+    Refused(GreetingRefusal),
     /// This broker ended the connection, for the reason given.
     #[error("closed by this broker: {0}")]
     ClosedHere(&'static str),
@@ -150,7 +150,7 @@ pub async fn connect(
     address: &Address,
     greeting: &Greeting,
     encryption: &Encryption,
-) -> Result<(Channel, Welcome), LinkError> {
+) -> Result<(Channel, GreetingAcceptance), LinkError> {
     let connecting = async {
         let channel = match simulation::machine() {
             None => encryption.connect(address).await?,
@@ -164,10 +164,13 @@ pub async fn connect(
     connected.unwrap_or(Err(LinkError::NoAnswer))
 }
 
-async fn greet(mut channel: Channel, greeting: &Greeting) -> Result<(Channel, Welcome), LinkError> {
+async fn greet(
+    mut channel: Channel,
+    greeting: &Greeting,
+) -> Result<(Channel, GreetingAcceptance), LinkError> {
     channel.writer.write_all(&greeting.encode()).await?;
     let answer = read_exactly_one(&mut channel.reader).await?;
-    match Welcome::decode(answer)? {
+    match GreetingAcceptance::decode(answer)? {
         Ok(welcome) => Ok((channel, welcome)),
         Err(refused) if refused.cause == Cause::Encryption => Err(Mistrust::Unencrypted.into()),
         Err(refused) => Err(LinkError::Refused(refused)),

@@ -10,7 +10,7 @@ use super::wire::Address;
 
 /// Why this broker does not belong to the cluster, once that is known.
 #[derive(Debug, Default)]
-pub(super) struct Unregistered {
+pub(super) struct Exclusion {
     reason: RefCell<Option<String>>,
     /// Notified when the reason becomes known.
     noted: Notify,
@@ -32,7 +32,7 @@ pub fn already_running(broker: BrokerId, address: &Address) -> String {
     )
 }
 
-impl Unregistered {
+impl Exclusion {
     /// Notes a reason. The first one is kept.
     pub(super) fn note(&self, reason: &str) {
         let mut known = self.reason.borrow_mut();
@@ -63,7 +63,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiters_get_the_first_reason() {
-        let unregistered = Unregistered::default();
+        let unregistered = Exclusion::default();
         let (heard, ()) = tokio::join!(unregistered.noted(), async {
             unregistered.note("first");
             unregistered.note("second");

@@ -34,12 +34,12 @@ mod pieces;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use klamm_model::{BrokerId, LeaderEpoch};
 
-use super::fitness::{Unfit, UnfitReplicas};
+use super::fitness::{UnfitReplicas, Unfitness};
 
 pub use self::client::ForwardedClient;
 pub(crate) use self::greeting::Cause;
 pub use self::greeting::refusal;
-pub use self::greeting::{Greeting, Levels, Purpose, Refused, Welcome};
+pub use self::greeting::{Greeting, GreetingAcceptance, GreetingRefusal, Levels, Purpose};
 pub use self::pieces::{
     LENGTH_BYTES, end, finished, frame, frame_length, put_group, put_length, put_text, take_group,
     take_id, take_text, take_u8,
@@ -63,7 +63,7 @@ const OFFLINE: u8 = 2;
 /// A partition's Raft group.
 pub use klamm_storage::GroupId as Group;
 
-pub use crate::partition::replicas::Led;
+pub use crate::partition::replicas::LeaderAnnouncement;
 
 /// Where a broker listens for others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub enum Frame {
         envelope: Bytes,
     },
     /// Partitions that the sender leads, with their in-sync replicas. An empty list is a keepalive.
-    Leaders(Vec<Led>),
+    Leaders(Vec<LeaderAnnouncement>),
     /// A request. Its number is repeated in the reply.
     Request {
         /// Identifies the request on this connection.
@@ -203,7 +203,7 @@ pub(crate) fn put_message_head(out: &mut BytesMut, group: Group, envelope_bytes:
     put_group(out, group);
 }
 
-pub(crate) fn leaders(leaders: &[Led]) -> Bytes {
+pub(crate) fn leaders(leaders: &[LeaderAnnouncement]) -> Bytes {
     let mut out = frame();
     out.put_u8(LEADERS);
     out.put_u32(u32::try_from(leaders.len()).expect("partitions are far fewer"));
@@ -225,8 +225,8 @@ pub(crate) fn unfit(replicas: &UnfitReplicas) -> Bytes {
     for (group, why) in replicas {
         put_group(&mut out, *group);
         out.put_u8(match why {
-            Unfit::StepsDown => STEPS_DOWN,
-            Unfit::Offline => OFFLINE,
+            Unfitness::StepsDown => STEPS_DOWN,
+            Unfitness::Offline => OFFLINE,
         });
     }
     finished(out)
@@ -249,7 +249,7 @@ fn numbered(kind: u8, number: u64, body: &[u8]) -> Bytes {
     finished(out)
 }
 
-fn take_led(bytes: &mut Bytes) -> Result<Led, WireError> {
+fn take_led(bytes: &mut Bytes) -> Result<LeaderAnnouncement, WireError> {
     let group = take_group(bytes)?;
     let epoch = bytes.try_get_i32().map_err(|_| WireError::Truncated)?;
     let count = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
@@ -257,18 +257,18 @@ fn take_led(bytes: &mut Bytes) -> Result<Led, WireError> {
         let broker = bytes.try_get_i32().map_err(|_| WireError::Truncated)?;
         Ok(BrokerId(broker))
     });
-    Ok(Led {
+    Ok(LeaderAnnouncement {
         group,
         epoch: LeaderEpoch(epoch),
         in_sync: in_sync.collect::<Result<_, _>>()?,
     })
 }
 
-fn take_unfit(bytes: &mut Bytes) -> Result<(Group, Unfit), WireError> {
+fn take_unfit(bytes: &mut Bytes) -> Result<(Group, Unfitness), WireError> {
     let group = take_group(bytes)?;
     let why = match take_u8(bytes)? {
-        STEPS_DOWN => Unfit::StepsDown,
-        OFFLINE => Unfit::Offline,
+        STEPS_DOWN => Unfitness::StepsDown,
+        OFFLINE => Unfitness::Offline,
         other => return Err(WireError::Kind(other)),
     };
     Ok((group, why))
@@ -292,7 +292,7 @@ mod tests {
             topic_id: TopicId::from_bytes([1; 16]),
             partition: PartitionIndex(2),
         };
-        let led = Led {
+        let led = LeaderAnnouncement {
             group,
             epoch: LeaderEpoch(5),
             in_sync: vec![BrokerId(1), BrokerId(3)],
@@ -318,7 +318,10 @@ mod tests {
             topic_id: TopicId::from_bytes([1; 16]),
             partition: PartitionIndex(partition),
         };
-        let replicas = [(group(0), Unfit::StepsDown), (group(7), Unfit::Offline)];
+        let replicas = [
+            (group(0), Unfitness::StepsDown),
+            (group(7), Unfitness::Offline),
+        ];
         for replicas in [UnfitReplicas::new(), replicas.into()] {
             let bytes = payload(&unfit(&replicas));
             for end in 0..bytes.len() {

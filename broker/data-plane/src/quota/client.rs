@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use klamm_metadata::client_quota::SharedBy;
+use klamm_metadata::client_quota::QuotaScope;
 use klamm_metadata::{ClientQuotas, QuotaKey};
 
-use super::sensors::{Found, NAMES_BYTES_MAX, Sensor};
+use super::sensors::{NAMES_BYTES_MAX, Sensor, SensorLookup};
 
 /// A client with its resolved quotas.
 #[derive(Debug)]
@@ -38,13 +38,13 @@ impl QuotaClient {
         generation: u64,
         quotas: &ClientQuotas,
         (user, client_id): (&str, &str),
-        mut sensor: impl FnMut(QuotaKey, SharedBy) -> Found,
+        mut sensor: impl FnMut(QuotaKey, QuotaScope) -> SensorLookup,
     ) -> Self {
         // Long names are not cached, to bound the memory of connections.
         let mut is_lasting = user.len() + client_id.len() <= NAMES_BYTES_MAX;
         let quotas = QuotaKey::ALL.map(|key| {
             let (shared_by, limit) = quotas.resolve(key, user, client_id)?;
-            let Found { sensor, is_own } = sensor(key, shared_by);
+            let SensorLookup { sensor, is_own } = sensor(key, shared_by);
             is_lasting &= is_own;
             Some(Quota {
                 limit: limit.get(),

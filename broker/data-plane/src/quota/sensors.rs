@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_metadata::QuotaKey;
-use klamm_metadata::client_quota::SharedBy;
+use klamm_metadata::client_quota::QuotaScope;
 use klamm_model::Instant;
 
 use super::usage::Usage;
@@ -52,7 +52,7 @@ pub(super) struct Sensors {
 }
 
 /// Result of looking up a sensor.
-pub(super) struct Found {
+pub(super) struct SensorLookup {
     pub(super) sensor: Rc<Sensor>,
     /// Whether the sensor may be cached until it is retired. A common sensor is looked up again
     /// each time.
@@ -102,14 +102,14 @@ impl Sensors {
     pub(super) fn find(
         &mut self,
         key: QuotaKey,
-        shared_by: SharedBy,
+        shared_by: QuotaScope,
         (user, client_id): (&str, &str),
         now: Instant,
-    ) -> Found {
+    ) -> SensorLookup {
         let (user, client_id) = match shared_by {
-            SharedBy::UserAndClientId => (user, client_id),
-            SharedBy::User => (user, ""),
-            SharedBy::ClientId => ("", client_id),
+            QuotaScope::UserAndClientId => (user, client_id),
+            QuotaScope::User => (user, ""),
+            QuotaScope::ClientId => ("", client_id),
         };
         if user.len() + client_id.len() > NAMES_BYTES_MAX {
             return self.common(key);
@@ -121,7 +121,7 @@ impl Sensors {
         };
         if let Some(sensor) = self.by_name.get(&name) {
             sensor.last_used.set(now);
-            return Found::own(sensor.clone());
+            return SensorLookup::own(sensor.clone());
         }
         self.sweep(now);
         if self.by_name.len() >= SENSORS_MAX {
@@ -130,11 +130,11 @@ impl Sensors {
         let sensor = Rc::new(Sensor::default());
         sensor.last_used.set(now);
         self.by_name.insert(name, sensor.clone());
-        Found::own(sensor)
+        SensorLookup::own(sensor)
     }
 
-    fn common(&self, key: QuotaKey) -> Found {
-        Found {
+    fn common(&self, key: QuotaKey) -> SensorLookup {
+        SensorLookup {
             sensor: self.common[key.index()].clone(),
             is_own: false,
         }
@@ -156,7 +156,7 @@ impl Sensors {
     }
 }
 
-impl Found {
+impl SensorLookup {
     fn own(sensor: Rc<Sensor>) -> Self {
         Self {
             sensor,

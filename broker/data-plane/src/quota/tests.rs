@@ -69,7 +69,7 @@ impl World {
         self.manager.client(cached, &self.quotas, names, now)
     }
 
-    fn begin(&self, client_id: &str, now: Instant) -> Metered {
+    fn begin(&self, client_id: &str, now: Instant) -> MeteredRequest {
         let client = self.client(&CachedClient::default(), client_id, now);
         self.manager.begin(client, now)
     }

@@ -24,7 +24,7 @@ use super::leadership;
 use crate::health::{DiskHealth, Health};
 use crate::log_dirs::room::{Room, RoomGauge};
 use crate::partition::Partition;
-use crate::peer::{Unfit, UnfitReplicas};
+use crate::peer::{UnfitReplicas, Unfitness};
 use crate::shard::Shard;
 use crate::tasks;
 
@@ -299,11 +299,11 @@ fn release_ballast(shard: &Rc<Shard>, partitions: &[(usize, Rc<Partition>)]) {
 }
 
 /// Why a replica on this broker should not lead its partition; `None` if it can.
-fn unfit(disk: &DiskState, partition: &Partition) -> Option<Unfit> {
+fn unfit(disk: &DiskState, partition: &Partition) -> Option<Unfitness> {
     match partition.driver().offline() {
         Some(OfflineReason::Replaced) => None,
-        Some(_) => Some(Unfit::Offline),
-        None if disk.trouble() > Trouble::None => Some(Unfit::StepsDown),
+        Some(_) => Some(Unfitness::Offline),
+        None if disk.trouble() > Trouble::None => Some(Unfitness::StepsDown),
         None => None,
     }
 }

@@ -13,10 +13,10 @@ use super::events::PartitionEvent;
 use super::{Shard, in_sync};
 use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
-use crate::peer::incoming::Incoming;
+use crate::peer::incoming::IncomingConnection;
 use crate::peer::link::Link;
-use crate::peer::wire::{Address, Purpose, Welcome};
-use crate::peer::{SUCCESSION_TIME, Unfit, UnfitReplicas};
+use crate::peer::wire::{Address, GreetingAcceptance, Purpose};
+use crate::peer::{SUCCESSION_TIME, UnfitReplicas, Unfitness};
 use crate::tasks;
 
 /// Pause before connecting to a broker again. It doubles with each attempt, up to `RETRY_LONGEST`.
@@ -68,7 +68,7 @@ impl Shard {
     }
 
     /// Connects to the controller that another broker has named.
-    pub fn learn_controller(self: &Rc<Self>, welcome: &Welcome) {
+    pub fn learn_controller(self: &Rc<Self>, welcome: &GreetingAcceptance) {
         if let Some((broker, address)) = &welcome.controller {
             self.learn_broker(*broker, address.clone());
         }
@@ -112,7 +112,7 @@ impl Shard {
     pub fn incoming_link(
         self: &Rc<Self>,
         broker: BrokerId,
-        incoming: &Rc<Incoming>,
+        incoming: &Rc<IncomingConnection>,
         address: Address,
     ) {
         if self.peers.incoming_link(broker, incoming) {
@@ -123,7 +123,7 @@ impl Shard {
     }
 
     /// Call when a connection that a broker made has ended.
-    pub fn incoming_link_ended(self: &Rc<Self>, broker: BrokerId, ended: &Rc<Incoming>) {
+    pub fn incoming_link_ended(self: &Rc<Self>, broker: BrokerId, ended: &Rc<IncomingConnection>) {
         if self.peers.incoming_link_ended(broker, ended) {
             self.link_is_down(broker);
         }
@@ -205,11 +205,13 @@ impl Shard {
     /// Replaces the list of a broker's replicas that should not lead, as that broker has reported
     /// it. Partitions led by replicas that have just gone offline elect other leaders immediately.
     pub fn update_unfit(self: &Rc<Self>, broker: BrokerId, replicas: UnfitReplicas) {
-        let offline = replicas.iter().filter(|(_, why)| **why == Unfit::Offline);
+        let offline = replicas
+            .iter()
+            .filter(|(_, why)| **why == Unfitness::Offline);
         let offline: Vec<_> = offline.map(|(group, _)| *group).collect();
         let before = self.peers.update_unfit(broker, replicas);
         let gone = offline.into_iter().filter_map(|group| {
-            let is_news = before.get(&group) != Some(&Unfit::Offline);
+            let is_news = before.get(&group) != Some(&Unfitness::Offline);
             let partition = self.hosted(group).filter(|_| is_news)?;
             let replica = partition.replica_on(broker)?;
             Some((partition, replica))

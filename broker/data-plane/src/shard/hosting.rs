@@ -13,7 +13,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::Shard;
 use super::events::PartitionEvent;
 use super::topics::Topic;
-use crate::opening::{self, Wanted};
+use crate::opening::{self, PartitionToOpen};
 use crate::partition::Partition;
 use crate::tasks;
 
@@ -32,7 +32,7 @@ impl RemovedLogs {
 
 /// Which partitions are being opened or replaced.
 #[derive(Debug, Default)]
-pub struct Hosting {
+pub struct HostingState {
     opening: Mutex<()>,
     /// Partitions that were closed and will be opened again.
     replacing: RefCell<BTreeSet<TopicPartition>>,
@@ -41,7 +41,7 @@ pub struct Hosting {
     is_unregistered: Cell<bool>,
 }
 
-impl Hosting {
+impl HostingState {
     /// Sets whether the broker serves although no controller has registered it. Its metadata may be
     /// older than its logs then. So it creates no log: a deleted partition would come back empty.
     pub fn set_unregistered(&self, is_unregistered: bool) {
@@ -114,7 +114,7 @@ pub async fn open_new(
 }
 
 /// Opens partitions. Those that cannot be opened are retried later.
-pub async fn open(shard: &Shard, mut wanted: Vec<Wanted>) -> Vec<Rc<Partition>> {
+pub async fn open(shard: &Shard, mut wanted: Vec<PartitionToOpen>) -> Vec<Rc<Partition>> {
     let count = wanted.len();
     if shard.hosting.is_unregistered.get() {
         let present = BTreeSet::from_iter(shard.log_dirs.partitions());
@@ -155,7 +155,7 @@ pub fn are_all_open(shard: &Shard) -> bool {
 }
 
 /// The partitions that should be open on this broker and are not.
-pub fn missing(shard: &Shard) -> Vec<Wanted> {
+pub fn missing(shard: &Shard) -> Vec<PartitionToOpen> {
     let image = shard.image();
     let all = image.topics().flat_map(|topic| {
         let indexes = topic.partition_indexes();
@@ -169,10 +169,10 @@ fn wanted(
     shard: &Shard,
     image: &MetadataImage,
     partitions: impl Iterator<Item = (TopicId, PartitionIndex)>,
-) -> Vec<Wanted> {
+) -> Vec<PartitionToOpen> {
     let config = shard.config();
     let held = shard.topics.borrow();
-    let mut wanted: Vec<Wanted> = Vec::new();
+    let mut wanted: Vec<PartitionToOpen> = Vec::new();
     for (topic, index) in partitions {
         let is_held = held
             .by_id(topic)
@@ -184,8 +184,9 @@ fn wanted(
             };
             let one = opening::wanted(topic, index, shard.node_id, &settings);
             // A record may name a partition more than once.
-            let is_new = |one: &Wanted| wanted.last().is_none_or(|last| last.id != one.id);
-            let is_free = |one: &Wanted| is_new(one) && !shard.hosting.is_replacing(&one.id);
+            let is_new = |one: &PartitionToOpen| wanted.last().is_none_or(|last| last.id != one.id);
+            let is_free =
+                |one: &PartitionToOpen| is_new(one) && !shard.hosting.is_replacing(&one.id);
             wanted.extend(one.filter(is_free));
         }
     }
@@ -265,11 +266,11 @@ pub fn retire(shard: &Rc<Shard>, partition: &Rc<Partition>) {
 }
 
 /// Opens a retired partition again, as described in the metadata. The caller must have called
-/// [`Hosting::begin_replacing`].
+/// [`HostingState::begin_replacing`].
 pub async fn reopen(shard: &Rc<Shard>, partition: &TopicPartition, topic_id: TopicId) {
     loop {
         let wanted = wanted_now(shard, partition, topic_id);
-        let sought = wanted.as_ref().map(Wanted::identity);
+        let sought = wanted.as_ref().map(PartitionToOpen::identity);
         let wanted = Vec::from_iter(wanted);
         let opened = shard.opener(&shard.config()).open(wanted).await;
         // The metadata may have changed in the meantime.
@@ -297,7 +298,11 @@ pub async fn reopen(shard: &Rc<Shard>, partition: &TopicPartition, topic_id: Top
     }
 }
 
-fn wanted_now(shard: &Shard, partition: &TopicPartition, topic_id: TopicId) -> Option<Wanted> {
+fn wanted_now(
+    shard: &Shard,
+    partition: &TopicPartition,
+    topic_id: TopicId,
+) -> Option<PartitionToOpen> {
     let image = shard.image();
     let topic = image.topic_by_id(topic_id)?;
     let settings = opening::topic_config(&shard.config(), &image, topic.name.as_str());

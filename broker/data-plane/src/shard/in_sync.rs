@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::health::{Health, Phase};
 use crate::partition::Partition;
-use crate::partition::replicas::Led;
-use crate::peer::{Leader, Unfit};
+use crate::partition::replicas::LeaderAnnouncement;
+use crate::peer::{Leader, Unfitness};
 use crate::shard::{Shard, hosting};
 
 /// Reviews all partitions led here, and answers producers that wait for more replicas than are in
@@ -26,7 +26,7 @@ pub fn review(shard: &Rc<Shard>) {
         let group = partition.group();
         let review =
             partition.review_in_sync(now, cluster.replica_lag_max, shard.node_id, |broker| {
-                let is_offline = shard.peers.unfit(broker, group) == Some(Unfit::Offline);
+                let is_offline = shard.peers.unfit(broker, group) == Some(Unfitness::Offline);
                 alive.contains(&broker) && !is_offline
             });
         partition.give_up_on_replicas();
@@ -54,13 +54,13 @@ pub fn review(shard: &Rc<Shard>) {
 }
 
 /// The announcement for a partition that this broker no longer leads, while the others think so.
-fn resignation(shard: &Shard, partition: &Partition) -> Option<Led> {
+fn resignation(shard: &Shard, partition: &Partition) -> Option<LeaderAnnouncement> {
     let group = partition.group();
     let Leader { broker, epoch } = shard.peers.leader(group)?;
     let is_due = broker == shard.node_id
         && !partition.driver().is_leader()
         && !shard.peers.has_resigned(group);
-    is_due.then(|| Led::resigned(group, epoch))
+    is_due.then(|| LeaderAnnouncement::resigned(group, epoch))
 }
 
 /// How often to check whether all replicas have caught up, at first and later. A replica that cannot

@@ -12,11 +12,11 @@ use crate::tasks;
 /// The waiting partitions, by log directory.
 #[derive(Default)]
 pub(crate) struct Journals {
-    dirs: Vec<Waiting>,
+    dirs: Vec<SyncQueue>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct SyncQueue {
     partitions: RefCell<Vec<Rc<Partition>>>,
     is_syncing: Cell<bool>,
 }
@@ -24,7 +24,7 @@ struct Waiting {
 impl Journals {
     pub(crate) fn of(dirs: &LogDirs) -> Self {
         Self {
-            dirs: dirs.iter().map(|_| Waiting::default()).collect(),
+            dirs: dirs.iter().map(|_| SyncQueue::default()).collect(),
         }
     }
 }

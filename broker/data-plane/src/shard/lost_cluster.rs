@@ -34,7 +34,7 @@ pub struct LostCluster {
 #[derive(Clone, Debug)]
 pub enum Obstacle {
     /// The archive holds topics that can be recovered.
-    Found(Found),
+    Found(ForeignArchive),
     /// The archive cannot be read, for this reason.
     Unknown(String),
     /// The archive is this cluster's, but was written after the disks were copied. It has later records
@@ -44,7 +44,7 @@ pub enum Obstacle {
 
 /// The archive of another cluster, or one whose recovery was interrupted.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct ForeignArchive {
     /// The ID of the cluster that wrote the archive.
     pub cluster_id: String,
     /// When the list of topics was written, in ms since 1970; 0 if unknown.
@@ -126,9 +126,9 @@ pub fn obstacle(shard: &Shard) -> Option<Obstacle> {
 }
 
 /// Makes clients wait during a recovery, until this is dropped.
-pub struct Recovering(Rc<Shard>);
+pub struct RecoveryGuard(Rc<Shard>);
 
-impl Recovering {
+impl RecoveryGuard {
     /// Makes clients wait from now on.
     pub fn begin(shard: &Rc<Shard>) -> Self {
         shard.lost_cluster.is_recovering.set(true);
@@ -136,7 +136,7 @@ impl Recovering {
     }
 }
 
-impl Drop for Recovering {
+impl Drop for RecoveryGuard {
     fn drop(&mut self) {
         self.0.lost_cluster.is_recovering.set(false);
     }

@@ -7,7 +7,7 @@ use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::text_of;
 use serde_json::{Value, json};
 
-use crate::acl_names::{Named, check_operation};
+use crate::acl_names::{AclTerm, check_operation};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Fields, malformed, missing};
@@ -90,7 +90,7 @@ fn parse_all(mut fields: Fields) -> Result<Vec<AclCreation>, ApiError> {
 }
 
 fn parse(mut fields: Fields) -> Result<AclCreation, ApiError> {
-    fn named<T: Named>(fields: &mut Fields, field: &str) -> Result<T, ApiError> {
+    fn named<T: AclTerm>(fields: &mut Fields, field: &str) -> Result<T, ApiError> {
         T::parse(field, &fields.required(field)?).map_err(malformed)
     }
     let resource: ResourceType = named(&mut fields, "resource")?;
@@ -125,11 +125,11 @@ fn to_json(acls: &[AclCreation]) -> Value {
     let acls = acls.iter().map(|acl| {
         json!({
             "principal": acl.principal.as_str(),
-            "permission": Permission::from_wire(acl.permission_type).map(Named::name),
-            "operation": Operation::from_wire(acl.operation).map(Named::name),
-            "resource": ResourceType::from_wire(acl.resource_type).map(Named::name),
+            "permission": Permission::from_wire(acl.permission_type).map(AclTerm::name),
+            "operation": Operation::from_wire(acl.operation).map(AclTerm::name),
+            "resource": ResourceType::from_wire(acl.resource_type).map(AclTerm::name),
             "name": acl.resource_name.as_str(),
-            "pattern": PatternType::from_wire(acl.resource_pattern_type).map(Named::name),
+            "pattern": PatternType::from_wire(acl.resource_pattern_type).map(AclTerm::name),
             "host": acl.host.as_str(),
         })
     });

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::route::AdminRoute;
 use crate::caller::Caller;
-use crate::error::{ApiError, Unreachable};
+use crate::error::{ApiError, UnreachableBroker};
 use crate::http::response::{self, Response};
 use crate::input::{BODY_BYTES_MAX, read_body};
 use crate::kafka::{CALL_TIME, PART_TIME, within};
@@ -84,7 +84,9 @@ async fn of_each(caller: &Caller, request: &AdminRequest) -> Result<Response, Ap
         match response.map(|response| (serde_json::from_slice(&response.body), response)) {
             Ok((Ok(body), AdminResponse { status: 200, .. })) => brokers.push(body),
             Ok((_, response)) => match error(&response) {
-                ApiError::Unavailable(reason) => caller.kafka.note(Unreachable { broker, reason }),
+                ApiError::Unavailable(reason) => {
+                    caller.kafka.note(UnreachableBroker { broker, reason })
+                }
                 refusal => return Err(refusal),
             },
             Err(error) => caller.kafka.note(error),

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 pub(super) use self::changes::{delete, reset};
 use self::lag::Lags;
 use crate::caller::Caller;
-use crate::error::{ApiError, Unreachable, code_of};
+use crate::error::{ApiError, UnreachableBroker, code_of};
 use crate::kafka::{PART_TIME, PartitionId, group_id};
 use crate::transactions;
 
@@ -42,7 +42,7 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
     for (broker, response) in kafka.gather(PART_TIME, requests).await {
         if response.error_code != 0 {
             let reason = code_of(response.error_code).message().to_owned();
-            kafka.note(Unreachable { broker, reason });
+            kafka.note(UnreachableBroker { broker, reason });
         }
         let names = response.groups.into_iter().map(|one| one.group_id);
         match Group::read(caller, broker, names.collect()).await {
@@ -51,7 +51,7 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
                 let mut errors = found.iter().filter_map(|one| one.as_ref().err());
                 if let Some(code) = errors.find(|code| code.is_retriable()) {
                     let reason = code.message().to_owned();
-                    kafka.note(Unreachable { broker, reason });
+                    kafka.note(UnreachableBroker { broker, reason });
                 }
                 groups.extend(found.into_iter().flatten());
             }
@@ -131,7 +131,7 @@ impl Group {
         caller: &Caller,
         coordinator: BrokerId,
         names: Vec<GroupId>,
-    ) -> Result<Vec<Result<Self, ErrorCode>>, Unreachable> {
+    ) -> Result<Vec<Result<Self, ErrorCode>>, UnreachableBroker> {
         if names.is_empty() {
             return Ok(Vec::new());
         }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 pub(super) use self::changes::{configure, create, delete, empty, grow};
 use crate::caller::Caller;
-use crate::error::{ApiError, Unreachable};
+use crate::error::{ApiError, UnreachableBroker};
 use crate::kafka::{
     Bounds, Isolation, Lookup, PART_TIME, Partition, PartitionId, Topic, topic_name,
 };
@@ -106,7 +106,7 @@ fn note_lost_replicas(caller: &Caller, partitions: &[&Partition]) {
             .iter()
             .any(|one| one.replicas.contains(&broker.0))
         {
-            caller.kafka.note(Unreachable::disconnected(*broker));
+            caller.kafka.note(UnreachableBroker::disconnected(*broker));
         }
     }
 }

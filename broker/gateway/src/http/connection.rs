@@ -12,7 +12,7 @@ use tokio_rustls::TlsAcceptor;
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// The response to all requests on a connection that is [`Accepted::WithoutTls`].
+/// The response to all requests on a connection that is [`AcceptedConnection::WithoutTls`].
 pub const NEEDS_HTTPS: &str = "this port has TLS: use https:// instead of http://\n";
 
 /// A socket, perhaps with TLS around it.
@@ -41,7 +41,7 @@ impl Peer {
 }
 
 /// A connection on which requests can be read.
-pub enum Accepted {
+pub enum AcceptedConnection {
     /// The client can be served.
     Ready(Box<dyn Socket>, Peer),
     /// The port has TLS, but the client does not.
@@ -66,7 +66,7 @@ pub enum ConnectionError {
 pub async fn accept(
     stream: TcpStream,
     tls: Option<&TlsListener>,
-) -> Result<Accepted, ConnectionError> {
+) -> Result<AcceptedConnection, ConnectionError> {
     let (own, client) = (stream.local_addr()?, stream.peer_addr()?);
     stream.set_nodelay(true)?;
     let mut peer = Peer {
@@ -76,14 +76,14 @@ pub async fn accept(
         has_tls: tls.is_some(),
     };
     let Some(tls) = tls else {
-        return Ok(Accepted::Ready(Box::new(stream), peer));
+        return Ok(AcceptedConnection::Ready(Box::new(stream), peer));
     };
     let mut first = [0];
     if stream.peek(&mut first).await? > 0 && first[0] != TLS_HANDSHAKE {
-        return Ok(Accepted::WithoutTls(stream));
+        return Ok(AcceptedConnection::WithoutTls(stream));
     }
     let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     peer.principal = tls.identify(chain).map_err(ConnectionError::Unidentified)?;
-    Ok(Accepted::Ready(Box::new(stream), peer))
+    Ok(AcceptedConnection::Ready(Box::new(stream), peer))
 }

@@ -28,20 +28,20 @@ pub(crate) enum Part {
 /// The writer of a stream has given up.
 #[derive(Debug, thiserror::Error)]
 #[error("the response is incomplete")]
-pub(crate) struct Incomplete;
+pub(crate) struct IncompleteStream;
 
 impl Body for Stream {
     type Data = Bytes;
-    type Error = Incomplete;
+    type Error = IncompleteStream;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Incomplete>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, IncompleteStream>>> {
         self.0.poll_recv(context).map(|part| match part {
             Some(Part::Data(bytes)) => Some(Ok(Frame::data(bytes))),
             Some(Part::End) => None,
-            None => Some(Err(Incomplete)),
+            None => Some(Err(IncompleteStream)),
         })
     }
 }

@@ -15,7 +15,7 @@ use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchT
 use klamm_protocol::client::fetch_response::PartitionData;
 
 use super::{Kafka, Partition, topic_name};
-use crate::error::{ApiError, Unreachable, code_of};
+use crate::error::{ApiError, UnreachableBroker, code_of};
 use crate::gateway::in_background;
 
 /// The size of a response, unless its first batch is larger.
@@ -37,7 +37,7 @@ pub(crate) enum Isolation {
 
 /// The part of a response for one partition.
 #[derive(Debug)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchedPartition {
     pub(crate) partition: i32,
     pub(crate) error: ErrorCode,
     pub(crate) batches: Bytes,
@@ -56,7 +56,7 @@ impl Kafka {
         topic: &str,
         offsets: &[(i32, i64)],
         isolation: Isolation,
-    ) -> Result<Vec<Fetched>, Unreachable> {
+    ) -> Result<Vec<FetchedPartition>, UnreachableBroker> {
         let count = i32::try_from(offsets.len()).unwrap_or(i32::MAX).max(1);
         let share = (RESPONSE_BYTES / count).max(PARTITION_BYTES_MIN);
         let request = request(topic, offsets, share).with_isolation_level(isolation as i8);
@@ -111,7 +111,7 @@ impl Kafka {
         &self,
         leader: BrokerId,
         request: &FetchRequest,
-    ) -> Result<Vec<Fetched>, Unreachable> {
+    ) -> Result<Vec<FetchedPartition>, UnreachableBroker> {
         let response = self.call(leader, request).await?;
         // Brokers do not slow down connections that carry the requests of many users.
         if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
@@ -119,7 +119,7 @@ impl Kafka {
         }
         let topics = response.responses.into_iter();
         let partitions = topics.flat_map(|topic| topic.partitions);
-        Ok(partitions.map(Fetched::of).collect())
+        Ok(partitions.map(FetchedPartition::of).collect())
     }
 }
 
@@ -138,7 +138,7 @@ fn request(topic: &str, offsets: &[(i32, i64)], partition_bytes: i32) -> FetchRe
         .with_topics(vec![topic])
 }
 
-impl Fetched {
+impl FetchedPartition {
     fn of(data: PartitionData) -> Self {
         let aborted = data.aborted_transactions.iter().flatten();
         Self {
@@ -210,7 +210,7 @@ mod tests {
     /// `-` is a marker that aborts and `+` one that commits.
     const LOG: [&str; 7] = ["a", "b", "a-", "b+", "a", "a+", ""];
 
-    fn fetched(aborted: &[(i64, i64)]) -> Fetched {
+    fn fetched(aborted: &[(i64, i64)]) -> FetchedPartition {
         let (mut batches, mut next) = (Vec::new(), Offset::ZERO);
         for entry in LOG {
             let producer = entry.bytes().next().map(|name| ProducerId(name.into()));
@@ -237,7 +237,7 @@ mod tests {
             next = batch.next_offset();
             batches.extend(batch.to_bytes());
         }
-        Fetched {
+        FetchedPartition {
             partition: 0,
             error: code_of(0),
             batches: batches.into(),

@@ -35,7 +35,7 @@ pub(super) struct Report {
 
 /// The search cannot continue. Its client sees a broken connection.
 #[derive(Debug)]
-pub(super) struct Aborted;
+pub(super) struct SearchAbort;
 
 impl Report {
     pub(super) fn new(parts: mpsc::Sender<Part>, has_events: bool, silence_max: Duration) -> Self {
@@ -48,7 +48,7 @@ impl Report {
         }
     }
 
-    pub(super) async fn records(&mut self, lines: Vec<u8>) -> Result<(), Aborted> {
+    pub(super) async fn records(&mut self, lines: Vec<u8>) -> Result<(), SearchAbort> {
         match lines.is_empty() {
             true => Ok(()),
             false => self.send(Part::Data(lines.into())).await,
@@ -56,7 +56,7 @@ impl Report {
     }
 
     /// Sends an event, if the client wants them.
-    pub(super) async fn event(&mut self, event: &Value) -> Result<(), Aborted> {
+    pub(super) async fn event(&mut self, event: &Value) -> Result<(), SearchAbort> {
         if self.has_events {
             self.send(Part::Data(format!("{event}\n").into())).await?;
             self.last_event = Instant::now();
@@ -69,7 +69,7 @@ impl Report {
     }
 
     /// Sends a space if the response has been silent for too long.
-    pub(super) async fn keep_alive(&mut self) -> Result<(), Aborted> {
+    pub(super) async fn keep_alive(&mut self) -> Result<(), SearchAbort> {
         match !self.has_events && self.last_sent.elapsed() >= self.silence_max {
             true => self.send(Part::Data(" ".into())).await,
             false => Ok(()),
@@ -77,13 +77,13 @@ impl Report {
     }
 
     /// Marks the response as complete.
-    pub(super) async fn finish(&mut self) -> Result<(), Aborted> {
+    pub(super) async fn finish(&mut self) -> Result<(), SearchAbort> {
         self.send(Part::End).await
     }
 
-    async fn send(&mut self, part: Part) -> Result<(), Aborted> {
+    async fn send(&mut self, part: Part) -> Result<(), SearchAbort> {
         let sent = self.parts.send_timeout(part, UNREAD_TIME).await;
         self.last_sent = Instant::now();
-        sent.map_err(|_| Aborted)
+        sent.map_err(|_| SearchAbort)
     }
 }

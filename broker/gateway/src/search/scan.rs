@@ -16,11 +16,11 @@ use tokio::time::Instant;
 use super::held::{self, Watch};
 use super::pace::Effort;
 use super::plan::{Plan, Range};
-use super::report::{Aborted, Report};
+use super::report::{Report, SearchAbort};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::kafka::{Fetched, Isolation, Lookup};
+use crate::kafka::{FetchedPartition, Isolation, Lookup};
 
 /// Partitions in one fetch.
 const PARTITIONS_MAX: usize = 64;
@@ -66,7 +66,7 @@ pub(super) struct Scan {
 }
 
 /// The result of searching one partition's part of a response.
-struct Searched {
+struct ScanResult {
     next: i64,
     lines: Vec<u8>,
     /// The offset of each line.
@@ -100,7 +100,7 @@ impl Scan {
         }
     }
 
-    pub(super) async fn run(mut self) -> Result<(), Aborted> {
+    pub(super) async fn run(mut self) -> Result<(), SearchAbort> {
         if self.report.has_events {
             let announcement = self.plan.announcement(&self.caller).await;
             self.report.event(&announcement).await?;
@@ -125,7 +125,7 @@ impl Scan {
             .as_ref()
             .is_some_and(Matcher::has_missed_schemas);
         if has_missed_schemas && !self.report.has_events {
-            return Err(Aborted);
+            return Err(SearchAbort);
         }
         let mut end = self.progress("end");
         end["reason"] = reason.into();
@@ -145,7 +145,7 @@ impl Scan {
         }
     }
 
-    async fn read_round(&mut self, round: usize) -> Result<(), Aborted> {
+    async fn read_round(&mut self, round: usize) -> Result<(), SearchAbort> {
         let bytes_before = self.bytes;
         for (leader, mut partitions) in self.due_partitions() {
             // A full response leaves out the last partitions, so each must be first at some time.
@@ -204,7 +204,11 @@ impl Scan {
         self.plan.topic.partition(partition)?.leader()
     }
 
-    async fn read(&mut self, leader: Option<BrokerId>, partitions: &[i32]) -> Result<(), Aborted> {
+    async fn read(
+        &mut self,
+        leader: Option<BrokerId>,
+        partitions: &[i32],
+    ) -> Result<(), SearchAbort> {
         let Some(leader) = leader else {
             for number in partitions {
                 if let Err(error) = self.leader_of(*number) {
@@ -243,7 +247,7 @@ impl Scan {
     }
 
     /// Handles one partition's part of a response. `has_records` is about the whole response.
-    async fn take(&mut self, part: Fetched, has_records: bool) -> Result<(), Aborted> {
+    async fn take(&mut self, part: FetchedPartition, has_records: bool) -> Result<(), SearchAbort> {
         let number = part.partition;
         let Some(range) = self.plan.ranges.get(&number).copied() else {
             return Ok(());
@@ -272,7 +276,12 @@ impl Scan {
         Ok(())
     }
 
-    async fn search(&mut self, part: Fetched, range: Range, name: &str) -> Result<(), Aborted> {
+    async fn search(
+        &mut self,
+        part: FetchedPartition,
+        range: Range,
+        name: &str,
+    ) -> Result<(), SearchAbort> {
         let number = part.partition;
         // No partition gets more than its share of the limit at a time.
         let left = self.limits.records - self.matched;
@@ -314,7 +323,7 @@ impl Scan {
     }
 
     /// Continues at the new beginning of a partition.
-    async fn skip_deleted(&mut self, partition: i32, begin: i64) -> Result<(), Aborted> {
+    async fn skip_deleted(&mut self, partition: i32, begin: i64) -> Result<(), SearchAbort> {
         let range = self.plan.ranges.get_mut(&partition).expect("it was read");
         let begin = begin.min(range.until.unwrap_or(begin));
         let deleted = range.offsets_before(begin);
@@ -325,7 +334,7 @@ impl Scan {
     }
 
     /// Notes that a partition has been read up to `next`.
-    async fn advance(&mut self, partition: i32, next: i64) -> Result<(), Aborted> {
+    async fn advance(&mut self, partition: i32, next: i64) -> Result<(), SearchAbort> {
         self.failing.remove(&partition);
         let range = self.plan.ranges.get_mut(&partition).expect("it was read");
         range.next = next;
@@ -367,14 +376,14 @@ impl Scan {
     }
 
     /// Tells the client about problems and progress, if it may still read.
-    async fn keep_informed(&mut self) -> Result<(), Aborted> {
+    async fn keep_informed(&mut self) -> Result<(), SearchAbort> {
         if self.login_checked.elapsed() >= LOGIN_INTERVAL {
-            self.caller.check_login().await.map_err(|_| Aborted)?;
+            self.caller.check_login().await.map_err(|_| SearchAbort)?;
             self.login_checked = Instant::now();
         }
         for (partition, error) in std::mem::take(&mut self.plan.problems) {
             if !self.report.has_events {
-                return Err(Aborted);
+                return Err(SearchAbort);
             }
             let problem = json!({
                 "event": "problem",
@@ -412,12 +421,12 @@ impl Scan {
 
 /// Searches the records of a range in one part of a response, until `matches_max` have matched.
 fn search_part(
-    part: Fetched,
+    part: FetchedPartition,
     range: Range,
     window: Window,
     matches_max: u64,
     matcher: &mut Matcher,
-) -> Searched {
+) -> ScanResult {
     let (partition, mut next) = (part.partition, range.next);
     let (mut lines, mut offsets) = (Vec::new(), Vec::new());
     let mut visited = 0;
@@ -440,7 +449,7 @@ fn search_part(
         }
         ControlFlow::Continue(())
     });
-    Searched {
+    ScanResult {
         next,
         lines,
         offsets,

@@ -24,7 +24,7 @@ pub(super) struct Slice {
 }
 
 /// The result of a complete slice.
-pub(super) struct Finished {
+pub(super) struct SliceResult {
     /// Newest first.
     pub(super) lines: Vec<u8>,
     pub(super) matched: u64,
@@ -81,7 +81,7 @@ impl Slice {
 
     /// Ends this slice of the range from `begin` to `until`, with at most `matches_max` matches, and
     /// becomes the next one.
-    pub(super) fn finish(&mut self, begin: i64, until: i64, matches_max: u64) -> Finished {
+    pub(super) fn finish(&mut self, begin: i64, until: i64, matches_max: u64) -> SliceResult {
         self.keep((matches_max, usize::MAX));
         let rest_until = match self.found.front() {
             Some((oldest, _)) if self.has_dropped => *oldest,
@@ -98,7 +98,7 @@ impl Slice {
                 .max(begin),
         );
         let found = std::mem::replace(self, next).found;
-        Finished {
+        SliceResult {
             matched: found.len() as u64,
             lines: found.into_iter().rev().flat_map(|(_, line)| line).collect(),
             until: rest_until,

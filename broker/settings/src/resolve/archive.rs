@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use klamm_identity::tls::ClientTls;
 use klamm_tiering::{S3Checksum, S3Encryption, S3Keys, S3Settings};
 
-use super::super::Impossible;
+use super::super::SettingsConflict;
 use super::super::typed::{ArchiveConfig, ArchivePlace, DiskLimits, LostClusterPolicy};
 use super::Resolver;
 use crate::registry::{RegistryConfig, RegistryServer};
@@ -14,7 +14,7 @@ use crate::registry::{RegistryConfig, RegistryServer};
 const OWN_DIRECTORY: &str = "archive";
 
 impl Resolver<'_> {
-    pub(super) fn archive(&self) -> Result<ArchiveConfig, Impossible> {
+    pub(super) fn archive(&self) -> Result<ArchiveConfig, SettingsConflict> {
         let rate = |name| {
             let rate = self.number(name);
             u64::try_from(rate).ok().filter(|_| rate < i64::MAX)
@@ -43,7 +43,7 @@ impl Resolver<'_> {
         })
     }
 
-    fn registry(&self) -> Result<Option<RegistryConfig>, Impossible> {
+    fn registry(&self) -> Result<Option<RegistryConfig>, SettingsConflict> {
         let get = |name: &str| {
             let row = self
                 .layers
@@ -58,20 +58,20 @@ impl Resolver<'_> {
         let servers = urls
             .split(',')
             .map(|url| RegistryServer::parse(url, user_info.as_deref()));
-        let servers = servers.collect::<Option<_>>().ok_or(Impossible::Registry {
+        let servers = servers.collect::<Option<_>>().ok_or(SettingsConflict::Registry {
             setting: "url",
             reason: "expected URLs such as https://registry:8081, separated by commas; write a comma in a password as %2C",
         })?;
-        let tls = ClientTls::from_settings(&get).map_err(|error| Impossible::Registry {
+        let tls = ClientTls::from_settings(&get).map_err(|error| SettingsConflict::Registry {
             setting: error.setting,
             reason: error.reason,
         })?;
         Ok(Some(RegistryConfig { servers, tls }))
     }
 
-    fn archive_place(&self) -> Result<Option<ArchivePlace>, Impossible> {
+    fn archive_place(&self) -> Result<Option<ArchivePlace>, SettingsConflict> {
         let text = self.text("klamm.archive.url");
-        let impossible = |reason: String| Impossible::Archive {
+        let impossible = |reason: String| SettingsConflict::Archive {
             text: text.clone(),
             reason,
         };
@@ -99,7 +99,7 @@ impl Resolver<'_> {
         Ok(Some(ArchivePlace::Bucket(Box::new(settings))))
     }
 
-    fn bucket(&self, path: &str) -> Result<S3Settings, Impossible> {
+    fn bucket(&self, path: &str) -> Result<S3Settings, SettingsConflict> {
         let given = |name| Some(self.text(name)).filter(|text| !text.is_empty());
         let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
         let secret = self.optional("klamm.archive.s3.secret.access.key");
@@ -110,7 +110,7 @@ impl Resolver<'_> {
                 access_key_id,
                 secret_access_key,
             }),
-            _ => return Err(Impossible::HalfOfS3Keys),
+            _ => return Err(SettingsConflict::HalfOfS3Keys),
         };
         Ok(S3Settings {
             prefix: prefix.trim_end_matches('/').to_owned(),

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::Resolver;
-use crate::Impossible;
+use crate::SettingsConflict;
 use crate::typed::{GroupConfig, OffsetsConfig, TransactionsConfig};
 
 impl Resolver<'_> {
-    pub(super) fn groups(&self) -> Result<GroupConfig, Impossible> {
+    pub(super) fn groups(&self) -> Result<GroupConfig, SettingsConflict> {
         let min = self.number("group.min.session.timeout.ms");
         let max = self.number("group.max.session.timeout.ms");
         if min > max {
-            return Err(Impossible::SessionTimeouts { min, max });
+            return Err(SettingsConflict::SessionTimeouts { min, max });
         }
         Ok(GroupConfig {
             initial_rebalance_delay: self.millis("group.initial.rebalance.delay.ms"),

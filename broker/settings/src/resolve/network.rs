@@ -6,7 +6,7 @@ use klamm_metadata::setting::{CONNECTION_RATE_MAX, CONNECTIONS_MAX, Value, count
 
 use super::{Resolver, clamp};
 use crate::typed::{ConnectionLimit, Listener, NetworkConfig};
-use crate::{Impossible, memory};
+use crate::{SettingsConflict, memory};
 
 /// Upper limit for `queued.max.request.bytes` if the setting is -1.
 const QUEUED_BYTES_MAX: u64 = 1 << 30;
@@ -17,7 +17,10 @@ const REPLIES_SHARE_OF_MEMORY: u64 = 8;
 
 impl Resolver<'_> {
     /// The limits for client connections and requests.
-    pub(super) fn network(&self, listeners: &[Listener]) -> Result<NetworkConfig, Impossible> {
+    pub(super) fn network(
+        &self,
+        listeners: &[Listener],
+    ) -> Result<NetworkConfig, SettingsConflict> {
         let idle = self.number("connections.max.idle.ms");
         let receive = self.number("klamm.request.receive.timeout.ms");
         let buffer = |name| Some(self.number(name)).filter(|n| *n > 0).map(clamp);
@@ -75,11 +78,11 @@ impl Resolver<'_> {
         }
     }
 
-    fn queued_max_request_bytes(&self) -> Result<usize, Impossible> {
+    fn queued_max_request_bytes(&self) -> Result<usize, SettingsConflict> {
         let queued = self.number("queued.max.request.bytes");
         let request = self.number("socket.request.max.bytes");
         if queued > 0 && queued < request {
-            return Err(Impossible::QueuedBytes { queued, request });
+            return Err(SettingsConflict::QueuedBytes { queued, request });
         }
         if queued > 0 {
             return Ok(clamp(queued));

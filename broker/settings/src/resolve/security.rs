@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use klamm_identity::jaas::{self, ServerModules};
 use klamm_identity::mapping::MappingRules;
-use klamm_identity::oauth::{Expected, TokenRules};
+use klamm_identity::oauth::{ExpectedClaim, TokenRules};
 use klamm_identity::sasl::Mechanism;
 use klamm_identity::secret::Secret;
 use klamm_identity::stores::{Contradiction, KEYSTORE, KeySource, TrustSource};
@@ -20,7 +20,7 @@ use klamm_metadata::controller::TokenLifetimes;
 use klamm_metadata::setting::Value;
 
 use super::{Resolver, clamp, name_of_listener};
-use crate::Impossible;
+use crate::SettingsConflict;
 use crate::listeners::Protocol;
 use crate::security::{
     AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,
@@ -36,7 +36,7 @@ const TRUST_ALGORITHMS: [&str; 5] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX50
 
 /// Finds the settings of one listener, or of one of its mechanisms.
 #[derive(Clone, Copy)]
-struct OfListener<'a> {
+struct ListenerLookup<'a> {
     resolver: &'a Resolver<'a>,
     listener: &'a str,
     mechanism: Option<Mechanism>,
@@ -65,18 +65,18 @@ impl Resolver<'_> {
     }
 
     /// The settings of the authorizer; `None` if there is none.
-    pub(super) fn authorizer(&self) -> Result<Option<AuthorizerConfig>, Impossible> {
+    pub(super) fn authorizer(&self) -> Result<Option<AuthorizerConfig>, SettingsConflict> {
         let class = self.text("authorizer.class.name");
         if class.is_empty() {
             return Ok(None);
         }
         if !AUTHORIZERS.contains(&class.as_str()) {
-            return Err(Impossible::Authorizer(class));
+            return Err(SettingsConflict::Authorizer(class));
         }
         let allows_without_acls = self.flag("allow.everyone.if.no.acl.found");
         let settings = AuthorizerSettings::new(&self.text("super.users"), allows_without_acls);
         Ok(Some(AuthorizerConfig {
-            settings: settings.map_err(|error| Impossible::SuperUsers(error.to_string()))?,
+            settings: settings.map_err(|error| SettingsConflict::SuperUsers(error.to_string()))?,
             enforces: self.text("klamm.authorizer.mode") == "enforce",
         }))
     }
@@ -87,8 +87,8 @@ impl Resolver<'_> {
         &self,
         name: &str,
         of_clients: &[Listener],
-    ) -> Result<Option<TlsConfig>, Impossible> {
-        let settings = OfListener {
+    ) -> Result<Option<TlsConfig>, SettingsConflict> {
+        let settings = ListenerLookup {
             resolver: self,
             listener: name,
             mechanism: None,
@@ -114,8 +114,8 @@ impl Resolver<'_> {
         &self,
         listener: &str,
         protocol: Protocol,
-    ) -> Result<SecurityConfig, Impossible> {
-        let settings = OfListener {
+    ) -> Result<SecurityConfig, SettingsConflict> {
+        let settings = ListenerLookup {
             resolver: self,
             listener,
             mechanism: None,
@@ -131,16 +131,16 @@ impl Resolver<'_> {
     }
 }
 
-impl OfListener<'_> {
-    fn invalid(&self, setting: &str, reason: impl ToString) -> Impossible {
-        Impossible::Security {
+impl ListenerLookup<'_> {
+    fn invalid(&self, setting: &str, reason: impl ToString) -> SettingsConflict {
+        SettingsConflict::Security {
             listener: self.listener.to_uppercase(),
             setting: setting.to_owned(),
             reason: reason.to_string(),
         }
     }
 
-    fn contradiction(&self, error: Contradiction) -> Impossible {
+    fn contradiction(&self, error: Contradiction) -> SettingsConflict {
         self.invalid(error.setting, error.reason)
     }
 
@@ -173,7 +173,7 @@ impl OfListener<'_> {
     }
 
     /// The value of a setting that has a number as its default.
-    fn size(&self, name: &str) -> Result<usize, Impossible> {
+    fn size(&self, name: &str) -> Result<usize, SettingsConflict> {
         match self
             .resolver
             .row(name)
@@ -184,7 +184,7 @@ impl OfListener<'_> {
         }
     }
 
-    fn millis(&self, name: &str) -> Result<Duration, Impossible> {
+    fn millis(&self, name: &str) -> Result<Duration, SettingsConflict> {
         Ok(Duration::from_millis(self.size(name)? as u64))
     }
 
@@ -200,7 +200,7 @@ impl OfListener<'_> {
 
     /// Refuses Java classes: starting without them could let in clients that they would refuse. `own`
     /// are those of Kafka, without its package.
-    fn check_class(&self, setting: &str, own: &[&str]) -> Result<(), Impossible> {
+    fn check_class(&self, setting: &str, own: &[&str]) -> Result<(), SettingsConflict> {
         let is_own = |class: &str| {
             class
                 .strip_prefix(OWN_PACKAGE)
@@ -216,7 +216,7 @@ impl OfListener<'_> {
     }
 
     /// Checks the classes that are not for one mechanism.
-    fn check_classes(&self, protocol: Protocol) -> Result<(), Impossible> {
+    fn check_classes(&self, protocol: Protocol) -> Result<(), SettingsConflict> {
         // Kafka asks this class even for the clients of a PLAINTEXT listener.
         self.check_class(
             "principal.builder.class",
@@ -232,7 +232,7 @@ impl OfListener<'_> {
     }
 
     /// Checks the classes of one mechanism.
-    fn check_login_classes(self, mechanism: Mechanism) -> Result<(), Impossible> {
+    fn check_login_classes(self, mechanism: Mechanism) -> Result<(), SettingsConflict> {
         let settings = self.with(mechanism);
         let handlers: &[&str] = match mechanism {
             Mechanism::Plain => &["plain.internals.PlainServerCallbackHandler"],
@@ -252,7 +252,7 @@ impl OfListener<'_> {
         settings.check_class(HANDLER, handlers)
     }
 
-    fn tls(&self, protocol: Protocol) -> Result<TlsConfig, Impossible> {
+    fn tls(&self, protocol: Protocol) -> Result<TlsConfig, SettingsConflict> {
         const RULES: &str = "ssl.principal.mapping.rules";
         let mapping_rules = self.text(RULES).unwrap_or_default();
         MappingRules::parse(&mapping_rules).map_err(|error| self.invalid(RULES, error))?;
@@ -291,7 +291,7 @@ impl OfListener<'_> {
     }
 
     /// Another algorithm comes from a plug-in, such as that for SPIFFE, and may refuse more clients.
-    fn check_trust_algorithm(&self) -> Result<(), Impossible> {
+    fn check_trust_algorithm(&self) -> Result<(), SettingsConflict> {
         const SETTING: &str = "ssl.trustmanager.algorithm";
         let is_usual = |name: &String| {
             TRUST_ALGORITHMS
@@ -307,7 +307,7 @@ impl OfListener<'_> {
         }
     }
 
-    fn sasl(&self) -> Result<SaslConfig, Impossible> {
+    fn sasl(&self) -> Result<SaslConfig, SettingsConflict> {
         const MECHANISMS: &str = "sasl.enabled.mechanisms";
         let mechanisms = self.list(MECHANISMS);
         let mechanisms: Result<Vec<_>, _> = mechanisms
@@ -343,7 +343,10 @@ impl OfListener<'_> {
         Ok(sasl)
     }
 
-    fn identity_provider(&self, modules: &ServerModules) -> Result<IdentityProvider, Impossible> {
+    fn identity_provider(
+        &self,
+        modules: &ServerModules,
+    ) -> Result<IdentityProvider, SettingsConflict> {
         const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
         let url = self.text(URL).unwrap_or_default();
         if !["https://", "http://", "file:"]
@@ -385,25 +388,25 @@ impl OfListener<'_> {
     }
 
     /// The allowed values of `iss` or `aud`. Earlier versions of Kafka accept files without them.
-    fn expected(&self, what: &str) -> Result<Expected, Impossible> {
+    fn expected(&self, what: &str) -> Result<ExpectedClaim, SettingsConflict> {
         let setting = format!("sasl.oauthbearer.expected.{what}");
         let waiver = format!("sasl.oauthbearer.allow.unverified.{what}");
         let allowed = self.list(&setting);
         if !allowed.is_empty() {
-            return Ok(Expected::OneOf(allowed));
+            return Ok(ExpectedClaim::OneOf(allowed));
         }
         if self
             .text(&waiver)
             .is_some_and(|text| text.eq_ignore_ascii_case("true"))
         {
-            return Ok(Expected::Anything);
+            return Ok(ExpectedClaim::Anything);
         }
         let reason = format!("tokens of others would be accepted: set it, or {waiver}=true");
         Err(self.invalid(&setting, reason))
     }
 
     /// The JAAS configuration of the mechanism.
-    fn login_modules(&self) -> Result<ServerModules, Impossible> {
+    fn login_modules(&self) -> Result<ServerModules, SettingsConflict> {
         const SETTING: &str = "sasl.jaas.config";
         match self
             .of_mechanism(SETTING)
@@ -421,7 +424,7 @@ impl OfListener<'_> {
     }
 
     /// The modules in the JAAS file. Kafka has no setting for it, but a flag of its Java process.
-    fn login_modules_of_file(&self) -> Result<ServerModules, Impossible> {
+    fn login_modules_of_file(&self) -> Result<ServerModules, SettingsConflict> {
         const FILE: &str = "klamm.jaas.path";
         let Some(path) = self.text(FILE) else {
             return Ok(ServerModules::default());

@@ -1,6 +1,6 @@
 //! Settings for archiving records and for reading them from the archive.
 
-use klamm_metadata::setting::{Kind, Setting, Unit, Valid, setting};
+use klamm_metadata::setting::{Kind, Setting, Unit, ValidValues, setting};
 
 use super::{boolean, long, string};
 
@@ -8,40 +8,40 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.archive.url", "")
         .says("Where topics with `remote.storage.enable` are archived: `s3://bucket/prefix`, `dir:path` for a directory that all brokers share, or `none`. Empty: a single broker uses the directory `archive` in the first of `log.dirs`; a cluster has no archive."),
     string("klamm.archive.lost.cluster", "wait")
-        .valid(Valid::OneOf(&["wait", "leave"]))
+        .valid(ValidValues::OneOf(&["wait", "leave"]))
         .says("What a new cluster does if it finds the archive of another cluster, which may have lost its disks: `wait` for `klamm recover`, while clients get errors that they retry, or `leave` the archive alone and start empty. With `leave`, nothing is archived until `klamm.archive.url` names another place."),
     long("klamm.archive.interval.ms", "300000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(100))
+        .valid(ValidValues::AtLeast(100))
         .at_once()
         .says("How long a record may wait in an open segment before it is archived. This is what the loss of all disks can cost. Each interval costs two requests for every partition with new records."),
     long("klamm.archive.delete.delay.ms", "3600000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .at_once()
         .says("How long archived objects are kept after their records are deleted, for consumers that are still reading them."),
     long("klamm.archive.deleted.retention.ms", "604800000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .at_once()
         .says("How long the archive of a deleted topic is kept, for `klamm undelete`. Its table is never deleted."),
     long("klamm.archive.cache.bytes", "-1")
         .unit(Unit::Bytes)
-        .valid(Valid::AtLeast(-1))
+        .valid(ValidValues::AtLeast(-1))
         .says("Disk space for caching data read from the archive, in the first of `log.dirs`. -1 is a tenth of the free space, up to 10 GiB, and no cache if the archive is a directory."),
     long("remote.log.manager.copy.max.bytes.per.second", NEVER)
         .unit(Unit::Bytes)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .at_once()
         .says("Maximum bytes per second that a broker archives."),
     setting("remote.fetch.max.wait.ms", Kind::Int, Some("500"))
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .at_once()
         .says("How long a fetch waits for records from the archive. After that, the response is empty and the consumer tries again; the records may be cached by then."),
     long("remote.list.offsets.request.timeout.ms", "30000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .at_once()
         .says("How long looking up an offset by time in the archive may take."),
     percent("klamm.archive.disk.tight.percent", "80")
@@ -52,7 +52,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Disk usage from which producers of archived topics get an error that they retry, unless `klamm.archive.full.policy` is `drop-oldest`. Other topics accept records until the disk is full."),
     long("remote.log.manager.fetch.max.bytes.per.second", NEVER)
         .unit(Unit::Bytes)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .at_once()
         .says("Maximum bytes per second that a broker sends to consumers from the archive."),
     string("klamm.schema.registry.url", "")
@@ -74,17 +74,17 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.archive.s3.region", "")
         .says("Region of the bucket. Empty: taken from the environment, the profile or the machine."),
     string("klamm.archive.s3.path.style", "auto")
-        .valid(Valid::OneOf(&["auto", "true", "false"]))
+        .valid(ValidValues::OneOf(&["auto", "true", "false"]))
         .says("Whether requests name the bucket in the path instead of the host name. `auto` does if an endpoint is set."),
     string("klamm.archive.s3.access.key.id", "")
         .says("Access key id. Empty: credentials are taken from the environment, the profile, the container or the machine."),
     setting("klamm.archive.s3.secret.access.key", Kind::Password, None)
         .says("Secret access key; required if `klamm.archive.s3.access.key.id` is set."),
     string("klamm.archive.s3.checksum", "crc64nvme")
-        .valid(Valid::OneOf(&["crc64nvme", "crc32c", "sha256", "when-required"]))
+        .valid(ValidValues::OneOf(&["crc64nvme", "crc32c", "sha256", "when-required"]))
         .says("Checksum by which the store detects damaged uploads. `when-required` is for stores that refuse the others."),
     string("klamm.archive.s3.encryption", "bucket")
-        .valid(Valid::OneOf(&["bucket", "aes256", "kms"]))
+        .valid(ValidValues::OneOf(&["bucket", "aes256", "kms"]))
         .says("How the store encrypts objects: as configured for the bucket, with a key of S3 (`aes256`), or with a KMS key."),
     string("klamm.archive.s3.kms.key.id", "")
         .says("KMS key for `klamm.archive.s3.encryption=kms`. Empty: S3's default key in KMS."),
@@ -96,7 +96,7 @@ pub(super) const ROWS: &[Setting] = &[
 
 const fn percent(name: &'static str, default: &'static str) -> Setting {
     setting(name, Kind::Int, Some(default))
-        .valid(Valid::Between(1, 100))
+        .valid(ValidValues::Between(1, 100))
         .at_once()
 }
 

@@ -1,7 +1,7 @@
 //! Settings for TLS, logins and permissions. [`crate::scope`] says which can be given for one listener:
 //! `listener.name.<listener>.ssl.keystore.location`.
 
-use klamm_metadata::setting::{Kind, Setting, Unit, Valid, setting};
+use klamm_metadata::setting::{Kind, Setting, Unit, ValidValues, setting};
 
 use super::{boolean, int, long, string, unset};
 
@@ -49,7 +49,7 @@ pub(super) const ROWS: &[Setting] = &[
         .ignored("the file itself tells")
         .says("Format of the truststore."),
     string("ssl.client.auth", "none")
-        .valid(Valid::OneOf(&["required", "requested", "none"]))
+        .valid(ValidValues::OneOf(&["required", "requested", "none"]))
         .says("Whether clients of an `SSL` listener authenticate with a certificate. For a `SASL_SSL` listener, it has to be set with the listener's prefix."),
     string("ssl.principal.mapping.rules", "DEFAULT")
         .says("Rules that turn the subject of a client's certificate into its user name, as in Kafka: `RULE:pattern/replacement/[LU]` or `DEFAULT`, separated by commas."),
@@ -63,7 +63,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Whether clients may use X.509 v1 certificates, which `openssl x509 -req` makes without an extension file."),
     int("klamm.handshake.timeout.ms", "10000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .says("How long a TLS handshake may take."),
     setting("sasl.enabled.mechanisms", Kind::List, Some("GSSAPI"))
         .says("How clients of `SASL_PLAINTEXT` and `SASL_SSL` listeners log in: `SCRAM-SHA-512`, `SCRAM-SHA-256`, `PLAIN`, `OAUTHBEARER`. GSSAPI (Kerberos) is not supported, so the setting is required for such listeners."),
@@ -78,7 +78,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Where the public keys of the identity provider are, for OAUTHBEARER: an `https:`, `http:` or `file:` URL. The options `ssl.truststore.*` and `ssl.keystore.*` of the login module apply to it."),
     long("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .says("How often the keys are fetched. An unknown key is fetched at once, but at most every 10 s."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "100")
         .unit(Unit::Millis)
@@ -99,7 +99,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Whether to accept tokens for any audience, if none is expected."),
     int("sasl.oauthbearer.clock.skew.seconds", "30")
         .unit(Unit::Seconds)
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .says("By how much the clocks of the identity provider and the broker may differ."),
     string("sasl.oauthbearer.sub.claim.name", "sub")
         .says("The claim that contains the user's name."),
@@ -107,15 +107,15 @@ pub(super) const ROWS: &[Setting] = &[
         .says("The claim that contains the scopes."),
     int("sasl.server.max.receive.size", "524288")
         .unit(Unit::Bytes)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .says("Maximum size of a request before its client is logged in."),
     long("connections.max.reauth.ms", "0")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .says("Time after which a client has to log in again (KIP-368); otherwise its connection is closed. 0 means never."),
     int("connection.failed.authentication.delay.ms", "100")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .says("How long a client that could not log in waits for the answer."),
     unset("delegation.token.secret.key", Kind::Password)
         .says("Secret from which the passwords of delegation tokens follow; the same on all brokers. Without it, there are no tokens."),
@@ -123,15 +123,15 @@ pub(super) const ROWS: &[Setting] = &[
         .says("The old name of `delegation.token.secret.key`."),
     long("delegation.token.max.lifetime.ms", "604800000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .says("How long a delegation token can be renewed."),
     long("delegation.token.expiry.time.ms", "86400000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .says("How long a delegation token is valid before it has to be renewed."),
     long("delegation.token.expiry.check.interval.ms", "3600000")
         .unit(Unit::Millis)
-        .valid(Valid::AtLeast(1))
+        .valid(ValidValues::AtLeast(1))
         .says("How often expired delegation tokens are removed."),
     string("authorizer.class.name", "")
         .says("Whether access control lists apply: Kafka's `org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or empty for no restrictions."),
@@ -140,7 +140,7 @@ pub(super) const ROWS: &[Setting] = &[
     boolean("allow.everyone.if.no.acl.found", "false")
         .says("Whether everybody may use a resource that no ACL names."),
     string("klamm.authorizer.mode", "enforce")
-        .valid(Valid::OneOf(&["enforce", "report"]))
+        .valid(ValidValues::OneOf(&["enforce", "report"]))
         .at_once()
         .says("`report` only logs what would be refused, to try ACLs before they apply."),
     string("klamm.audit.log", "")

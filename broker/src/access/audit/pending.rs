@@ -16,19 +16,19 @@ const ENTRIES_MAX: usize = 20_000;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Pending {
-    entries: BTreeMap<Entry, Seen>,
+pub(super) struct PendingEntries {
+    entries: BTreeMap<Entry, Occurrences>,
     omitted: u64,
 }
 
 /// When an entry was first added, and how often in all.
 #[derive(Debug)]
-struct Seen {
+struct Occurrences {
     first: Timestamp,
     count: u64,
 }
 
-impl Pending {
+impl PendingEntries {
     /// Adds an entry. Returns `false` if there are too many.
     pub(super) fn add(&mut self, now: Timestamp, entry: Entry) -> bool {
         let max = match entry.event {
@@ -43,7 +43,7 @@ impl Pending {
             self.omitted += 1;
             return false;
         }
-        let first = Seen {
+        let first = Occurrences {
             first: now,
             count: 1,
         };
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn each_event_has_a_line() {
         let check = |entry: Entry, expected: &str| {
-            let mut pending = Pending::default();
+            let mut pending = PendingEntries::default();
             assert!(pending.add(Timestamp(1_000), entry));
             let client = r#""address":"10.0.0.7","listener":"SASL_SSL""#;
             let expected = expected.replace("CLIENT", client);
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn equal_entries_become_one_line_with_a_count() {
-        let mut pending = Pending::default();
+        let mut pending = PendingEntries::default();
         for (time, resource) in [(5, "Topic:b"), (6, "Topic:a"), (7, "Topic:b")] {
             assert!(pending.add(Timestamp(time), denied(resource)));
         }
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn clients_without_permissions_cannot_displace_changes() {
-        let mut pending = Pending::default();
+        let mut pending = PendingEntries::default();
         for number in 0..REFUSALS_MAX + 3 {
             let is_added = pending.add(Timestamp(0), denied(&format!("Topic:{number}")));
             assert_eq!(is_added, number < REFUSALS_MAX);

@@ -9,13 +9,13 @@ use klamm_model::LeaderEpoch;
 use klamm_storage::ReadError;
 use tokio::sync::Notify;
 
-use super::{Acks, Machine, Progress, ServedLog, Serving, State};
+use super::{Acks, ActiveCoordinator, Machine, Progress, ServedLog, State};
 
 /// Wakes the task that reads the log.
 #[derive(Default)]
-pub(super) struct More(pub(super) Notify);
+pub(super) struct LoadWaker(pub(super) Notify);
 
-impl Waiter for More {
+impl Waiter for LoadWaker {
     fn woken(self: Rc<Self>, _news: News) {
         self.0.notify_one();
     }
@@ -143,7 +143,7 @@ impl<M: Machine> ServedLog<M> {
             owner: self.us.clone(),
             offsets: RefCell::default(),
         });
-        let serving = Serving {
+        let serving = ActiveCoordinator {
             coordinator,
             epoch,
             acks,

@@ -31,11 +31,11 @@ type Key = (TopicPartition, ProducerId);
 
 /// See the [module](self).
 #[derive(Default)]
-pub(crate) struct Enlisting {
-    waiting: RefCell<BTreeMap<Key, Waiting>>,
+pub(crate) struct Enlistments {
+    waiting: RefCell<BTreeMap<Key, WaitingEnlistment>>,
 }
 
-struct Waiting {
+struct WaitingEnlistment {
     request: Enlist,
     /// Whether a transaction of this producer has ended here since the coordinator was asked. With
     /// the older protocol, the next one has the same epoch, so the answer may be about the wrong
@@ -47,7 +47,7 @@ struct Waiting {
 /// How many batches of a producer may wait: as many as it may have in flight.
 const BATCHES_MAX: usize = 5;
 
-impl Enlisting {
+impl Enlistments {
     /// A marker of this producer is about to be written.
     pub(super) fn marked(&self, partition: &TopicPartition, producer: ProducerId) {
         let mut all = self.waiting.borrow_mut();
@@ -84,7 +84,7 @@ impl Enlisting {
             verify_only: version == TransactionVersion::V1,
             version,
         };
-        let waiting = Waiting {
+        let waiting = WaitingEnlistment {
             request: request.clone(),
             is_outdated: false,
             batches: vec![resume],

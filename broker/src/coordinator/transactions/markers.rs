@@ -10,19 +10,19 @@ use klamm_data_plane::peer::Mark;
 use klamm_data_plane::shard::Shard;
 use klamm_model::record_batch::Marker;
 use klamm_model::{Offset, ProducerEpoch, ProducerId};
-use klamm_partition::{AppendOrigin, Staged};
+use klamm_partition::{AppendOrigin, StagedBatch};
 use klamm_protocol::ErrorCode;
 use klamm_storage::MarkerEpoch;
 use tokio::sync::oneshot;
 
-use super::enlisting::Enlisting;
+use super::enlisting::Enlistments;
 use crate::coordinator::served_log::ServedLog;
 use crate::coordinator::served_topic::ServedTopic;
 
 /// See the [module](self).
 pub(crate) struct Markers {
     pub(super) shard: Rc<Shard>,
-    pub(super) enlisting: Rc<Enlisting>,
+    pub(super) enlisting: Rc<Enlistments>,
     pub(super) groups: Rc<ServedTopic<GroupCoordinator>>,
 }
 
@@ -45,7 +45,7 @@ impl Markers {
     ) -> Result<(), ErrorCode> {
         self.enlisting.marked(partition.id(), id);
         let (sender, receiver) = oneshot::channel();
-        let written = Rc::new(Written {
+        let written = Rc::new(PendingMarker {
             groups: self.groups.on(partition),
             producer_id: id,
             commits: !marker.aborts,
@@ -59,14 +59,15 @@ impl Markers {
             .shard
             .append(partition, batch, origin, AckWhen::Visible, Some(target))
             .map_err(|error| errors::of_stage(&error))?;
-        let (Staged::Appended { base_offset, .. } | Staged::Duplicate { base_offset, .. }) = staged;
+        let (StagedBatch::Appended { base_offset, .. }
+        | StagedBatch::Duplicate { base_offset, .. }) = staged;
         written.offset.set(base_offset);
         receiver.await.unwrap_or(Err(ErrorCode::UnknownServerError))
     }
 }
 
 /// A marker that is not visible yet.
-struct Written {
+struct PendingMarker {
     /// The coordinator of groups whose offsets may belong to the transaction.
     groups: Option<Rc<ServedLog<GroupCoordinator>>>,
     producer_id: ProducerId,
@@ -75,7 +76,7 @@ struct Written {
     sender: Cell<Option<oneshot::Sender<Result<(), ErrorCode>>>>,
 }
 
-impl AckTarget for Written {
+impl AckTarget for PendingMarker {
     /// The coordinator is told here and not by the task that waits, because it needs markers and its
     /// own records in the order of the log.
     fn acknowledged(self: Rc<Self>, _part: usize, result: Result<(), ErrorCode>) {

@@ -16,17 +16,21 @@ use klamm_storage::MarkerEpoch;
 
 use super::Context;
 use crate::controller::catching_up::catch_up;
-use crate::coordinator::served_log::Life;
+use crate::coordinator::served_log::CoordinatorHandle;
 
 /// Starts to write the markers of a transaction.
-pub(super) fn begin(context: &Context, life: Life<TransactionCoordinator>, markers: Markers) {
+pub(super) fn begin(
+    context: &Context,
+    coordinator: CoordinatorHandle<TransactionCoordinator>,
+    markers: Markers,
+) {
     let transaction = Rc::new(Transaction {
         id: markers.id,
-        life,
+        coordinator,
         decided: context.controller.shard.clock.now(),
     });
     for partition in markers.partitions {
-        let marking = Marking {
+        let marking = MarkerTask {
             context: context.clone(),
             transaction: transaction.clone(),
             producer: (markers.producer.id, markers.producer.epoch),
@@ -50,12 +54,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A transaction whose partitions are being marked.
 struct Transaction {
     id: MarkerId,
-    life: Life<TransactionCoordinator>,
+    coordinator: CoordinatorHandle<TransactionCoordinator>,
     decided: Instant,
 }
 
 /// One partition that needs a marker.
-struct Marking {
+struct MarkerTask {
     context: Context,
     transaction: Rc<Transaction>,
     producer: (ProducerId, ProducerEpoch),
@@ -63,12 +67,12 @@ struct Marking {
     epoch: MarkerEpoch,
 }
 
-impl Marking {
+impl MarkerTask {
     /// Tries until the marker is written, or not needed.
     async fn mark(self, id: TopicPartition) {
         let shard = &self.context.controller.shard;
         let mut pause = PAUSE;
-        while self.transaction.life.goes_on() {
+        while self.transaction.coordinator.goes_on() {
             match self.attempt(shard, &id).await {
                 Ok(()) => break,
                 // A later transaction of this producer has ended here, so this one has, too.
@@ -90,7 +94,7 @@ impl Marking {
             let took = shard.clock.now().since(self.transaction.decided);
             shard.counters().marking_times.observe_time(took);
         }
-        self.transaction.life.handle(Event::Marked {
+        self.transaction.coordinator.handle(Event::Marked {
             transaction: self.transaction.id,
             partitions: vec![id],
         });

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use klamm_coordinator::transactions::{TRANSACTIONS_TOPIC, TransactionError};
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::peer::{Group, Request, Settle};
+use klamm_data_plane::peer::{Group, Request, SettleRequest};
 use klamm_data_plane::tasks;
 use klamm_model::record_batch::Marker;
 use klamm_model::{
@@ -33,12 +33,12 @@ const PATIENCE_MAX: Duration = Duration::from_secs(600);
 
 /// The open transactions in partitions that this broker leads.
 #[derive(Default)]
-pub(super) struct Settling(RefCell<BTreeMap<Key, Watched>>);
+pub(super) struct TransactionWatch(RefCell<BTreeMap<Key, WatchedTransaction>>);
 
 /// A partition with the first offset of a transaction.
 type Key = (TopicPartition, Offset);
 
-struct Watched {
+struct WatchedTransaction {
     patience: Duration,
     ask_at: Instant,
 }
@@ -56,20 +56,20 @@ pub(crate) fn look(coordinators: &Rc<Coordinators>) {
         }
         for (first, producer_id) in driver.log().producers().open_transactions() {
             let key = (partition.id().clone(), first);
-            let watched = before.remove(&key).unwrap_or(Watched {
+            let watched = before.remove(&key).unwrap_or(WatchedTransaction {
                 patience: PATIENCE,
                 ask_at: now + PATIENCE,
             });
             let watched = match watched.ask_at <= now {
                 true => {
-                    due.push(Open {
+                    due.push(OverdueTransaction {
                         partition: partition.clone(),
                         first,
                         producer_id,
                     });
                     let patience = PATIENCE_MAX.min(watched.patience * 2);
                     let ask_at = now + patience;
-                    Watched { patience, ask_at }
+                    WatchedTransaction { patience, ask_at }
                 }
                 false => watched,
             };
@@ -84,13 +84,13 @@ pub(crate) fn look(coordinators: &Rc<Coordinators>) {
 }
 
 /// A transaction that has been open in a partition for long.
-struct Open {
+struct OverdueTransaction {
     partition: Rc<Partition>,
     first: Offset,
     producer_id: ProducerId,
 }
 
-impl Open {
+impl OverdueTransaction {
     /// The producer epoch and the coordinator epoch; `None` if the transaction has ended.
     fn epochs(&self) -> Option<(ProducerEpoch, i32)> {
         let driver = self.partition.driver();
@@ -101,7 +101,7 @@ impl Open {
 }
 
 impl Transactions {
-    async fn settle_all(&self, due: Vec<Open>) {
+    async fn settle_all(&self, due: Vec<OverdueTransaction>) {
         let Some(brokers) = self.coordinators_by_broker().await else {
             return;
         };
@@ -113,7 +113,7 @@ impl Transactions {
     }
 
     /// Aborts a transaction that no coordinator knows.
-    async fn abort(&self, open: &Open) {
+    async fn abort(&self, open: &OverdueTransaction) {
         let Some((epoch, coordinator_epoch)) = open.epochs() else {
             return;
         };
@@ -138,7 +138,7 @@ impl Transactions {
     /// Whether no coordinator knows the producer. If one does, it ends the transaction.
     async fn is_unowned(
         &self,
-        open: &Open,
+        open: &OverdueTransaction,
         brokers: &BTreeMap<BrokerId, Vec<PartitionIndex>>,
     ) -> bool {
         let Some((epoch, _)) = open.epochs() else {
@@ -146,7 +146,7 @@ impl Transactions {
         };
         let id = open.partition.id();
         for (&broker, coordinators) in brokers {
-            let settle = Settle {
+            let settle = SettleRequest {
                 coordinators: coordinators.clone(),
                 producer: (open.producer_id, epoch),
                 topic: id.topic.as_str().to_owned(),

@@ -19,7 +19,7 @@ use klamm_model::{TopicId, TopicPartition};
 use klamm_storage::{CopyError, LogCopy, LogDir, LogManifest, MalformedManifest, WantedPart};
 
 use super::serving::read_frame;
-use super::wire::{PART_BYTES, REPLY_BYTES_MAX, Reply, Wanted};
+use super::wire::{CopyRequest, PART_BYTES, REPLY_BYTES_MAX, Reply};
 
 /// Timeout for a reply. The source may have to read its disk first, and may be throttled.
 const ANSWER_TIME: Duration = Duration::from_secs(60);
@@ -188,7 +188,7 @@ impl Source {
         })
     }
 
-    fn ask(&mut self, wanted: &Wanted) -> Result<Reply, LinkError> {
+    fn ask(&mut self, wanted: &CopyRequest) -> Result<Reply, LinkError> {
         self.channel.write_all(&wanted.encode(self.group))?;
         let reply = read_frame(&mut self.channel, REPLY_BYTES_MAX)?;
         Ok(Reply::decode(reply)?)
@@ -200,7 +200,7 @@ impl Source {
         const TRIES: usize = 300;
         const PAUSE: Duration = Duration::from_millis(100);
         for _ in 0..TRIES {
-            match self.ask(&Wanted::Manifest)? {
+            match self.ask(&CopyRequest::Manifest)? {
                 Reply::Manifest(bytes) => return Ok(LogManifest::decode(&bytes)?),
                 Reply::Gone => super::wait(PAUSE),
                 Reply::Refused(reason) => return Err(PullError::Refused(reason)),
@@ -212,7 +212,7 @@ impl Source {
 
     /// Requests a part. `None` if the log has changed, and a new manifest is needed.
     fn part(&mut self, wanted: WantedPart) -> Result<Option<Bytes>, PullError> {
-        match self.ask(&Wanted::Part(wanted))? {
+        match self.ask(&CopyRequest::Part(wanted))? {
             Reply::Part(bytes) if !bytes.is_empty() => Ok(Some(bytes)),
             Reply::Gone => Ok(None),
             Reply::Refused(reason) => Err(PullError::Refused(reason)),

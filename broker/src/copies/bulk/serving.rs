@@ -20,22 +20,22 @@ use klamm_data_plane::throttle::Throttle;
 use klamm_storage::{ManifestError, ManifestTicket, PartError, PartRead, PartTicket};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::wire::{REQUEST_BYTES_MAX, Reply, Wanted};
+use super::wire::{CopyRequest, REQUEST_BYTES_MAX, Reply};
 
 /// Time without a request after which the connection is closed. A receiver sends the next request
 /// as soon as it has written the last part.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// A request of the thread to the data plane, with the channel for the reply.
-enum Ask {
+enum ThreadRequest {
     /// Returns a ticket for the requested manifest or part.
-    Begin(Group, Wanted, mpsc::Sender<Begun>),
+    Begin(Group, CopyRequest, mpsc::Sender<ExportStart>),
     /// Checks that the log has not changed while a part was read.
     End(Group, PartRead, mpsc::Sender<Reply>),
 }
 
 /// A ticket for the thread, or the reply to send instead.
-enum Begun {
+enum ExportStart {
     Manifest(ManifestTicket),
     Part(PartTicket, Option<Arc<Throttle>>),
     Reply(Reply),
@@ -64,32 +64,32 @@ pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel) -> LinkError {
 
 // ---- The data plane ----
 
-async fn answer(shard: &Rc<Shard>, mut asked: UnboundedReceiver<Ask>) {
+async fn answer(shard: &Rc<Shard>, mut asked: UnboundedReceiver<ThreadRequest>) {
     while let Some(ask) = asked.recv().await {
         // Sending fails if the thread has ended in the meantime.
         match ask {
-            Ask::Begin(group, wanted, to) => to.send(begin(shard, group, wanted)).is_ok(),
-            Ask::End(group, read, to) => to.send(end(shard, group, read)).is_ok(),
+            ThreadRequest::Begin(group, wanted, to) => to.send(begin(shard, group, wanted)).is_ok(),
+            ThreadRequest::End(group, read, to) => to.send(end(shard, group, read)).is_ok(),
         };
     }
 }
 
-fn begin(shard: &Shard, group: Group, wanted: Wanted) -> Begun {
+fn begin(shard: &Shard, group: Group, wanted: CopyRequest) -> ExportStart {
     let Some(partition) = shard.hosted(group) else {
-        return Begun::Reply(not_here());
+        return ExportStart::Reply(not_here());
     };
     let driver = partition.driver();
     match wanted {
-        Wanted::Manifest => match driver.log().begin_manifest(driver.copy_end()) {
-            Ok(ticket) => Begun::Manifest(ticket),
-            Err(error) => Begun::Reply(of_manifest(&error)),
+        CopyRequest::Manifest => match driver.log().begin_manifest(driver.copy_end()) {
+            Ok(ticket) => ExportStart::Manifest(ticket),
+            Err(error) => ExportStart::Reply(of_manifest(&error)),
         },
-        Wanted::Part(wanted) => match driver.log().begin_read_part(&wanted) {
+        CopyRequest::Part(wanted) => match driver.log().begin_read_part(&wanted) {
             Ok(ticket) => {
                 let throttle = shard.leader_throttle(&partition);
-                Begun::Part(ticket, throttle)
+                ExportStart::Part(ticket, throttle)
             }
-            Err(error) => Begun::Reply(of_part(&error)),
+            Err(error) => ExportStart::Reply(of_part(&error)),
         },
     }
 }
@@ -125,7 +125,10 @@ fn of_part(error: &PartError) -> Reply {
 
 // ---- The thread ----
 
-fn serve_requests(mut channel: BlockingChannel, asks: &UnboundedSender<Ask>) -> LinkError {
+fn serve_requests(
+    mut channel: BlockingChannel,
+    asks: &UnboundedSender<ThreadRequest>,
+) -> LinkError {
     loop {
         match serve_one(&mut channel, asks) {
             Ok(true) => {}
@@ -139,23 +142,26 @@ fn serve_requests(mut channel: BlockingChannel, asks: &UnboundedSender<Ask>) -> 
 /// Serves one request. Returns `false` if the data plane no longer responds.
 fn serve_one(
     channel: &mut BlockingChannel,
-    asks: &UnboundedSender<Ask>,
+    asks: &UnboundedSender<ThreadRequest>,
 ) -> Result<bool, LinkError> {
-    let (group, wanted) = Wanted::decode(read_frame(channel, REQUEST_BYTES_MAX)?)?;
+    let (group, wanted) = CopyRequest::decode(read_frame(channel, REQUEST_BYTES_MAX)?)?;
     let (sender, receiver) = mpsc::channel();
-    if asks.send(Ask::Begin(group, wanted, sender)).is_err() {
+    if asks
+        .send(ThreadRequest::Begin(group, wanted, sender))
+        .is_err()
+    {
         return Ok(false);
     }
     let reply = match receiver.recv() {
-        Ok(Begun::Reply(reply)) => reply,
-        Ok(Begun::Manifest(ticket)) => match ticket.run() {
+        Ok(ExportStart::Reply(reply)) => reply,
+        Ok(ExportStart::Manifest(ticket)) => match ticket.run() {
             Ok(manifest) => Reply::Manifest(manifest.encode().into()),
             Err(error) => of_manifest(&error),
         },
-        Ok(Begun::Part(ticket, throttle)) => {
+        Ok(ExportStart::Part(ticket, throttle)) => {
             let size = ticket.size_bytes();
             let (sender, receiver) = mpsc::channel();
-            let end = Ask::End(group, ticket.run(), sender);
+            let end = ThreadRequest::End(group, ticket.run(), sender);
             let Some(reply) = asks.send(end).ok().and_then(|()| receiver.recv().ok()) else {
                 return Ok(false);
             };

@@ -39,7 +39,7 @@ const PRODUCER_SNAPSHOT: u8 = 1;
 
 /// A request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum CopyRequest {
     /// The list of the log's segments.
     Manifest,
     /// Some bytes of a segment.
@@ -59,7 +59,7 @@ pub(super) enum Reply {
     Refused(String),
 }
 
-impl Wanted {
+impl CopyRequest {
     pub(super) fn encode(&self, group: Group) -> Bytes {
         let mut out = frame();
         match self {
@@ -208,8 +208,8 @@ mod tests {
         }
     }
 
-    fn part(part: Part, index: Option<u64>, snapshot_bytes: Option<u64>) -> Wanted {
-        Wanted::Part(WantedPart {
+    fn part(part: Part, index: Option<u64>, snapshot_bytes: Option<u64>) -> CopyRequest {
+        CopyRequest::Part(WantedPart {
             directory_id: TopicId::from_bytes([4; 16]),
             segment: CopiedSegment {
                 base_offset: Offset::new(12),
@@ -233,29 +233,29 @@ mod tests {
     #[test]
     fn requests_are_decoded_only_if_complete_and_without_extra_bytes() {
         let all = [
-            Wanted::Manifest,
+            CopyRequest::Manifest,
             part(Part::Log, Some(9), None),
             part(Part::ProducerSnapshot, None, Some(80)),
         ];
         for wanted in all {
             let bytes = payload(&wanted.encode(group()));
-            assert_eq!(Wanted::decode(bytes.clone()), Ok((group(), wanted)));
+            assert_eq!(CopyRequest::decode(bytes.clone()), Ok((group(), wanted)));
             for cut in 0..bytes.len() {
-                assert!(Wanted::decode(bytes.slice(..cut)).is_err(), "{cut}");
+                assert!(CopyRequest::decode(bytes.slice(..cut)).is_err(), "{cut}");
             }
             let more = [&bytes[..], b"x"].concat();
-            assert!(Wanted::decode(more.into()).is_err());
+            assert!(CopyRequest::decode(more.into()).is_err());
         }
     }
 
     #[test]
     fn a_request_for_more_than_a_part_is_refused() {
-        let Wanted::Part(mut wanted) = part(Part::Log, None, None) else {
+        let CopyRequest::Part(mut wanted) = part(Part::Log, None, None) else {
             unreachable!("it is one");
         };
         wanted.length_max += 1;
-        let bytes = payload(&Wanted::Part(wanted).encode(group()));
-        assert_eq!(Wanted::decode(bytes), Err(WireError::Number("bytes")));
+        let bytes = payload(&CopyRequest::Part(wanted).encode(group()));
+        assert_eq!(CopyRequest::decode(bytes), Err(WireError::Number("bytes")));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use klamm_data_plane::net::ReplySlot;
-use klamm_data_plane::quota::{Metered, Throttle, longer};
+use klamm_data_plane::quota::{MeteredRequest, Throttle, longer};
 use klamm_model::Instant;
 use klamm_protocol::Response;
 
@@ -13,7 +13,7 @@ use crate::broker::Broker;
 
 /// The quota state of one call.
 pub(super) struct MeteredCall {
-    metered: Metered,
+    metered: MeteredRequest,
     /// The throttle of the client and when it was decided, if that was before the response was
     /// ready.
     decided: Option<(Option<Throttle>, Instant)>,
@@ -116,7 +116,12 @@ impl Call {
             .sent(&call.metered, now, broker.shard.clock.now());
     }
 
-    fn decide(&self, metered: &Metered, response: &Response, now: Instant) -> Option<Throttle> {
+    fn decide(
+        &self,
+        metered: &MeteredRequest,
+        response: &Response,
+        now: Instant,
+    ) -> Option<Throttle> {
         let quotas = &self.broker.quotas;
         let produced = match response {
             Response::Produce(_) => quotas.produced(metered, self.slot.request_bytes(), now),

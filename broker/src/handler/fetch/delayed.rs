@@ -5,19 +5,19 @@ use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
-use klamm_archive::reading::{self, Wanted};
+use klamm_archive::reading::{self, ArchiveFetch};
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
 use klamm_data_plane::counters::RequestKind;
-use klamm_data_plane::net::connection::{Connection, Parked};
+use klamm_data_plane::net::connection::{Connection, ParkedRequest};
 use klamm_data_plane::partition::{News, Partition, Waiter};
-use klamm_data_plane::purgatory::{Delayed, Ticket};
+use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::tasks;
 use klamm_storage::PopulateTicket;
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout_at};
 
 use super::plan::Plan;
-use super::read::{self, Look};
+use super::read::{self, PlanReadResult};
 use crate::handler::call::Call;
 use crate::handler::succession;
 
@@ -43,10 +43,10 @@ pub(super) struct DelayedFetch {
 impl DelayedFetch {
     /// Responds at once, or registers as a waiter with every partition of the plan.
     pub(super) fn start(mut call: Call, plan: Plan) {
-        let look = read::look(&plan, false);
+        let result = read::read_plan(&plan, false);
         let is_due = plan.wait.is_zero();
-        if look.is_whole() && (is_due || plan.is_satisfied(&look)) {
-            return plan.answer(call, look);
+        if result.is_whole() && (is_due || plan.is_satisfied(&result)) {
+            return plan.answer(call, result);
         }
         let shard = call.broker.shard.clone();
         shard.counters().delayed_fetches.add(1);
@@ -70,7 +70,7 @@ impl DelayedFetch {
             delayed.ticket.set(Some(ticket));
         }
         delayed.connection_of(|connection| connection.park(delayed.clone()));
-        delayed.settle(look);
+        delayed.settle(result);
     }
 
     /// The partitions that the fetch waits for, without duplicates: a client may name one any
@@ -90,29 +90,29 @@ impl DelayedFetch {
     }
 
     /// Reads the partitions again, unless a loading task will do so.
-    fn look(self: &Rc<Self>) {
+    fn read_again(self: &Rc<Self>) {
         let answered = self.call.borrow().is_none();
         if answered || self.fetching.get() {
             return;
         }
         let waits = self.rounds.get() >= POPULATE_ROUNDS_MAX;
-        self.settle(read::look(&self.plan, waits));
+        self.settle(read::read_plan(&self.plan, waits));
     }
 
     /// Responds if the result is good enough; otherwise loads what is missing, or waits.
-    fn settle(self: &Rc<Self>, mut look: Look) {
-        let cold = std::mem::take(&mut look.cold);
-        let archived = std::mem::take(&mut look.archived);
+    fn settle(self: &Rc<Self>, mut result: PlanReadResult) {
+        let cold = std::mem::take(&mut result.cold);
+        let archived = std::mem::take(&mut result.archived);
         if !cold.is_empty() {
             self.populate(cold);
         } else if !archived.is_empty() {
             self.read_archive(archived);
-        } else if self.is_due.get() || self.plan.is_satisfied(&look) {
-            self.answer(look);
+        } else if self.is_due.get() || self.plan.is_satisfied(&result) {
+            self.answer(result);
         } else {
-            let missing_bytes = self.plan.bytes_min.saturating_sub(look.available_bytes);
+            let missing_bytes = self.plan.bytes_min.saturating_sub(result.available_bytes);
             self.missing_bytes.set(missing_bytes);
-            if look.awaits_successor {
+            if result.awaits_successor {
                 self.await_successor();
             }
         }
@@ -127,7 +127,7 @@ impl DelayedFetch {
         tasks::spawn(async move {
             succession::ended(|| delayed.plan.has_open_succession()).await;
             delayed.awaits_successor.set(false);
-            delayed.look();
+            delayed.read_again();
         });
     }
 
@@ -151,14 +151,14 @@ impl DelayedFetch {
                 delayed.plan.partitions[number].populated(populated);
             }
             delayed.fetching.set(false);
-            delayed.look();
+            delayed.read_again();
         });
     }
 
     /// Requests records from the archive. The response is sent once all have arrived, or after
     /// `remote.fetch.max.wait.ms` with those that have. Later ones are available when the client
     /// asks again.
-    fn read_archive(self: &Rc<Self>, wanted: Vec<(usize, Wanted)>) {
+    fn read_archive(self: &Rc<Self>, wanted: Vec<(usize, ArchiveFetch)>) {
         let Some(broker) = self.call.borrow().as_ref().map(|call| call.broker.clone()) else {
             return;
         };
@@ -194,13 +194,13 @@ impl DelayedFetch {
             }
             delayed.is_due.set(true);
             delayed.fetching.set(false);
-            delayed.look();
+            delayed.read_again();
         });
     }
 
-    fn answer(self: &Rc<Self>, look: Look) {
+    fn answer(self: &Rc<Self>, result: PlanReadResult) {
         if let Some(call) = self.wait_no_longer() {
-            self.plan.answer(call, look);
+            self.plan.answer(call, result);
         }
     }
 
@@ -214,7 +214,7 @@ impl DelayedFetch {
         for partition in self.partitions() {
             partition.remove_waiter(&waiter);
         }
-        let parked: Rc<dyn Parked> = self.clone();
+        let parked: Rc<dyn ParkedRequest> = self.clone();
         call.slot.connection().unpark(&parked);
         Some(call)
     }
@@ -229,7 +229,7 @@ impl Waiter for DelayedFetch {
                 return;
             }
         }
-        self.look();
+        self.read_again();
     }
 }
 
@@ -239,18 +239,18 @@ impl fmt::Debug for DelayedFetch {
     }
 }
 
-impl Parked for DelayedFetch {
+impl ParkedRequest for DelayedFetch {
     fn abandoned(self: Rc<Self>) {
         drop(self.wait_no_longer());
     }
 }
 
-impl Delayed for DelayedFetch {
+impl DelayedRequest for DelayedFetch {
     fn expire(self: Rc<Self>) {
         self.ticket.set(None);
         // Records that are being loaded are still waited for, as for any read from disk: without
         // them, the client would only repeat its request.
         self.is_due.set(true);
-        self.look();
+        self.read_again();
     }
 }

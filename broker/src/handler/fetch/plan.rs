@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_archive::reading::Archived;
+use klamm_archive::reading::ArchivedBatches;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
@@ -16,10 +16,10 @@ use klamm_protocol::messages::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchablePartition, FetchableTopic,
     LeaderIdAndEpoch, NodeEndpoint, text_of,
 };
-use klamm_storage::Populated;
+use klamm_storage::PopulateDone;
 
 use super::nearby;
-use super::read::Look;
+use super::read::PlanReadResult;
 use crate::broker::Broker;
 use crate::handler::call::Call;
 use crate::handler::cluster::{BrokerAddress, LeaderHints};
@@ -66,7 +66,7 @@ pub(super) struct PlannedPartition {
     pub(super) unreadable: Cell<bool>,
     /// The archive's result: records, nothing for now, or an error. `None` if the archive was not
     /// asked.
-    pub(super) archived: RefCell<Option<Result<Option<Archived>, ErrorCode>>>,
+    pub(super) archived: RefCell<Option<Result<Option<ArchivedBatches>, ErrorCode>>>,
 }
 
 impl Plan {
@@ -160,37 +160,37 @@ impl Plan {
         self.shard.config().network.queued_max_response_bytes / 8
     }
 
-    /// Whether there is enough in `look` to respond without waiting.
-    pub(super) fn is_satisfied(&self, look: &Look) -> bool {
-        look.available_bytes >= self.bytes_min
-            || look.urgent
+    /// Whether there is enough in `result` to respond without waiting.
+    pub(super) fn is_satisfied(&self, result: &PlanReadResult) -> bool {
+        result.available_bytes >= self.bytes_min
+            || result.urgent
             || self.partitions.iter().all(PlannedPartition::is_set_aside)
     }
 }
 
 impl Plan {
     /// Responds with the records that were found, or with none if the client is throttled.
-    pub(super) fn answer(&self, mut call: Call, look: Look) {
-        let archived = look.partitions.iter().map(|(_, found)| found);
+    pub(super) fn answer(&self, mut call: Call, result: PlanReadResult) {
+        let archived = result.partitions.iter().map(|(_, found)| found);
         let archived = archived.filter(|found| found.is_archived);
         call.note_archived(archived.map(|found| found.bytes).sum());
-        let response = if call.withholds(look.bytes) {
+        let response = if call.withholds(result.bytes) {
             let sessions = call.broker.fetch_sessions.borrow();
             sessions.throttled(&self.context)
         } else {
-            self.response(&call.broker, look)
+            self.response(&call.broker, result)
         };
         call.reply(response);
     }
 
     /// The response with everything that was found.
-    fn response(&self, broker: &Broker, look: Look) -> FetchResponse {
+    fn response(&self, broker: &Broker, result: PlanReadResult) -> FetchResponse {
         let shard = &broker.shard;
         let mut response = FetchResponse::default();
         let mut hints = LeaderHints::default();
         let mut last_topic = None;
-        let mut left = look.partitions.len();
-        for (nth, found) in look.partitions {
+        let mut left = result.partitions.len();
+        for (nth, found) in result.partitions {
             let planned = &self.partitions[nth];
             if let (Ok(partition), 1..) = (&planned.partition, found.bytes) {
                 let bytes = found.bytes as u64;
@@ -346,7 +346,7 @@ impl PlannedPartition {
     }
 
     /// Stores the result of loading records into memory: they are there now, or cannot be read.
-    pub(super) fn populated(&self, populated: Populated) {
+    pub(super) fn populated(&self, populated: PopulateDone) {
         let Ok(partition) = &self.partition else {
             return;
         };

@@ -1,7 +1,7 @@
 //! Reads the partitions of a fetch once.
 
 use bytes::Bytes;
-use klamm_archive::reading::Wanted;
+use klamm_archive::reading::ArchiveFetch;
 use klamm_data_plane::partition::errors;
 use klamm_model::{LeaderEpoch, Offset, ProducerId};
 use klamm_partition::PartitionDriver;
@@ -10,17 +10,17 @@ use klamm_protocol::messages::{AbortedTransaction, EpochEndOffset, FetchablePart
 use klamm_storage::PopulateTicket;
 
 use super::plan::{Plan, PlannedPartition};
-use super::records::{self, Limits, Unread, of_read};
+use super::records::{self, Limits, ReadObstacle, of_read};
 use crate::handler::leader_epoch;
 
 /// The first version whose clients know the error code for a failed disk (KIP-112).
 const STORAGE_ERROR_FROM: i16 = 6;
 
 /// The result of reading all partitions of a plan once.
-pub(super) struct Look {
+pub(super) struct PlanReadResult {
     /// Index of each partition in the plan, in ascending order, and what was found. Partitions
     /// whose state the client knows already are left out.
-    pub(super) partitions: Vec<(usize, Found)>,
+    pub(super) partitions: Vec<(usize, PartitionReadResult)>,
     pub(super) bytes: usize,
     /// The bytes that count towards `min_bytes`.
     pub(super) available_bytes: usize,
@@ -32,10 +32,10 @@ pub(super) struct Look {
     /// any, this result is incomplete: load them, then read again.
     pub(super) cold: Vec<(usize, PopulateTicket)>,
     /// Records that are only in the archive, likewise.
-    pub(super) archived: Vec<(usize, Wanted)>,
+    pub(super) archived: Vec<(usize, ArchiveFetch)>,
 }
 
-impl Look {
+impl PlanReadResult {
     /// Whether the result is complete, so that it can be sent.
     pub(super) fn is_whole(&self) -> bool {
         self.cold.is_empty() && self.archived.is_empty()
@@ -43,7 +43,7 @@ impl Look {
 }
 
 /// The result of reading one partition.
-pub(super) struct Found {
+pub(super) struct PartitionReadResult {
     pub(super) partition: FetchablePartition,
     /// Number of records in the batches that were found.
     pub(super) records: u64,
@@ -59,8 +59,8 @@ pub(super) struct Found {
 /// Reads all partitions of the plan, within its limits. At least one batch is returned however
 /// large it is, so that no client gets stuck. `waits` is the last resort: this thread then blocks
 /// on the disk.
-pub(super) fn look(plan: &Plan, waits: bool) -> Look {
-    let mut look = Look {
+pub(super) fn read_plan(plan: &Plan, waits: bool) -> PlanReadResult {
+    let mut result = PlanReadResult {
         partitions: Vec::with_capacity(plan.answer_capacity()),
         bytes: 0,
         available_bytes: 0,
@@ -74,35 +74,35 @@ pub(super) fn look(plan: &Plan, waits: bool) -> Look {
     for (nth, planned) in plan.partitions.iter().enumerate() {
         let limits = Limits {
             bytes: budget.min(planned.bytes_max),
-            at_least_one: look.bytes == 0 && look.is_whole(),
+            at_least_one: result.bytes == 0 && result.is_whole(),
             waits,
         };
         let found = match read_partition(plan, planned, limits) {
             Ok(found) => found,
-            Err(Unread::Refused(error)) if plan.awaits_successor(planned, error) => {
-                look.awaits_successor = true;
+            Err(ReadObstacle::Refused(error)) if plan.awaits_successor(planned, error) => {
+                result.awaits_successor = true;
                 unread(planned).into()
             }
-            Err(Unread::Refused(error)) => {
+            Err(ReadObstacle::Refused(error)) => {
                 refused(planned.index, as_told(plan.version, error)).into()
             }
-            Err(Unread::Cold(ticket)) => {
+            Err(ReadObstacle::Cold(ticket)) => {
                 // These records will take their share of the response. So partitions that no longer
                 // fit do not have to be loaded.
                 budget = budget.saturating_sub(ticket.size_bytes().min(limits.bytes));
-                look.cold.push((nth, ticket));
+                result.cold.push((nth, ticket));
                 refused(planned.index, ErrorCode::None).into()
             }
-            Err(Unread::Archived(wanted))
+            Err(ReadObstacle::Archived(wanted))
                 if archived > 0 && archived + wanted.bytes_max > plan.archived_bytes_max() =>
             {
                 // The next response has them.
                 unread(planned).into()
             }
-            Err(Unread::Archived(wanted)) => {
+            Err(ReadObstacle::Archived(wanted)) => {
                 archived += wanted.bytes_max;
                 budget = budget.saturating_sub(limits.bytes);
-                look.archived.push((nth, wanted));
+                result.archived.push((nth, wanted));
                 refused(planned.index, ErrorCode::None).into()
             }
         };
@@ -110,24 +110,24 @@ pub(super) fn look(plan: &Plan, waits: bool) -> Look {
         if found.is_archived {
             archived += found.bytes;
         }
-        look.bytes += found.bytes;
-        look.available_bytes += found.available_bytes;
+        result.bytes += found.bytes;
+        result.available_bytes += found.available_bytes;
         let partition = &found.partition;
-        look.urgent |= partition.error_code != 0 && !planned.is_set_aside()
+        result.urgent |= partition.error_code != 0 && !planned.is_set_aside()
             || partition.diverging_epoch.is_some()
             || partition.preferred_read_replica >= 0;
         if plan.has_changes(nth, partition) {
-            look.partitions.push((nth, found));
+            result.partitions.push((nth, found));
         }
     }
-    look
+    result
 }
 
 fn read_partition(
     plan: &Plan,
     planned: &PlannedPartition,
     limits: Limits,
-) -> Result<Found, Unread> {
+) -> Result<PartitionReadResult, ReadObstacle> {
     let partition = planned.partition.as_ref().map_err(|error| *error)?;
     // The partition may have been deleted or reassigned to other brokers while the consumer waited.
     if partition.has_left() {
@@ -209,7 +209,7 @@ fn read_from(
     planned: &PlannedPartition,
     driver: &mut PartitionDriver,
     limits: Limits,
-) -> Result<Found, Unread> {
+) -> Result<PartitionReadResult, ReadObstacle> {
     if let Some(reason) = driver.offline() {
         return Err(errors::of_offline(reason).into());
     }
@@ -248,7 +248,7 @@ fn read_from(
         found.aborted_transactions = Some(aborted(planned, driver, from, read.next_offset)?);
     }
     found.records = read.pieces;
-    let found = Found::from(found);
+    let found = PartitionReadResult::from(found);
     let available_bytes = if read.next_offset >= upper {
         found.bytes
     } else if read.is_archived || driver.log().segment_end(from) < upper {
@@ -257,7 +257,7 @@ fn read_from(
     } else {
         found.bytes.max(limits.bytes)
     };
-    Ok(Found {
+    Ok(PartitionReadResult {
         records: read.records,
         is_archived: read.is_archived,
         available_bytes,
@@ -265,7 +265,7 @@ fn read_from(
     })
 }
 
-impl From<FetchablePartition> for Found {
+impl From<FetchablePartition> for PartitionReadResult {
     fn from(partition: FetchablePartition) -> Self {
         Self {
             records: 0,

@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use klamm_archive::reading::Wanted;
+use klamm_archive::reading::ArchiveFetch;
 use klamm_data_plane::partition::errors;
 use klamm_model::Offset;
 use klamm_model::record_batch::without_empty_batches;
@@ -28,13 +28,13 @@ pub(super) struct Limits {
 }
 
 /// Why a partition has no records to return.
-pub(super) enum Unread {
+pub(super) enum ReadObstacle {
     Refused(ErrorCode),
     Cold(PopulateTicket),
-    Archived(Wanted),
+    Archived(ArchiveFetch),
 }
 
-impl From<ErrorCode> for Unread {
+impl From<ErrorCode> for ReadObstacle {
     fn from(error: ErrorCode) -> Self {
         Self::Refused(error)
     }
@@ -57,7 +57,7 @@ pub(super) fn read(
     driver: &mut PartitionDriver,
     offsets: Range<Offset>,
     limits: Limits,
-) -> Result<Batches, Unread> {
+) -> Result<Batches, ReadObstacle> {
     let mut from = offsets.start;
     loop {
         let is_archived = from < driver.log_start_offset();
@@ -102,7 +102,7 @@ fn read_log(
     driver: &mut PartitionDriver,
     Range { start, end }: Range<Offset>,
     limits: Limits,
-) -> Result<ReadResult, Unread> {
+) -> Result<ReadResult, ReadObstacle> {
     let log = driver.log_mut();
     let attempt = if limits.waits {
         log.read(start, end, limits.bytes, limits.at_least_one)
@@ -112,7 +112,7 @@ fn read_log(
     };
     match attempt {
         Ok(Attempt::Done(read)) => Ok(read),
-        Ok(Attempt::Cold(ticket)) => Err(Unread::Cold(ticket)),
+        Ok(Attempt::Cold(ticket)) => Err(ReadObstacle::Cold(ticket)),
         Err(error) => Err(of_read(planned, &error).into()),
     }
 }
@@ -123,7 +123,7 @@ fn read_archived(
     planned: &PlannedPartition,
     from: Offset,
     limits: Limits,
-) -> Result<ReadResult, Unread> {
+) -> Result<ReadResult, ReadObstacle> {
     match &*planned.archived.borrow() {
         Some(Ok(Some(archived))) => Ok(ReadResult {
             records: archived.records.records.clone(),
@@ -132,7 +132,7 @@ fn read_archived(
         }),
         Some(Ok(None)) => Ok(nothing(from)),
         Some(Err(error)) => Err((*error).into()),
-        None => Err(Unread::Archived(Wanted {
+        None => Err(ReadObstacle::Archived(ArchiveFetch {
             from,
             bytes_max: limits.bytes,
             read_committed: plan.read_committed,

@@ -18,13 +18,13 @@ const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
 /// The offset for one partition; -1 stands for "nothing" (without being an error).
 #[derive(Clone, Copy)]
-pub(super) struct Found {
+pub(super) struct FoundOffset {
     pub(super) offset: i64,
     pub(super) timestamp: i64,
     pub(super) leader_epoch: i32,
 }
 
-impl Found {
+impl FoundOffset {
     pub(super) const NOTHING: Self = Self {
         offset: -1,
         timestamp: -1,
@@ -32,7 +32,7 @@ impl Found {
     };
 }
 
-impl From<TimestampOffset> for Found {
+impl From<TimestampOffset> for FoundOffset {
     fn from(found: TimestampOffset) -> Self {
         Self {
             offset: found.offset.get(),
@@ -43,14 +43,14 @@ impl From<TimestampOffset> for Found {
 }
 
 /// Index of a topic in the request, and of a partition in that topic.
-pub(super) type Place = (usize, usize);
+pub(super) type RequestPosition = (usize, usize);
 
 /// The answers so far. A partition that has one is not looked up again while others load data.
 #[derive(Default)]
-pub(super) struct Answers(BTreeMap<Place, Result<Found, ErrorCode>>);
+pub(super) struct Answers(BTreeMap<RequestPosition, Result<FoundOffset, ErrorCode>>);
 
 impl Answers {
-    pub(super) fn add(&mut self, place: Place, answer: Result<Found, ErrorCode>) {
+    pub(super) fn add(&mut self, place: RequestPosition, answer: Result<FoundOffset, ErrorCode>) {
         self.0.insert(place, answer);
     }
 
@@ -58,7 +58,13 @@ impl Answers {
     pub(super) fn missing<'a>(
         &self,
         request: &'a ListOffsetsRequest,
-    ) -> impl Iterator<Item = (Place, &'a ListOffsetsTopic, &'a ListOffsetsPartition)> {
+    ) -> impl Iterator<
+        Item = (
+            RequestPosition,
+            &'a ListOffsetsTopic,
+            &'a ListOffsetsPartition,
+        ),
+    > {
         let topics = request.topics.iter().enumerate();
         let all = topics.flat_map(|(nth, topic)| {
             let partitions = topic.partitions.iter().enumerate();
@@ -90,7 +96,7 @@ impl Answers {
 fn of_partition(
     version: i16,
     index: i32,
-    answer: Result<Found, ErrorCode>,
+    answer: Result<FoundOffset, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
     let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
     match answer {
@@ -131,16 +137,16 @@ mod tests {
         let topic = ListOffsetsTopic::default().with_partitions(vec![partition(5), partition(6)]);
         let request = ListOffsetsRequest::default().with_topics(vec![topic.clone(), topic]);
         let mut answers = Answers::default();
-        let missing = |answers: &Answers| -> Vec<Place> {
+        let missing = |answers: &Answers| -> Vec<RequestPosition> {
             answers.missing(&request).map(|(place, ..)| place).collect()
         };
         assert_eq!(missing(&answers), [(0, 0), (0, 1), (1, 0), (1, 1)]);
-        answers.add((0, 1), Ok(Found::NOTHING));
+        answers.add((0, 1), Ok(FoundOffset::NOTHING));
         answers.add((1, 0), Err(ErrorCode::KafkaStorageError));
         assert_eq!(missing(&answers), [(0, 0), (1, 1)]);
-        let found = |offset| Found {
+        let found = |offset| FoundOffset {
             offset,
-            ..Found::NOTHING
+            ..FoundOffset::NOTHING
         };
         answers.add((0, 0), Ok(found(7)));
         answers.add((1, 1), Ok(found(8)));

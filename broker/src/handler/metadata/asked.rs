@@ -22,7 +22,7 @@ const NULL_IS_ALL_FROM: i16 = 1;
 const CREATION_FLAG_FROM: i16 = 4;
 
 /// See the [module](self).
-pub(super) struct Asked {
+pub(super) struct MetadataQuery {
     /// Without duplicates, as Kafka returns them; `None` stands for all topics.
     pub(super) topics: Option<Vec<AskedTopic>>,
     /// Topics to create before the response is sent, so that it can name a leader: some clients give
@@ -46,7 +46,7 @@ enum Creation {
     OfAny,
 }
 
-impl Asked {
+impl MetadataQuery {
     /// Takes the topics out of a request, and checks the permissions for them.
     pub(super) fn new(call: &Call, request: &mut MetadataRequest) -> Self {
         let named = request.topics.take();

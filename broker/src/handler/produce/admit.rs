@@ -14,16 +14,16 @@ use klamm_data_plane::shard::Shard;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 use klamm_model::record_batch::{BatchHeader, Compression};
-use klamm_partition::{AppendOrigin, StageError, Staged};
+use klamm_partition::{AppendOrigin, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::validate::{Depth, ProduceError, ProduceRules, Validated, validate};
+use klamm_protocol::validate::{Depth, ProduceError, ProduceRules, ValidBatch, validate};
 use klamm_settings::ProduceValidation;
 
 use super::Acks;
 use super::pending::{PartitionReply, PendingProduce};
 use super::transaction::Transaction;
 use crate::broker::Broker;
-use crate::coordinator::transactions::Enlisting;
+use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
 
 /// Decompressed size that is allowed for every batch, however small.
@@ -101,16 +101,16 @@ fn note_refusal(partition: &Partition, header: &BatchHeader, error: ErrorCode, n
 
 /// A valid batch that is about to be staged.
 #[derive(Clone)]
-struct Staging {
+struct AdmittedBatch {
     shard: Rc<Shard>,
     partition: Rc<Partition>,
-    validated: Validated,
+    validated: ValidBatch,
     when: AckWhen,
     pending: Rc<PendingProduce>,
     part: usize,
 }
 
-impl Staging {
+impl AdmittedBatch {
     fn stage(self, origin: AppendOrigin) -> Result<PartitionReply, StageError> {
         let log_append_time = self.validated.log_append_time;
         let target = Some((self.pending as Rc<_>, self.part));
@@ -119,14 +119,14 @@ impl Staging {
             .shard
             .append(&self.partition, batch, origin, self.when, target)?;
         let (base_offset, log_append_time) = match staged {
-            Staged::Appended { base_offset, .. } => (base_offset, log_append_time),
+            StagedBatch::Appended { base_offset, .. } => (base_offset, log_append_time),
             // The same response as for the original.
-            Staged::Duplicate {
+            StagedBatch::Duplicate {
                 base_offset,
                 timestamp,
                 ..
             } if log_append_time != Timestamp::NONE => (base_offset, timestamp),
-            Staged::Duplicate { base_offset, .. } => (base_offset, Timestamp::NONE),
+            StagedBatch::Duplicate { base_offset, .. } => (base_offset, Timestamp::NONE),
         };
         Ok(PartitionReply {
             base_offset: Some(base_offset),
@@ -246,7 +246,7 @@ impl Admission {
         let (coordinators, client) = (&self.broker.coordinators, transaction.client());
         let producer = (&*transaction.transactional_id, transaction.producer);
         let partition = partition.id().clone();
-        Enlisting::add(coordinators, &partition, producer, client, Box::new(resume));
+        Enlistments::add(coordinators, &partition, producer, client, Box::new(resume));
     }
 
     fn try_admit(
@@ -269,7 +269,7 @@ impl Admission {
         let validated = self
             .validate(records, &config)
             .map_err(|error| self.refusal(partition, &error))?;
-        let staging = Staging {
+        let staging = AdmittedBatch {
             shard: self.broker.shard.clone(),
             partition: partition.clone(),
             validated,
@@ -289,7 +289,7 @@ impl Admission {
     fn stage_in(
         &self,
         transaction: &Transaction,
-        staging: Staging,
+        staging: AdmittedBatch,
     ) -> Result<Option<PartitionReply>, StageError> {
         match staging.clone().stage(AppendOrigin::Client) {
             Ok(reply) => return Ok(Some(reply)),
@@ -370,7 +370,7 @@ impl Admission {
         &self,
         records: Option<Bytes>,
         config: &TopicConfig,
-    ) -> Result<Validated, ProduceError> {
+    ) -> Result<ValidBatch, ProduceError> {
         let size_bytes = records.as_ref().map_or(0, Bytes::len);
         let left = self.inflated_bytes_left.get() + INFLATED_TIMES * size_bytes;
         let mut rules = self.rules(config);

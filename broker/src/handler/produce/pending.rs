@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::peer::Leader;
-use klamm_data_plane::purgatory::{Delayed, Ticket};
+use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::tasks;
 use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_protocol::ErrorCode;
@@ -327,7 +327,7 @@ impl AckTarget for PendingProduce {
     }
 }
 
-impl Delayed for PendingProduce {
+impl DelayedRequest for PendingProduce {
     fn expire(self: Rc<Self>) {
         self.ticket.set(None);
         let waiting: Vec<usize> = {

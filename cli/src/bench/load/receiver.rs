@@ -6,7 +6,7 @@ use std::time::Duration;
 use rdkafka::message::BorrowedMessage;
 
 use super::Consumer;
-use super::run::{Measured, Run};
+use super::run::{MeasuredLatencies, Run};
 use crate::bench::stamp::Stamp;
 
 /// Longest wait for a message before checking whether the run has ended.
@@ -14,16 +14,16 @@ const TURN: Duration = Duration::from_millis(20);
 
 /// The results of one consumer.
 #[derive(Debug)]
-pub(super) struct Received {
-    pub(super) measured: Measured,
+pub(super) struct ConsumerResults {
+    pub(super) measured: MeasuredLatencies,
     pub(super) duplicates: u64,
     /// One bit for each message of the run, set once the message was received.
     seen: Vec<u64>,
 }
 
 /// Receives messages until the run ends.
-pub(super) fn receive(run: &Run, consumer: &Consumer) -> Received {
-    let mut received = Received::of(run.schedule.total());
+pub(super) fn receive(run: &Run, consumer: &Consumer) -> ConsumerResults {
+    let mut received = ConsumerResults::of(run.schedule.total());
     while !run.has_ended() {
         match consumer.poll(TURN) {
             None => {}
@@ -35,11 +35,11 @@ pub(super) fn receive(run: &Run, consumer: &Consumer) -> Received {
     received
 }
 
-impl Received {
+impl ConsumerResults {
     fn of(total: u64) -> Self {
         let words = usize::try_from(total / 64 + 1).unwrap_or(usize::MAX);
         Self {
-            measured: Measured::default(),
+            measured: MeasuredLatencies::default(),
             duplicates: 0,
             seen: vec![0; words],
         }
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn repeated_messages_are_detected() {
-        let mut received = Received::of(100);
+        let mut received = ConsumerResults::of(100);
         for sequence in [0, 63, 64, 99] {
             assert_eq!(received.is_new(sequence), Some(true));
             assert_eq!(received.is_new(sequence), Some(false));

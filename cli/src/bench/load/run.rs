@@ -30,7 +30,7 @@ pub(in crate::bench) struct Run {
     /// Whether consumers can stop.
     ended: AtomicBool,
     counters: Counters,
-    acknowledged: Mutex<Measured>,
+    acknowledged: Mutex<MeasuredLatencies>,
     errors: Mutex<BTreeMap<String, u64>>,
     observer: Option<Arc<dyn Observer>>,
 }
@@ -49,14 +49,14 @@ pub(super) struct Counters {
 
 /// Latencies of messages that were acknowledged or received.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Measured {
+pub(super) struct MeasuredLatencies {
     pub(super) from_due: Latencies,
     pub(super) from_sent: Latencies,
     /// When the last measured message arrived, since the start.
     pub(super) last: Duration,
 }
 
-impl Measured {
+impl MeasuredLatencies {
     /// Records a message that arrived `elapsed` after the start. Returns its latency, counted from
     /// when it was due.
     pub(super) fn record(
@@ -166,7 +166,7 @@ impl Run {
         self.ended.load(Ordering::Acquire)
     }
 
-    pub(super) fn acknowledged(&self) -> MutexGuard<'_, Measured> {
+    pub(super) fn acknowledged(&self) -> MutexGuard<'_, MeasuredLatencies> {
         self.acknowledged
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn latency_is_measured_from_the_due_time() {
-        let mut measured = Measured::default();
+        let mut measured = MeasuredLatencies::default();
         let stamp = |sequence| Stamp {
             run: 0,
             sequence,

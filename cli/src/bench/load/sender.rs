@@ -13,7 +13,7 @@ use rdkafka::producer::{BaseRecord, DeliveryResult, Producer as _, ProducerConte
 use super::Producer;
 use super::run::Run;
 use crate::bench::latencies::Latencies;
-use crate::bench::observer::Acknowledged;
+use crate::bench::observer::AcknowledgedMessage;
 use crate::bench::payload::{Body, Payload};
 use crate::bench::stamp::{HEADER, Stamp};
 use crate::clock;
@@ -26,7 +26,7 @@ const TURN: Duration = Duration::from_millis(100);
 
 /// The messages that a producer sends: with three producers, the first one sends 0, 3, 6, …
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Turn {
+pub(super) struct MessageStride {
     pub(super) first: u64,
     pub(super) every: u64,
     /// How long the thread keeps sleeping after a message is due, in order to send several messages
@@ -37,7 +37,7 @@ pub(super) struct Turn {
 
 /// The results of one producer.
 #[derive(Debug, Default)]
-pub(super) struct Sent {
+pub(super) struct ProducerResults {
     /// Number of measured messages that this producer had to send.
     pub(super) due: u64,
     /// How late each message was handed to the client.
@@ -50,10 +50,10 @@ pub(super) fn send(
     producer: &Producer,
     topic: &str,
     payload: &Payload,
-    turn: Turn,
+    turn: MessageStride,
     interrupt: &Interrupt,
-) -> Sent {
-    let mut sent = Sent::default();
+) -> ProducerResults {
+    let mut sent = ProducerResults::default();
     let mut sequence = turn.first;
     while sequence < run.schedule.total() && wait(run, sequence, turn.doze, interrupt) {
         let measured = run.schedule.is_measured(sequence);
@@ -160,7 +160,7 @@ impl ProducerContext for Acknowledgements {
                 if let Some(stamp) = Stamp::of(message) {
                     let took = run.acknowledged().record(run.schedule, stamp, elapsed);
                     if let Some(observer) = run.observer() {
-                        observer.acknowledged(Acknowledged {
+                        observer.acknowledged(AcknowledgedMessage {
                             sequence: stamp.sequence,
                             partition: message.partition(),
                             at: elapsed,

@@ -9,7 +9,7 @@ use crate::bench::outcome::{Clocks, PartClock};
 
 /// A comparison of a clock with ours, from one round trip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Reading {
+pub(super) struct ClockSample {
     /// How far the clock is ahead of ours.
     ahead_us: i64,
     /// The largest possible error of `ahead_us`.
@@ -20,10 +20,10 @@ pub(super) struct Reading {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Clock {
     pub(super) boot: Option<String>,
-    pub(super) reading: Reading,
+    pub(super) reading: ClockSample,
 }
 
-impl Reading {
+impl ClockSample {
     /// The reading of a part that runs on the same kernel, and so has the same clock.
     pub(super) const SAME: Self = Self {
         ahead_us: 0,
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     fn clock(boot: &str, ahead_us: i64, uncertain_us: u64) -> Clock {
-        let reading = Reading {
+        let reading = ClockSample {
             ahead_us,
             uncertain_us,
         };
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn the_difference_of_clocks_is_measured_from_the_middle_of_the_exchange() {
         let check = |said, ahead_us, correction_us| {
-            let reading = Reading::of(1_000_000, said, 1_000_400);
+            let reading = ClockSample::of(1_000_000, said, 1_000_400);
             assert_eq!(reading.ahead_us, ahead_us);
             assert_eq!(reading.uncertain_us, 202);
             assert_eq!(reading.correction_us(), correction_us);
@@ -134,8 +134,8 @@ mod tests {
 
     #[test]
     fn the_fastest_exchange_counts() {
-        let slow = Reading::of(0, 9_000, 10_000);
-        let quick = Reading::of(0, 4_100, 100);
+        let slow = ClockSample::of(0, 9_000, 10_000);
+        let quick = ClockSample::of(0, 4_100, 100);
         assert_eq!(slow.or(quick), quick);
         assert_eq!(quick.or(slow), quick);
     }

@@ -139,13 +139,13 @@ mod tests {
 
     #[derive(Debug, Parser)]
     #[command(no_binary_name = true)]
-    struct Alone {
+    struct PartsParser {
         #[command(flatten)]
         parts: Parts,
     }
 
     fn members(words: &[&str]) -> Result<Option<Vec<Member>>, CliError> {
-        let alone = Alone::try_parse_from(words);
+        let alone = PartsParser::try_parse_from(words);
         let parts = alone.map_err(|error| CliError::Usage(error.to_string()))?;
         parts.parts.members()
     }

@@ -3,16 +3,16 @@
 
 use std::time::{Duration, Instant};
 
-use super::clocks::{self, Clock, Reading};
+use super::clocks::{self, Clock, ClockSample};
 use super::launch::Member;
 use super::links::Links;
 use super::protocol::{FORMAT, Order, Report, Task};
 use crate::bench::outcome::Outcome;
 use crate::bench::plan::Plan;
-use crate::bench::progress::{LOOK, Progress};
+use crate::bench::progress::{POLL_INTERVAL, Progress};
 use crate::bench::share::Share;
 use crate::bench::stamp;
-use crate::bench::totals::{Ending, Totals};
+use crate::bench::totals::{EndDetector, Totals};
 use crate::clock::{self, Deadline};
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -145,7 +145,7 @@ impl Leader {
             if deadline.has_passed() {
                 return Err(self.links.failed(missing, step.too_late()));
             }
-            if let Some((part, report)) = self.links.next(LOOK)? {
+            if let Some((part, report)) = self.links.next(POLL_INTERVAL)? {
                 found[part] = wanted(report).or(found[part].take());
             }
         }
@@ -165,7 +165,10 @@ impl Leader {
             if deadline.has_passed() {
                 return Err(self.links.failed(part, step.too_late()));
             }
-            let said = self.links.next(LOOK)?.filter(|(from, _)| *from == part);
+            let said = self
+                .links
+                .next(POLL_INTERVAL)?
+                .filter(|(from, _)| *from == part);
             if let Some(found) = said.and_then(|(_, report)| wanted(report)) {
                 return Ok(found);
             }
@@ -211,7 +214,7 @@ impl Leader {
                 return Err(self.links.failed(part, why));
             }
             let reading = match boot.is_some() && boot == own {
-                true => Reading::SAME,
+                true => ClockSample::SAME,
                 false => self.read_clock(part)?,
             };
             clocks.push(Clock { boot, reading });
@@ -220,17 +223,17 @@ impl Leader {
         Ok(clocks)
     }
 
-    fn read_clock(&mut self, part: usize) -> Result<Reading, CliError> {
+    fn read_clock(&mut self, part: usize) -> Result<ClockSample, CliError> {
         let time = |report| match report {
             Report::Clock { unix_us } => Some(unix_us),
             _ => None,
         };
-        let mut best: Option<Reading> = None;
+        let mut best: Option<ClockSample> = None;
         for _ in 0..CLOCK_ROUNDS {
             let asked = clock::unix_us();
             self.links.tell(part, &Order::Clock);
             let said = self.one(part, &self.step("it did not report its time"), time)?;
-            let reading = Reading::of(asked, said, clock::unix_us());
+            let reading = ClockSample::of(asked, said, clock::unix_us());
             best = Some(best.map_or(reading, |best| best.or(reading)));
         }
         Ok(best.expect("CLOCK_ROUNDS is not zero"))
@@ -278,7 +281,7 @@ impl Leader {
     /// Shows the combined progress until the load is over. Returns whether Ctrl-C ended it early.
     fn follow(&mut self, plan: &Plan, origin: Instant) -> Result<bool, CliError> {
         let mut progress = Progress::new(plan.schedule());
-        let mut ending = Ending::new(plan.drain);
+        let mut ending = EndDetector::new(plan.drain);
         // A part counts as sending until it reports something else.
         let unknown = Totals {
             sending: 1,
@@ -288,7 +291,7 @@ impl Leader {
         let mut each = vec![unknown; self.links.len()];
         let mut stopped = false;
         loop {
-            if let Some((part, Report::Totals(totals))) = self.links.next(LOOK)? {
+            if let Some((part, Report::Totals(totals))) = self.links.next(POLL_INTERVAL)? {
                 let worst_us = each[part].worst_us.max(totals.worst_us);
                 each[part] = Totals { worst_us, ..totals };
                 heard[part] = clock::now();

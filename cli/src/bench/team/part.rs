@@ -11,7 +11,7 @@ use crate::bench::load::{Load, Run};
 use crate::bench::outcome::Outcome;
 use crate::bench::payload::Payload;
 use crate::bench::plan::Plan;
-use crate::bench::progress::LOOK;
+use crate::bench::progress::POLL_INTERVAL;
 use crate::bench::share::Share;
 use crate::bench::topic::Topic;
 use crate::clock;
@@ -20,7 +20,7 @@ use crate::connection::Connection;
 use crate::error::CliError;
 use crate::files;
 use crate::interrupt::Interrupt;
-use crate::lines::{Lines, Next};
+use crate::lines::{LineEvent, Lines};
 use crate::output::{Output, Printer};
 
 /// `klamm bench part`.
@@ -56,9 +56,9 @@ impl Leader {
     fn next(&mut self) -> Result<Option<Order>, CliError> {
         loop {
             match self.lines.next(Duration::from_secs(3_600))? {
-                Next::Nothing => {}
-                Next::End => return Ok(None),
-                Next::Line(line) => match order(&line)? {
+                LineEvent::Nothing => {}
+                LineEvent::End => return Ok(None),
+                LineEvent::Line(line) => match order(&line)? {
                     Order::Clock => self.say(&Report::Clock {
                         unix_us: clock::unix_us(),
                     })?,
@@ -183,10 +183,10 @@ impl Work<'_> {
 /// Reports the running totals until the leader ends the load or closes the input.
 fn follow(leader: &mut Leader, run: &Run, interrupt: &Interrupt) -> Result<Order, CliError> {
     loop {
-        match leader.lines.next(LOOK)? {
-            Next::Nothing => {}
-            Next::End => return Ok(Order::Stop),
-            Next::Line(line) => match order(&line)? {
+        match leader.lines.next(POLL_INTERVAL)? {
+            LineEvent::Nothing => {}
+            LineEvent::End => return Ok(Order::Stop),
+            LineEvent::Line(line) => match order(&line)? {
                 Order::Stop => interrupt.ask(),
                 Order::End => return Ok(Order::End),
                 // Only its name: a plan contains passwords.

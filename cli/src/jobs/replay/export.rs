@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::progress::Progress;
 use super::selection::Selection;
-use super::source::{Reading, cut_short};
+use super::source::{ReadPlan, cut_short};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -42,7 +42,7 @@ impl Export {
             Some(path) => Printer::to(files::create(path)?),
             None => Printer::new(Output::Json),
         };
-        let reading = Reading {
+        let reading = ReadPlan {
             cluster: &cluster,
             topic: &self.topic,
             selection: &self.selection,

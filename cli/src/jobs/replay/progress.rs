@@ -21,10 +21,10 @@ pub(super) struct Progress<'a> {
     all: u64,
     /// Number of offsets that earlier processes had finished.
     before: u64,
-    shown: Shown<'a>,
+    shown: ProgressDisplay<'a>,
 }
 
-enum Shown<'a> {
+enum ProgressDisplay<'a> {
     Bar(ProgressBar),
     Lines { next: Deadline, target: &'a Target },
 }
@@ -38,11 +38,11 @@ impl<'a> Progress<'a> {
             all,
             before: all.saturating_sub(left),
             shown: match told {
-                Some(target) => Shown::Lines {
+                Some(target) => ProgressDisplay::Lines {
                     target,
                     next: Deadline::after(Duration::ZERO),
                 },
-                None => Shown::Bar(bar(all)),
+                None => ProgressDisplay::Bar(bar(all)),
             },
         }
     }
@@ -51,20 +51,20 @@ impl<'a> Progress<'a> {
     pub(super) fn at(&mut self, passed: u64) -> Result<(), CliError> {
         let position = self.before + passed;
         match &mut self.shown {
-            Shown::Bar(bar) => bar.set_position(position),
-            Shown::Lines { next, target } if next.has_passed() => {
+            ProgressDisplay::Bar(bar) => bar.set_position(position),
+            ProgressDisplay::Lines { next, target } if next.has_passed() => {
                 *next = Deadline::after(INTERVAL);
                 let mut line = copies(target);
                 (line["position"], line["end"]) = (position.into(), self.all.into());
                 Printer::new(Output::Json).say(&line, "")?;
             }
-            Shown::Lines { .. } => {}
+            ProgressDisplay::Lines { .. } => {}
         }
         Ok(())
     }
 
     pub(super) fn finish(self) {
-        if let Shown::Bar(bar) = self.shown {
+        if let ProgressDisplay::Bar(bar) = self.shown {
             bar.finish_and_clear();
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::lineage::Lineage;
 use super::options::Options;
-use super::source::{Next, Source, Span};
+use super::source::{ReadOutcome, Source, Span};
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::error::CliError;
 
@@ -54,12 +54,12 @@ fn find_in(
         let mut last = None;
         loop {
             match source.next()? {
-                Next::Record(_, message) => {
+                ReadOutcome::Record(_, message) => {
                     let copy = Lineage::of(&message).filter(is_ours);
                     last = copy.or(last);
                 }
-                Next::Nothing => {}
-                Next::End => break,
+                ReadOutcome::Nothing => {}
+                ReadOutcome::End => break,
             }
         }
         if last.is_some() {

@@ -8,7 +8,7 @@ use super::heartbeat;
 use super::options::Options;
 use super::progress::{self, Progress};
 use super::resume;
-use super::source::{Reading, Span, cut_short};
+use super::source::{ReadPlan, Span, cut_short};
 use super::target::Target;
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
@@ -179,8 +179,8 @@ impl Run {
         printer.say(&object, &sentence)
     }
 
-    fn reading<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> Reading<'a> {
-        Reading {
+    fn reading<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> ReadPlan<'a> {
+        ReadPlan {
             cluster,
             topic: &self.options.topic,
             selection: &self.options.selection,

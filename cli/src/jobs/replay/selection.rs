@@ -26,10 +26,10 @@ pub(super) struct Selection {
     until: Option<i64>,
     /// Only records from these offsets on, such as 0:1200,1:900
     #[arg(long, value_name = "PARTITION:OFFSET", value_delimiter = ',')]
-    from_offset: Vec<At>,
+    from_offset: Vec<PartitionOffset>,
     /// Only records before these offsets
     #[arg(long, value_name = "PARTITION:OFFSET", value_delimiter = ',')]
-    until_offset: Vec<At>,
+    until_offset: Vec<PartitionOffset>,
     /// Only these partitions, such as 0,2
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<i32>,
@@ -50,12 +50,12 @@ pub(super) struct Selection {
 
 /// An offset of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct At {
+struct PartitionOffset {
     partition: i32,
     offset: i64,
 }
 
-impl FromStr for At {
+impl FromStr for PartitionOffset {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -100,8 +100,9 @@ impl Selection {
             let text = format!("--until {until} is before --from {from}");
             return Err(CliError::Usage(text));
         }
-        for At { partition, offset } in &self.from_offset {
-            let is_before = |end: &At| end.partition == *partition && end.offset < *offset;
+        for PartitionOffset { partition, offset } in &self.from_offset {
+            let is_before =
+                |end: &PartitionOffset| end.partition == *partition && end.offset < *offset;
             if self.until_offset.iter().any(is_before) {
                 return Err(CliError::Usage(format!(
                     "--until-offset is before --from-offset in partition {partition}"
@@ -159,7 +160,7 @@ impl Selection {
             }
             None => cluster.offsets(&named, END)?,
         };
-        let offset = |list: &[At], partition| {
+        let offset = |list: &[PartitionOffset], partition| {
             let found = list.iter().find(|at| at.partition == partition);
             found.map(|at| at.offset)
         };
@@ -179,7 +180,7 @@ impl Selection {
     /// Refuses offsets that are obviously meant as times, and reports others beyond the end.
     fn check_offsets(&self, cluster: &Cluster, topic: &str) -> Result<(), CliError> {
         // A range may end beyond the end of the partition.
-        let is_time = |at: &&At| time::likely(at.offset).is_some();
+        let is_time = |at: &&PartitionOffset| time::likely(at.offset).is_some();
         let ends = self.until_offset.iter().filter(is_time);
         for at in self.from_offset.iter().chain(ends) {
             let partition = [(topic.to_owned(), at.partition)];

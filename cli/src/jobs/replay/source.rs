@@ -49,7 +49,7 @@ pub(super) fn cut_short(connection: &Connection, topic: &str, spans: &[Span]) ->
 }
 
 /// The records to read.
-pub(super) struct Reading<'a> {
+pub(super) struct ReadPlan<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) topic: &'a str,
     pub(super) selection: &'a Selection,
@@ -58,7 +58,7 @@ pub(super) struct Reading<'a> {
     pub(super) skips_copies: bool,
 }
 
-impl Reading<'_> {
+impl ReadPlan<'_> {
     /// Calls `take` for each selected record, with the index of its partition in `spans`.
     pub(super) fn each(
         &self,
@@ -69,14 +69,14 @@ impl Reading<'_> {
         let mut source = Source::open(self.cluster, self.topic, self.spans)?;
         while !interrupt.asked() {
             match source.next()? {
-                Next::Record(index, message) => {
+                ReadOutcome::Record(index, message) => {
                     let is_copy = self.skips_copies && Lineage::of(&message).is_some();
                     if !is_copy && self.selection.wants(&message) {
                         take(index, &message)?;
                     }
                 }
-                Next::Nothing => {}
-                Next::End => break,
+                ReadOutcome::Nothing => {}
+                ReadOutcome::End => break,
             }
             progress.at(source.passed())?;
         }
@@ -97,7 +97,7 @@ pub(super) struct Source<'a> {
 }
 
 /// The result of reading.
-pub(super) enum Next<'a> {
+pub(super) enum ReadOutcome<'a> {
     /// A record, with the index of its partition in `spans`.
     Record(usize, BorrowedMessage<'a>),
     /// No record yet.
@@ -159,30 +159,30 @@ impl<'a> Source<'a> {
 
     /// # Errors
     /// The error is permanent. Unreachable brokers are waited for instead.
-    pub(super) fn next(&mut self) -> Result<Next<'_>, CliError> {
+    pub(super) fn next(&mut self) -> Result<ReadOutcome<'_>, CliError> {
         if self.open.is_empty() {
-            return Ok(Next::End);
+            return Ok(ReadOutcome::End);
         }
         let message = match self.consumer.poll(TURN) {
-            None => return Ok(Next::Nothing),
+            None => return Ok(ReadOutcome::Nothing),
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 // The last offsets of a partition may have no records, so the end is reached here.
                 self.open.remove(&partition);
-                return Ok(Next::Nothing);
+                return Ok(ReadOutcome::Nothing);
             }
             Some(Err(error)) if is_lasting(&error) => {
                 let what = format!("topic {}", self.topic);
                 return Err(self.cluster.failed(what, &error));
             }
-            Some(Err(_)) => return Ok(Next::Nothing),
+            Some(Err(_)) => return Ok(ReadOutcome::Nothing),
             Some(Ok(message)) => message,
         };
         let Some((index, at)) = self.open.get_mut(&message.partition()) else {
-            return Ok(Next::Nothing);
+            return Ok(ReadOutcome::Nothing);
         };
         // After such a reset, the client may return records again.
         if message.offset() < *at {
-            return Ok(Next::Nothing);
+            return Ok(ReadOutcome::Nothing);
         }
         let (index, to) = (*index, self.spans[*index].to);
         *at = message.offset() + 1;
@@ -190,8 +190,8 @@ impl<'a> Source<'a> {
             self.open.remove(&message.partition());
         }
         match message.offset() < to {
-            true => Ok(Next::Record(index, message)),
-            false => Ok(Next::Nothing),
+            true => Ok(ReadOutcome::Record(index, message)),
+            false => Ok(ReadOutcome::Nothing),
         }
     }
 }
@@ -219,9 +219,9 @@ mod tests {
         let mut read = Vec::new();
         loop {
             match source.next().expect("it continues") {
-                Next::Record(_, message) => read.push(message.offset()),
-                Next::Nothing => {}
-                Next::End => break,
+                ReadOutcome::Record(_, message) => read.push(message.offset()),
+                ReadOutcome::Nothing => {}
+                ReadOutcome::End => break,
             }
         }
         assert_eq!(read, [0, 1, 2, 3, 4, 5]);

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use klamm_model::Offset;
 
 use super::GroupCoordinator;
-use crate::append::{Pending, Purpose};
+use crate::append::{PendingAppend, Purpose};
 use crate::group::ClassicGroup;
-use crate::{AppendError, AppendId, Effect, GroupId, Notice, Now};
+use crate::{AppendError, AppendId, CurrentTime, Effect, GroupId, Notice};
 
 impl GroupCoordinator {
     pub(super) fn appended(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         append_id: AppendId,
         result: Result<Offset, AppendError>,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(Pending { purpose, held }) = self.shared.appends.end(append_id) else {
+        let Some(PendingAppend { purpose, held }) = self.shared.appends.end(append_id) else {
             return;
         };
         if result == Err(AppendError::TooLarge)
@@ -40,7 +40,7 @@ impl GroupCoordinator {
 
     fn apply_outcome(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         append_id: AppendId,
         purpose: Purpose,
         result: Result<Offset, AppendError>,
@@ -57,14 +57,14 @@ impl GroupCoordinator {
                 assignments,
             } => {
                 if let Some(group) = self.groups.get_mut(&group_id) {
-                    let mut turn = self.shared.turn(now, effects);
-                    group.assigned(&mut turn, append_id, assignments, outcome);
+                    let mut context = self.shared.context(now, effects);
+                    group.assigned(&mut context, append_id, assignments, outcome);
                 }
             }
             Purpose::StaticMemberReplaced { group_id, takeover } => {
                 if let Some(group) = self.groups.get_mut(&group_id) {
-                    let mut turn = self.shared.turn(now, effects);
-                    group.static_member_replaced(&mut turn, append_id, *takeover, outcome);
+                    let mut context = self.shared.context(now, effects);
+                    group.static_member_replaced(&mut context, append_id, *takeover, outcome);
                 }
             }
             Purpose::Offsets {
@@ -85,7 +85,7 @@ impl GroupCoordinator {
 
     fn group_created(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         append_id: AppendId,
         group_id: &GroupId,
         result: Result<(), AppendError>,
@@ -96,7 +96,10 @@ impl GroupCoordinator {
         };
         let forget = group.creation_ended(append_id, result.is_err());
         if let (true, Err(error)) = (forget, result) {
-            group.refuse_waiting_requests(&mut self.shared.turn(now, effects), error.group_error());
+            group.refuse_waiting_requests(
+                &mut self.shared.context(now, effects),
+                error.group_error(),
+            );
             self.groups.remove(group_id);
             self.ensure_group(now, group_id);
         }
@@ -122,7 +125,7 @@ impl GroupCoordinator {
 
     /// Creates a group without members for offsets that were committed without joining. The offsets
     /// of a group that is being deleted will not exist much longer, so it is not recreated.
-    fn ensure_group(&mut self, now: Now, group_id: &GroupId) {
+    fn ensure_group(&mut self, now: CurrentTime, group_id: &GroupId) {
         let mut slots = self.offsets.slots(group_id.as_str());
         let has_offsets = slots.any(|(_, _, slot)| slot.is_logged() && slot.will_exist());
         if has_offsets && !self.groups.contains_key(group_id) {

@@ -4,10 +4,10 @@ use super::GroupCoordinator;
 use super::offset_requests::PartitionChange;
 use crate::group::ClassicGroup;
 use crate::offsets::Change;
-use crate::{Effect, GroupId, Notice, Now};
+use crate::{CurrentTime, Effect, GroupId, Notice};
 
 /// The expired part of a group.
-enum Expired {
+enum ExpiredPart {
     Offsets(Vec<PartitionChange>),
     /// The whole group, with this number of offsets.
     Group {
@@ -16,26 +16,26 @@ enum Expired {
 }
 
 impl GroupCoordinator {
-    pub(super) fn clean_up(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let expired: Vec<(GroupId, Expired)> = self
+    pub(super) fn clean_up(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
+        let expired: Vec<(GroupId, ExpiredPart)> = self
             .groups
             .values()
             .filter_map(|group| Some((group.id().clone(), self.expired(now, group)?)))
             .collect();
         for (group_id, expired) in expired {
             let count = match &expired {
-                Expired::Offsets(offsets) => offsets.len(),
-                Expired::Group { offsets } => *offsets,
+                ExpiredPart::Offsets(offsets) => offsets.len(),
+                ExpiredPart::Group { offsets } => *offsets,
             };
             if count > 0 {
                 let group = group_id.clone();
                 effects.push(Effect::Notice(Notice::OffsetsExpired { group, count }));
             }
             match expired {
-                Expired::Offsets(offsets) => {
+                ExpiredPart::Offsets(offsets) => {
                     self.append_deletions(now, &group_id, offsets, effects);
                 }
-                Expired::Group { .. } => {
+                ExpiredPart::Group { .. } => {
                     self.append_group_deletion(now, &group_id, effects);
                 }
             }
@@ -45,7 +45,7 @@ impl GroupCoordinator {
     /// The expired offsets of a group. If all offsets have expired and the group has no members,
     /// the group itself expires. An offset stays while a transaction holds another one for the same
     /// partition, because the deletion would include that one.
-    fn expired(&self, now: Now, group: &ClassicGroup) -> Option<Expired> {
+    fn expired(&self, now: CurrentTime, group: &ClassicGroup) -> Option<ExpiredPart> {
         let retention = self.shared.config.offsets_retention.as_millis();
         let retention_ms = i64::try_from(retention).unwrap_or(i64::MAX);
         let since = group.offsets_retained_since();
@@ -67,9 +67,9 @@ impl GroupCoordinator {
         }
         if all_expired && group.is_unused() {
             let offsets = expired.len();
-            Some(Expired::Group { offsets })
+            Some(ExpiredPart::Group { offsets })
         } else {
-            (!expired.is_empty()).then_some(Expired::Offsets(expired))
+            (!expired.is_empty()).then_some(ExpiredPart::Offsets(expired))
         }
     }
 }

@@ -7,7 +7,7 @@ use super::offset_requests::{PartitionChange, partitions_of, records_of};
 use crate::append::Purpose;
 use crate::offsets::{Change, Slot};
 use crate::record::group_record;
-use crate::{AppendId, Effect, GroupError, GroupId, Now, Reply, Token};
+use crate::{AppendId, CurrentTime, Effect, GroupError, GroupId, Reply, Token};
 
 /// Limit for the deletions in one append, so that those of a group with many offsets do not exceed
 /// the maximum size of a batch.
@@ -16,7 +16,7 @@ const DELETIONS_PER_APPEND_MAX: usize = 1_000;
 impl GroupCoordinator {
     pub(super) fn delete_group(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         token: Token,
         group_id: &str,
         effects: &mut Vec<Effect>,
@@ -28,9 +28,11 @@ impl GroupCoordinator {
         match checked {
             Ok(group_id) => {
                 let append_id = self.append_group_deletion(now, &group_id, effects);
-                self.shared
-                    .turn(now, effects)
-                    .hold(append_id, token, Reply::DeleteGroup(Ok(())));
+                self.shared.context(now, effects).hold(
+                    append_id,
+                    token,
+                    Reply::DeleteGroup(Ok(())),
+                );
             }
             Err(error) => {
                 effects.push(Effect::Reply {
@@ -45,7 +47,7 @@ impl GroupCoordinator {
     /// returns if the append fails. Returns the last append.
     pub(super) fn append_group_deletion(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         group_id: &GroupId,
         effects: &mut Vec<Effect>,
     ) -> AppendId {
@@ -68,9 +70,9 @@ impl GroupCoordinator {
             .groups
             .remove(group_id)
             .expect("the caller found the group");
-        let mut turn = self.shared.turn(now, effects);
-        group.clear_pending(&mut turn);
-        turn.deadlines.cancel_group(group_id);
+        let mut context = self.shared.context(now, effects);
+        group.clear_pending(&mut context);
+        context.deadlines.cancel_group(group_id);
 
         let mut records = records_of(group_id, &deletions);
         records.push(group_record(group_id.as_str(), None));
@@ -79,7 +81,7 @@ impl GroupCoordinator {
             group: Box::new(group),
             partitions,
         };
-        let append_id = turn.append(records, purpose);
+        let append_id = context.append(records, purpose);
         self.stage(append_id, group_id, deletions);
         append_id
     }
@@ -87,7 +89,7 @@ impl GroupCoordinator {
     /// Deletes the offsets that all groups have committed for deleted partitions.
     pub(super) fn partitions_deleted(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         deleted: &[TopicPartition],
         effects: &mut Vec<Effect>,
     ) {
@@ -114,7 +116,7 @@ impl GroupCoordinator {
     /// Deletes offsets of a group. No reply waits for this.
     pub(super) fn append_deletions(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         group_id: &GroupId,
         mut deletions: Vec<PartitionChange>,
         effects: &mut Vec<Effect>,

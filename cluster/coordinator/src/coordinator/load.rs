@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_model::{Offset, ProducerId};
 
-use super::{GroupCoordinator, Shared};
+use super::{GroupCoordinator, SharedState};
 use crate::append::Appends;
 use crate::deadlines::Deadlines;
 use crate::group::{ClassicGroup, restore};
@@ -13,7 +13,7 @@ use crate::notice::NoticeLimit;
 use crate::offsets::{Change, Offsets};
 use crate::record::{Record, RecordError};
 use crate::transactions::Producer;
-use crate::{Config, Effect, GroupId, Now};
+use crate::{Config, CurrentTime, Effect, GroupId};
 
 /// Collects the records of the partition, from its start to its end.
 #[derive(Debug, Default)]
@@ -85,13 +85,13 @@ impl Loader {
         self,
         config: Config,
         seed: [u8; 32],
-        now: Now,
+        now: CurrentTime,
         effects: &mut Vec<Effect>,
     ) -> GroupCoordinator {
         let mut coordinator = GroupCoordinator {
             groups: self.groups,
             offsets: self.offsets,
-            shared: Shared {
+            shared: SharedState {
                 config,
                 member_ids: MemberIds::new(seed),
                 deadlines: Deadlines::default(),
@@ -103,7 +103,7 @@ impl Loader {
         coordinator.create_missing_groups();
         coordinator.schedule_clean_up(now);
         for group in coordinator.groups.values_mut() {
-            group.resume(&mut coordinator.shared.turn(now, effects));
+            group.resume(&mut coordinator.shared.context(now, effects));
         }
         coordinator
     }

@@ -5,32 +5,38 @@ use crate::append::Purpose;
 use crate::group::ClassicGroup;
 use crate::member_id::SUFFIX_LENGTH;
 use crate::record::STRING_LENGTH_MAX;
-use crate::reply::{JoinRefused, Left};
+use crate::reply::{JoinRefused, LeaveResult};
 use crate::request::{Heartbeat, Join, Leave, Sync};
-use crate::{Effect, GroupError, GroupId, Now, Reply, Token};
+use crate::{CurrentTime, Effect, GroupError, GroupId, Reply, Token};
 
 impl GroupCoordinator {
-    pub(super) fn join(&mut self, now: Now, token: Token, join: Join, effects: &mut Vec<Effect>) {
+    pub(super) fn join(
+        &mut self,
+        now: CurrentTime,
+        token: Token,
+        join: Join,
+        effects: &mut Vec<Effect>,
+    ) {
         if let Err(error) = self.check_join(&join) {
             let reply = Reply::Join(Err(JoinRefused::new(error, &join.member_id)));
             effects.push(Effect::Reply { token, reply });
             return;
         }
-        let mut turn = self.shared.turn(now, effects);
+        let mut context = self.shared.context(now, effects);
         if let Some(group) = self.groups.get_mut(join.group_id.as_str()) {
-            if let Some(result) = group.join(&mut turn, token, join) {
-                turn.reply(token, Reply::Join(result));
+            if let Some(result) = group.join(&mut context, token, join) {
+                context.reply(token, Reply::Join(result));
             }
             return;
         }
         let group_id = GroupId::new(&join.group_id);
         let mut group = ClassicGroup::new(group_id.clone(), Some(now.wall));
         let record = group.creation_record();
-        let result = group.join(&mut turn, token, join);
-        let append_id = turn.append(vec![record], Purpose::GroupCreated(group_id.clone()));
+        let result = group.join(&mut context, token, join);
+        let append_id = context.append(vec![record], Purpose::GroupCreated(group_id.clone()));
         group.created_by(append_id);
         if let Some(result) = result {
-            turn.hold(append_id, token, Reply::Join(result));
+            context.hold(append_id, token, Reply::Join(result));
         }
         self.groups.insert(group_id, group);
     }
@@ -57,54 +63,60 @@ impl GroupCoordinator {
         Ok(())
     }
 
-    pub(super) fn sync(&mut self, now: Now, token: Token, sync: Sync, effects: &mut Vec<Effect>) {
-        let mut turn = self.shared.turn(now, effects);
+    pub(super) fn sync(
+        &mut self,
+        now: CurrentTime,
+        token: Token,
+        sync: Sync,
+        effects: &mut Vec<Effect>,
+    ) {
+        let mut context = self.shared.context(now, effects);
         let result = match self.groups.get_mut(sync.group_id.as_str()) {
-            Some(group) => group.sync(&mut turn, token, sync),
+            Some(group) => group.sync(&mut context, token, sync),
             None => Some(Err(GroupError::UnknownMemberId)),
         };
         if let Some(result) = result {
-            turn.reply(token, Reply::Sync(result));
+            context.reply(token, Reply::Sync(result));
         }
     }
 
     pub(super) fn heartbeat(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         token: Token,
         heartbeat: &Heartbeat,
         effects: &mut Vec<Effect>,
     ) {
-        let mut turn = self.shared.turn(now, effects);
+        let mut context = self.shared.context(now, effects);
         let result = match self.groups.get_mut(heartbeat.group_id.as_str()) {
-            Some(group) => group.heartbeat(&mut turn, heartbeat),
+            Some(group) => group.heartbeat(&mut context, heartbeat),
             None => Err(GroupError::UnknownMemberId),
         };
-        turn.reply(token, Reply::Heartbeat(result));
+        context.reply(token, Reply::Heartbeat(result));
     }
 
     pub(super) fn leave(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         token: Token,
         leave: Leave,
         effects: &mut Vec<Effect>,
     ) {
-        let mut turn = self.shared.turn(now, effects);
+        let mut context = self.shared.context(now, effects);
         let (left, emptied) = match self.groups.get_mut(leave.group_id.as_str()) {
-            Some(group) => group.leave(&mut turn, leave.members),
+            Some(group) => group.leave(&mut context, leave.members),
             None => (refuse_all(leave), None),
         };
         let reply = Reply::Leave(Ok(left));
         match emptied {
-            Some(append_id) => turn.hold(append_id, token, reply),
-            None => turn.reply(token, reply),
+            Some(append_id) => context.hold(append_id, token, reply),
+            None => context.reply(token, reply),
         }
     }
 }
 
-fn refuse_all(leave: Leave) -> Vec<Left> {
-    let members = leave.members.into_iter().map(|member| Left {
+fn refuse_all(leave: Leave) -> Vec<LeaveResult> {
+    let members = leave.members.into_iter().map(|member| LeaveResult {
         member_id: member.member_id,
         instance_id: member.instance_id,
         error: Some(GroupError::UnknownMemberId),

@@ -11,7 +11,7 @@ use crate::record::{CommittedOffset, STRING_LENGTH_MAX, offset_record};
 use crate::reply::TopicResult;
 use crate::request::{CommitPartition, OffsetCommit, OffsetDelete};
 use crate::transactions::Producer;
-use crate::{AppendId, Effect, GroupError, GroupId, LogRecord, Now, Reply, Token};
+use crate::{AppendId, CurrentTime, Effect, GroupError, GroupId, LogRecord, Reply, Token};
 
 /// A partition and the change of its offset.
 pub(super) type PartitionChange = (Arc<str>, i32, Change);
@@ -20,7 +20,7 @@ impl GroupCoordinator {
     /// Commits offsets. If there is a producer, its transaction holds them until it ends.
     pub(super) fn commit_offsets(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         token: Token,
         commit: OffsetCommit,
         producer: Option<Producer>,
@@ -66,7 +66,7 @@ impl GroupCoordinator {
     /// Checks whether the sender may commit. A sender without a generation may create the group.
     fn check_commit(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         commit: &OffsetCommit,
         producer: Option<Producer>,
         effects: &mut Vec<Effect>,
@@ -82,10 +82,10 @@ impl GroupCoordinator {
             let mut slots = offsets.slots(&commit.group_id);
             slots.any(|(_, _, slot)| slot.will_exist())
         };
-        let mut turn = self.shared.turn(now, effects);
+        let mut context = self.shared.context(now, effects);
         match self.groups.get(commit.group_id.as_str()) {
             Some(group) if producer.is_some() => group.check_transactional_commit(commit),
-            Some(group) => group.commit(&mut turn, commit),
+            Some(group) => group.commit(&mut context, commit),
             None if commit.generation < 0 => Ok(()),
             // An earlier commit that is still being written creates the group, without members.
             None if is_being_created(&self.offsets) => Err(GroupError::UnknownMemberId),
@@ -101,7 +101,7 @@ impl GroupCoordinator {
 
     pub(super) fn delete_offsets(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         token: Token,
         delete: OffsetDelete,
         effects: &mut Vec<Effect>,
@@ -147,7 +147,7 @@ impl GroupCoordinator {
     /// Writes the changes, if there are any, before the reply is sent.
     fn append_changes_and_reply(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         token: Token,
         group_id: &GroupId,
         changes: Vec<PartitionChange>,
@@ -159,13 +159,15 @@ impl GroupCoordinator {
             return;
         }
         let append_id = self.append_changes(now, group_id, changes, effects);
-        self.shared.turn(now, effects).hold(append_id, token, reply);
+        self.shared
+            .context(now, effects)
+            .hold(append_id, token, reply);
     }
 
     /// Writes the changes in one append.
     pub(super) fn append_changes(
         &mut self,
-        now: Now,
+        now: CurrentTime,
         group_id: &GroupId,
         changes: Vec<PartitionChange>,
         effects: &mut Vec<Effect>,
@@ -178,8 +180,8 @@ impl GroupCoordinator {
         };
         // All changes of an append come from the same request.
         let producer = changes.iter().find_map(|(_, _, change)| change.producer());
-        let mut turn = self.shared.turn(now, effects);
-        let append_id = turn.append_for(producer, records, purpose);
+        let mut context = self.shared.context(now, effects);
+        let append_id = context.append_for(producer, records, purpose);
         self.stage(append_id, group_id, changes);
         append_id
     }

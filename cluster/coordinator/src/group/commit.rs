@@ -3,9 +3,9 @@
 use klamm_model::Timestamp;
 
 use super::{ClassicGroup, GroupState};
+use crate::context::GroupContext;
 use crate::record::CommittedOffset;
 use crate::request::OffsetCommit;
-use crate::turn::Turn;
 use crate::{GroupError, MemberId};
 
 /// The protocol type of consumers. Brokers parse its metadata, as in Kafka.
@@ -26,7 +26,7 @@ impl ClassicGroup {
     /// Checks whether the offsets may be committed. A commit also counts as a heartbeat.
     pub(crate) fn commit(
         &self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         commit: &OffsetCommit,
     ) -> Result<(), GroupError> {
         if commit.is_anonymous() && self.state != GroupState::Empty {
@@ -37,7 +37,7 @@ impl ClassicGroup {
             // The member knows this generation, so it also knows that it must sync first.
             GroupState::CompletingRebalance => Err(GroupError::RebalanceInProgress),
             GroupState::Stable | GroupState::PreparingRebalance => {
-                self.restart_session(turn, &MemberId::new(&commit.member_id));
+                self.restart_session(context, &MemberId::new(&commit.member_id));
                 Ok(())
             }
             GroupState::Empty | GroupState::Dead => Ok(()),

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::member::Member;
 use super::{ClassicGroup, GroupState};
 use crate::append::Purpose;
+use crate::context::{GroupContext, millis};
 use crate::deadlines::TimerKind;
 use crate::notice::Notice;
 use crate::record::detached;
-use crate::reply::{JoinRefused, Joined};
+use crate::reply::{JoinRefused, JoinResult};
 use crate::request::{Join, Protocol};
-use crate::turn::{Turn, millis};
 use crate::{AppendError, AppendId, GroupError, MemberId, Token};
 
 /// How long a new member may wait for its first generation (Kafka's
@@ -22,7 +22,7 @@ const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const PENDING_MEMBERS_MAX: usize = 10_000;
 
 /// An immediate reply, or `None` if the reply comes later.
-type Outcome = Option<Result<Joined, JoinRefused>>;
+type Outcome = Option<Result<JoinResult, JoinRefused>>;
 
 /// A static member that returned under a new member id without a rebalance, and the state to
 /// restore if that cannot be written.
@@ -41,9 +41,14 @@ pub(crate) struct StaticTakeover {
 
 impl ClassicGroup {
     /// Handles JoinGroup. `None` means that the reply comes later, with `token`.
-    pub(crate) fn join(&mut self, turn: &mut Turn<'_>, token: Token, join: Join) -> Outcome {
-        if !self.has_room(&join, turn.config.group_max_size) {
-            self.remove(turn, &MemberId::new(&join.member_id));
+    pub(crate) fn join(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        token: Token,
+        join: Join,
+    ) -> Outcome {
+        if !self.has_room(&join, context.config.group_max_size) {
+            self.remove(context, &MemberId::new(&join.member_id));
             return Some(Err(JoinRefused::new(GroupError::GroupMaxSizeReached, "")));
         }
         if !self.supports(&join.protocol_type, &join.protocols) {
@@ -51,32 +56,37 @@ impl ClassicGroup {
             return Some(Err(JoinRefused::new(error, &join.member_id)));
         }
         if join.member_id.is_empty() {
-            self.join_without_id(turn, token, join)
+            self.join_without_id(context, token, join)
         } else {
-            self.join_with_id(turn, token, join)
+            self.join_with_id(context, token, join)
         }
     }
 
-    fn join_without_id(&mut self, turn: &mut Turn<'_>, token: Token, join: Join) -> Outcome {
+    fn join_without_id(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        token: Token,
+        join: Join,
+    ) -> Outcome {
         let prefix = join.instance_id.as_deref().unwrap_or(&join.client_id);
-        let member_id = turn.member_ids.next(prefix);
+        let member_id = context.member_ids.next(prefix);
         if let Some(instance_id) = &join.instance_id {
             return match self.static_members.get(instance_id).cloned() {
-                Some(old_id) => self.take_over(turn, token, join, old_id, member_id),
-                None => self.add(turn, token, join, member_id),
+                Some(old_id) => self.take_over(context, token, join, old_id, member_id),
+                None => self.add(context, token, join, member_id),
             };
         }
         if !join.requires_member_id {
-            return self.add(turn, token, join, member_id);
+            return self.add(context, token, join, member_id);
         }
         if self.pending_members.len() >= PENDING_MEMBERS_MAX {
-            if self.refusals.allows(turn.now.instant) {
-                turn.notice(Notice::TooManyPendingMembers(self.id.clone()));
+            if self.refusals.allows(context.now.instant) {
+                context.notice(Notice::TooManyPendingMembers(self.id.clone()));
             }
             return Some(Err(JoinRefused::new(GroupError::GroupMaxSizeReached, "")));
         }
         let timer = TimerKind::Session(member_id.clone());
-        turn.schedule(&self.id, timer, millis(join.session_timeout_ms));
+        context.schedule(&self.id, timer, millis(join.session_timeout_ms));
         self.pending_members.insert(member_id.clone());
         Some(Err(JoinRefused::new(
             GroupError::MemberIdRequired,
@@ -84,7 +94,12 @@ impl ClassicGroup {
         )))
     }
 
-    fn join_with_id(&mut self, turn: &mut Turn<'_>, token: Token, join: Join) -> Outcome {
+    fn join_with_id(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        token: Token,
+        join: Join,
+    ) -> Outcome {
         let member_id = MemberId::new(&join.member_id);
         let refuse = |error| Some(Err(JoinRefused::new(error, member_id.as_str())));
         if self.pending_members.contains(&member_id) {
@@ -92,7 +107,7 @@ impl ClassicGroup {
             if join.instance_id.is_some() {
                 return refuse(GroupError::UnknownServerError);
             }
-            return self.add(turn, token, join, member_id);
+            return self.add(context, token, join, member_id);
         }
         if let Err(error) = self.check_member(member_id.as_str(), join.instance_id.as_deref()) {
             return refuse(error);
@@ -111,15 +126,21 @@ impl ClassicGroup {
             GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
             | GroupState::Stable => {
-                self.update(turn, Some(token), &member_id, &join);
-                self.rebalance_or_complete(turn);
+                self.update(context, Some(token), &member_id, &join);
+                self.rebalance_or_complete(context);
                 None
             }
             GroupState::Empty | GroupState::Dead => refuse(GroupError::UnknownMemberId),
         }
     }
 
-    fn add(&mut self, turn: &mut Turn<'_>, token: Token, join: Join, id: MemberId) -> Outcome {
+    fn add(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        token: Token,
+        join: Join,
+        id: MemberId,
+    ) -> Outcome {
         if self.state == GroupState::PreparingRebalance && self.from_empty {
             self.new_member_added = true;
         }
@@ -147,16 +168,22 @@ impl ClassicGroup {
         };
         self.members.insert(id.clone(), member);
         self.count_protocols(&id);
-        turn.schedule(&self.id, TimerKind::Session(id), NEW_MEMBER_JOIN_TIMEOUT);
-        self.rebalance_or_complete(turn);
+        context.schedule(&self.id, TimerKind::Session(id), NEW_MEMBER_JOIN_TIMEOUT);
+        self.rebalance_or_complete(context);
         None
     }
 
     /// Updates the member with the data of its new JoinGroup. An older one that still waits is
     /// refused: its client has given up on it, or would not have sent another one.
-    fn update(&mut self, turn: &mut Turn<'_>, token: Option<Token>, id: &MemberId, join: &Join) {
+    fn update(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        token: Option<Token>,
+        id: &MemberId,
+        join: &Join,
+    ) {
         let superseded = JoinRefused::new(GroupError::RebalanceInProgress, id.as_str());
-        self.answer_join(turn, id, Err(superseded));
+        self.answer_join(context, id, Err(superseded));
         self.set_protocols_and_timeouts(
             id,
             copy_protocols(&join.protocols),
@@ -187,7 +214,7 @@ impl ClassicGroup {
     /// as long as the selected protocol stays the same.
     fn take_over(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         token: Token,
         join: Join,
         old_id: MemberId,
@@ -195,7 +222,7 @@ impl ClassicGroup {
     ) -> Outcome {
         let instance_id = join.instance_id.clone().unwrap_or_default();
         let old_leader = self.leader.clone();
-        self.replace_static(turn, &instance_id, &old_id, &new_id);
+        self.replace_static(context, &instance_id, &old_id, &new_id);
         let member = &self.members[&new_id];
         let takeover = StaticTakeover {
             generation: self.generation,
@@ -208,14 +235,14 @@ impl ClassicGroup {
             old_session_timeout_ms: member.session_timeout_ms,
             supports_skip_assignment: join.supports_skip_assignment,
         };
-        self.update(turn, Some(token), &new_id, &join);
-        self.restart_session(turn, &new_id);
+        self.update(context, Some(token), &new_id, &join);
+        self.restart_session(context, &new_id);
         match self.state {
             GroupState::Stable if self.protocol_name == self.select_protocol() => {
                 let record = self.record(|member| member.assignment.clone());
                 let group_id = self.id.clone();
                 let takeover = Box::new(takeover);
-                let append_id = turn.append(
+                let append_id = context.append(
                     vec![record],
                     Purpose::StaticMemberReplaced { group_id, takeover },
                 );
@@ -228,10 +255,10 @@ impl ClassicGroup {
             // In CompletingRebalance the leader may still assign partitions to the old id, so all
             // members must join again.
             GroupState::Stable | GroupState::CompletingRebalance => {
-                self.prepare_rebalance(turn);
+                self.prepare_rebalance(context);
             }
             GroupState::PreparingRebalance => {
-                self.complete_if_all_joined(turn);
+                self.complete_if_all_joined(context);
             }
             GroupState::Empty | GroupState::Dead => unreachable!("a static member is a member"),
         }
@@ -241,15 +268,19 @@ impl ClassicGroup {
     /// Changes the member id of a static member. Waiting requests with the old id are fenced.
     fn replace_static(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         instance_id: &str,
         old_id: &MemberId,
         new_id: &MemberId,
     ) {
         let error = GroupError::FencedInstanceId;
-        self.answer_join(turn, old_id, Err(JoinRefused::new(error, old_id.as_str())));
-        self.answer_sync(turn, old_id, Err(error));
-        turn.cancel_session(&self.id, old_id);
+        self.answer_join(
+            context,
+            old_id,
+            Err(JoinRefused::new(error, old_id.as_str())),
+        );
+        self.answer_sync(context, old_id, Err(error));
+        context.cancel_session(&self.id, old_id);
         let mut member = self
             .members
             .remove(old_id)
@@ -272,7 +303,7 @@ impl ClassicGroup {
     /// since the next generation is written with the new id anyway.
     pub(crate) fn static_member_replaced(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         append_id: AppendId,
         takeover: StaticTakeover,
         result: Result<(), AppendError>,
@@ -288,12 +319,12 @@ impl ClassicGroup {
             return;
         }
         match result {
-            Ok(()) => self.finish_takeover(turn, takeover),
-            Err(error) => self.revert_takeover(turn, takeover, error.group_error()),
+            Ok(()) => self.finish_takeover(context, takeover),
+            Err(error) => self.revert_takeover(context, takeover, error.group_error()),
         }
     }
 
-    fn finish_takeover(&mut self, turn: &mut Turn<'_>, takeover: StaticTakeover) {
+    fn finish_takeover(&mut self, context: &mut GroupContext<'_>, takeover: StaticTakeover) {
         let new_id = takeover.new_id;
         let member = self.members.get_mut(&new_id).expect("the caller found it");
         member.replacing = None;
@@ -309,12 +340,12 @@ impl ClassicGroup {
                 .unwrap_or_default();
             joined.members = Vec::new();
         }
-        self.answer_join(turn, &new_id, Ok(joined));
+        self.answer_join(context, &new_id, Ok(joined));
     }
 
     fn revert_takeover(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         takeover: StaticTakeover,
         error: GroupError,
     ) {
@@ -324,15 +355,15 @@ impl ClassicGroup {
             new_id,
             ..
         } = takeover;
-        self.answer_join(turn, &new_id, Err(JoinRefused::new(error, "")));
+        self.answer_join(context, &new_id, Err(JoinRefused::new(error, "")));
         self.set_protocols_and_timeouts(
             &new_id,
             takeover.old_protocols,
             takeover.old_rebalance_timeout_ms,
             takeover.old_session_timeout_ms,
         );
-        self.replace_static(turn, &instance_id, &new_id, &old_id);
-        self.restart_session(turn, &old_id);
+        self.replace_static(context, &instance_id, &new_id, &old_id);
+        self.restart_session(context, &old_id);
     }
 
     /// Whether the group has room for this member (KIP-389). Existing members need no additional

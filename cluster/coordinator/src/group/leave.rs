@@ -1,9 +1,9 @@
 //! Handles LeaveGroup.
 
 use super::{ClassicGroup, GroupState};
-use crate::reply::Left;
+use crate::context::GroupContext;
+use crate::reply::LeaveResult;
 use crate::request::LeavingMember;
-use crate::turn::Turn;
 use crate::{AppendId, GroupError, MemberId};
 
 impl ClassicGroup {
@@ -11,9 +11,9 @@ impl ClassicGroup {
     /// append that the reply must wait for.
     pub(crate) fn leave(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         leaving: Vec<LeavingMember>,
-    ) -> (Vec<Left>, Option<AppendId>) {
+    ) -> (Vec<LeaveResult>, Option<AppendId>) {
         let mut someone_left = false;
         let mut left = Vec::with_capacity(leaving.len());
         for LeavingMember {
@@ -23,10 +23,10 @@ impl ClassicGroup {
         {
             let found = self.find_leaving(&member_id, instance_id.as_deref());
             if let Ok(found) = &found {
-                self.remove(turn, found);
+                self.remove(context, found);
                 someone_left = true;
             }
-            left.push(Left {
+            left.push(LeaveResult {
                 member_id,
                 instance_id,
                 error: found.err(),
@@ -34,9 +34,9 @@ impl ClassicGroup {
         }
         let emptied = match self.state {
             GroupState::Stable | GroupState::CompletingRebalance if someone_left => {
-                self.prepare_rebalance(turn)
+                self.prepare_rebalance(context)
             }
-            GroupState::PreparingRebalance if someone_left => self.complete_if_all_joined(turn),
+            GroupState::PreparingRebalance if someone_left => self.complete_if_all_joined(context),
             _ => None,
         };
         (left, emptied)

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::context::millis;
 use crate::request::Protocol;
-use crate::turn::millis;
 use crate::{AppendId, MemberId, Token};
 
 /// A member, and its waiting requests.

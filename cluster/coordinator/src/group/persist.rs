@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::member::Member;
 use super::{ClassicGroup, GroupState};
+use crate::context::GroupContext;
 use crate::record::{GroupMetadata, MemberMetadata, group_record};
 use crate::request::Protocol;
-use crate::turn::Turn;
 use crate::{GroupId, LogRecord, MemberId};
 
 impl ClassicGroup {
@@ -49,12 +49,12 @@ impl ClassicGroup {
 
     /// Continues after the log was loaded: restarts the sessions. If the group now exceeds
     /// `group.max.size`, it rebalances, which excludes the last members to join.
-    pub(crate) fn resume(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn resume(&mut self, context: &mut GroupContext<'_>) {
         for member_id in self.members.keys() {
-            self.restart_session(turn, member_id);
+            self.restart_session(context, member_id);
         }
-        if self.members.len() > turn.config.group_max_size {
-            self.prepare_rebalance(turn);
+        if self.members.len() > context.config.group_max_size {
+            self.prepare_rebalance(context);
         }
     }
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::{ClassicGroup, GroupState, InitialDelay};
 use crate::append::Purpose;
+use crate::context::{GroupContext, millis};
 use crate::deadlines::TimerKind;
-use crate::turn::{Turn, millis};
 use crate::{AppendId, GroupError, MemberId, MissingRequest, Notice};
 
 /// The append that records the group as empty, if the rebalance ended that way.
-type Emptied = Option<AppendId>;
+type EmptyGroupAppend = Option<AppendId>;
 
 /// Shortest interval for checking whether absent static members have returned.
 const ABSENCE_CHECK_MIN: Duration = Duration::from_secs(1);
@@ -18,57 +18,66 @@ const ABSENCE_CHECK_MIN: Duration = Duration::from_secs(1);
 impl ClassicGroup {
     /// Handles a change of the members: starts a rebalance, or completes the current one if it
     /// waited for nothing else.
-    pub(super) fn rebalance_or_complete(&mut self, turn: &mut Turn<'_>) -> Emptied {
+    pub(super) fn rebalance_or_complete(
+        &mut self,
+        context: &mut GroupContext<'_>,
+    ) -> EmptyGroupAppend {
         if self.state.can_rebalance() {
-            self.prepare_rebalance(turn)
+            self.prepare_rebalance(context)
         } else {
-            self.complete_if_all_joined(turn)
+            self.complete_if_all_joined(context)
         }
     }
 
     /// Starts a rebalance, in which all members must join again.
-    pub(crate) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) -> Emptied {
+    pub(crate) fn prepare_rebalance(&mut self, context: &mut GroupContext<'_>) -> EmptyGroupAppend {
         if self.state == GroupState::CompletingRebalance {
-            self.clear_assignments(turn, GroupError::RebalanceInProgress);
+            self.clear_assignments(context, GroupError::RebalanceInProgress);
         }
         self.assigning = None;
         self.pending_sync.clear();
-        turn.cancel(&self.id, TimerKind::Sync);
+        context.cancel(&self.id, TimerKind::Sync);
 
-        self.transition(turn, GroupState::PreparingRebalance);
+        self.transition(context, GroupState::PreparingRebalance);
         if self.from_empty {
-            let delay = turn.config.initial_rebalance_delay;
+            let delay = context.config.initial_rebalance_delay;
             let remaining = self.rebalance_timeout().saturating_sub(delay);
-            self.start_initial_delay(turn, InitialDelay { delay, remaining });
+            self.start_initial_delay(context, InitialDelay { delay, remaining });
             return None;
         }
         if self.all_joined() {
-            return self.complete_join(turn);
+            return self.complete_join(context);
         }
-        turn.schedule(&self.id, TimerKind::Join, self.rebalance_timeout());
+        context.schedule(&self.id, TimerKind::Join, self.rebalance_timeout());
         None
     }
 
     /// Completes the rebalance if all members have joined. The first rebalance of an empty group
     /// waits for its deadline instead.
-    pub(super) fn complete_if_all_joined(&mut self, turn: &mut Turn<'_>) -> Emptied {
+    pub(super) fn complete_if_all_joined(
+        &mut self,
+        context: &mut GroupContext<'_>,
+    ) -> EmptyGroupAppend {
         if self.state == GroupState::PreparingRebalance && !self.from_empty && self.all_joined() {
-            return self.complete_join(turn);
+            return self.complete_join(context);
         }
         None
     }
 
     /// Completes the rebalance if it waited only for a member or pending member id that was
     /// removed. As in Kafka, this applies to the first rebalance, too.
-    pub(super) fn complete_after_removal(&mut self, turn: &mut Turn<'_>) -> Emptied {
+    pub(super) fn complete_after_removal(
+        &mut self,
+        context: &mut GroupContext<'_>,
+    ) -> EmptyGroupAppend {
         if self.state == GroupState::PreparingRebalance && self.all_joined() {
-            return self.complete_join(turn);
+            return self.complete_join(context);
         }
         None
     }
 
     /// Handles the deadline for joining.
-    pub(crate) fn join_deadline_reached(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn join_deadline_reached(&mut self, context: &mut GroupContext<'_>) {
         if self.state != GroupState::PreparingRebalance {
             return;
         }
@@ -77,10 +86,10 @@ impl ClassicGroup {
                 if self.new_member_added && !remaining.is_zero() =>
             {
                 self.new_member_added = false;
-                let next = turn.config.initial_rebalance_delay.min(remaining);
+                let next = context.config.initial_rebalance_delay.min(remaining);
                 let remaining = remaining.saturating_sub(delay);
                 self.start_initial_delay(
-                    turn,
+                    context,
                     InitialDelay {
                         delay: next,
                         remaining,
@@ -88,13 +97,13 @@ impl ClassicGroup {
                 );
             }
             _ => {
-                self.complete_join(turn);
+                self.complete_join(context);
             }
         }
     }
 
     /// Handles the deadline for requesting assignments. Members that have not done so are removed.
-    pub(crate) fn sync_deadline_reached(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn sync_deadline_reached(&mut self, context: &mut GroupContext<'_>) {
         let waiting = matches!(
             self.state,
             GroupState::CompletingRebalance | GroupState::Stable
@@ -103,34 +112,43 @@ impl ClassicGroup {
             return;
         }
         for member_id in std::mem::take(&mut self.pending_sync) {
-            self.expel(turn, &member_id, MissingRequest::SyncGroup);
+            self.expel(context, &member_id, MissingRequest::SyncGroup);
         }
-        self.prepare_rebalance(turn);
+        self.prepare_rebalance(context);
     }
 
     /// Handles an expired session.
-    pub(crate) fn session_deadline_reached(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
+    pub(crate) fn session_deadline_reached(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        member_id: &MemberId,
+    ) {
         if self.pending_members.contains(member_id) {
-            self.remove(turn, member_id);
-            self.complete_after_removal(turn);
+            self.remove(context, member_id);
+            self.complete_after_removal(context);
         } else if self
             .members
             .get(member_id)
             .is_some_and(|member| !member.may_be_silent())
         {
-            self.expel(turn, member_id, MissingRequest::Heartbeat);
+            self.expel(context, member_id, MissingRequest::Heartbeat);
             if self.state == GroupState::PreparingRebalance {
-                self.complete_after_removal(turn);
+                self.complete_after_removal(context);
             } else {
-                self.prepare_rebalance(turn);
+                self.prepare_rebalance(context);
             }
         }
     }
 
     /// Removes a member that has missed a deadline.
-    fn expel(&mut self, turn: &mut Turn<'_>, member_id: &MemberId, missing: MissingRequest) {
-        self.remove(turn, member_id);
-        turn.notice(Notice::MemberTimedOut {
+    fn expel(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        member_id: &MemberId,
+        missing: MissingRequest,
+    ) {
+        self.remove(context, member_id);
+        context.notice(Notice::MemberTimedOut {
             group: self.id.clone(),
             member: member_id.clone(),
             missing,
@@ -139,8 +157,8 @@ impl ClassicGroup {
 
     /// Starts the next generation with the members that joined. Absent static members are kept, and
     /// others are removed.
-    fn complete_join(&mut self, turn: &mut Turn<'_>) -> Emptied {
-        turn.cancel(&self.id, TimerKind::Join);
+    fn complete_join(&mut self, context: &mut GroupContext<'_>) -> EmptyGroupAppend {
+        context.cancel(&self.id, TimerKind::Join);
         self.initial_delay = None;
         self.new_member_added = false;
 
@@ -155,14 +173,14 @@ impl ClassicGroup {
             .cloned()
             .collect();
         for member_id in late {
-            self.expel(turn, &member_id, MissingRequest::JoinGroup);
+            self.expel(context, &member_id, MissingRequest::JoinGroup);
         }
 
         if !self.members.is_empty() && !self.elect_leader() {
             // Only static members are left, and none has joined. Wait until one returns or its
             // session expires.
             let patience = self.rebalance_timeout().max(ABSENCE_CHECK_MIN);
-            turn.schedule(&self.id, TimerKind::Join, patience);
+            context.schedule(&self.id, TimerKind::Join, patience);
             return None;
         }
         // After the highest number, start again with 0. Members of the old generation 0 are long
@@ -170,30 +188,30 @@ impl ClassicGroup {
         self.generation = self.generation.checked_add(1).unwrap_or(0);
         self.pending_sync.clear();
         if self.members.is_empty() {
-            return Some(self.become_empty(turn));
+            return Some(self.become_empty(context));
         }
-        self.begin_sync(turn);
+        self.begin_sync(context);
         None
     }
 
-    fn become_empty(&mut self, turn: &mut Turn<'_>) -> AppendId {
+    fn become_empty(&mut self, context: &mut GroupContext<'_>) -> AppendId {
         self.protocol_name = None;
         self.leader = None;
         self.subscribed_topics = self.parse_subscriptions();
-        self.transition(turn, GroupState::Empty);
+        self.transition(context, GroupState::Empty);
         let record = self.record(|_| Default::default());
-        turn.append(vec![record], Purpose::GroupEmptied)
+        context.append(vec![record], Purpose::GroupEmptied)
     }
 
     /// Sends the new generation to all members, and the list of members to the leader.
-    fn begin_sync(&mut self, turn: &mut Turn<'_>) {
+    fn begin_sync(&mut self, context: &mut GroupContext<'_>) {
         self.protocol_name = self.select_protocol();
         self.subscribed_topics = self.parse_subscriptions();
-        self.transition(turn, GroupState::CompletingRebalance);
+        self.transition(context, GroupState::CompletingRebalance);
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let joined = self.joined(&member_id);
-            self.answer_join(turn, &member_id, Ok(joined));
-            self.restart_session(turn, &member_id);
+            self.answer_join(context, &member_id, Ok(joined));
+            self.restart_session(context, &member_id);
             let member = self
                 .members
                 .get_mut(&member_id)
@@ -202,7 +220,7 @@ impl ClassicGroup {
             member.replacing = None;
             self.pending_sync.insert(member_id);
         }
-        turn.schedule(&self.id, TimerKind::Sync, self.rebalance_timeout());
+        context.schedule(&self.id, TimerKind::Sync, self.rebalance_timeout());
     }
 
     /// Keeps the leader if it has joined, and otherwise chooses another member that has. Returns
@@ -246,9 +264,9 @@ impl ClassicGroup {
             .map(|(name, _)| name.to_owned())
     }
 
-    fn start_initial_delay(&mut self, turn: &mut Turn<'_>, wait: InitialDelay) {
+    fn start_initial_delay(&mut self, context: &mut GroupContext<'_>, wait: InitialDelay) {
         self.initial_delay = Some(wait);
-        turn.schedule(&self.id, TimerKind::Join, wait.delay);
+        context.schedule(&self.id, TimerKind::Join, wait.delay);
     }
 
     fn all_joined(&self) -> bool {

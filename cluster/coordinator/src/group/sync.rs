@@ -6,21 +6,21 @@ use bytes::Bytes;
 
 use super::{ClassicGroup, GroupState};
 use crate::append::Purpose;
+use crate::context::GroupContext;
 use crate::deadlines::TimerKind;
 use crate::record::detached;
-use crate::reply::Synced;
+use crate::reply::SyncResult;
 use crate::request::{Heartbeat, Sync};
-use crate::turn::Turn;
 use crate::{AppendError, AppendId, GroupError, MemberId, Token};
 
 impl ClassicGroup {
     /// Handles SyncGroup. `None` means that the reply comes later, with `token`.
     pub(crate) fn sync(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         token: Token,
         sync: Sync,
-    ) -> Option<Result<Synced, GroupError>> {
+    ) -> Option<Result<SyncResult, GroupError>> {
         if let Err(error) = self.check_sync(&sync) {
             return Some(Err(error));
         }
@@ -29,20 +29,20 @@ impl ClassicGroup {
             GroupState::Empty | GroupState::Dead => Some(Err(GroupError::UnknownMemberId)),
             GroupState::PreparingRebalance => Some(Err(GroupError::RebalanceInProgress)),
             GroupState::Stable => {
-                self.mark_synced(turn, &member_id);
+                self.mark_synced(context, &member_id);
                 Some(Ok(self.synced(&member_id)))
             }
             GroupState::CompletingRebalance => {
                 // If an older SyncGroup still waits, its client has given up on it.
-                self.answer_sync(turn, &member_id, Err(GroupError::RebalanceInProgress));
+                self.answer_sync(context, &member_id, Err(GroupError::RebalanceInProgress));
                 let member = self
                     .members
                     .get_mut(&member_id)
                     .expect("the member was checked");
                 member.syncing = Some(token);
-                self.mark_synced(turn, &member_id);
+                self.mark_synced(context, &member_id);
                 if self.is_leader(member_id.as_str()) && self.assigning.is_none() {
-                    self.assign(turn, sync.assignments);
+                    self.assign(context, sync.assignments);
                 }
                 None
             }
@@ -52,7 +52,7 @@ impl ClassicGroup {
     /// Handles Heartbeat.
     pub(crate) fn heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         heartbeat: &Heartbeat,
     ) -> Result<(), GroupError> {
         let Heartbeat {
@@ -62,7 +62,7 @@ impl ClassicGroup {
             ..
         } = heartbeat;
         self.check_generation(member_id, instance_id.as_deref(), *generation)?;
-        self.restart_session(turn, &MemberId::new(member_id));
+        self.restart_session(context, &MemberId::new(member_id));
         match self.state {
             GroupState::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             // Members may send heartbeats as soon as they have joined.
@@ -75,7 +75,7 @@ impl ClassicGroup {
     /// has started, since that leads to another assignment.
     pub(crate) fn assigned(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut GroupContext<'_>,
         append_id: AppendId,
         mut assignments: BTreeMap<MemberId, Bytes>,
         result: Result<(), AppendError>,
@@ -89,41 +89,41 @@ impl ClassicGroup {
                 for (member_id, member) in &mut self.members {
                     member.assignment = assignments.remove(member_id).unwrap_or_default();
                 }
-                self.send_assignments(turn);
-                self.transition(turn, GroupState::Stable);
+                self.send_assignments(context);
+                self.transition(context, GroupState::Stable);
             }
             Err(error) => {
-                self.clear_assignments(turn, error.group_error());
-                self.prepare_rebalance(turn);
+                self.clear_assignments(context, error.group_error());
+                self.prepare_rebalance(context);
             }
         }
     }
 
     /// Removes the members' assignments. Waiting members receive `error`.
-    pub(super) fn clear_assignments(&mut self, turn: &mut Turn<'_>, error: GroupError) {
+    pub(super) fn clear_assignments(&mut self, context: &mut GroupContext<'_>, error: GroupError) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let member = self
                 .members
                 .get_mut(&member_id)
                 .expect("its id was just listed");
             member.assignment = Bytes::new();
-            if self.answer_sync(turn, &member_id, Err(error)) {
-                self.restart_session(turn, &member_id);
+            if self.answer_sync(context, &member_id, Err(error)) {
+                self.restart_session(context, &member_id);
             }
         }
     }
 
-    fn send_assignments(&mut self, turn: &mut Turn<'_>) {
+    fn send_assignments(&mut self, context: &mut GroupContext<'_>) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let synced = self.synced(&member_id);
             // The member's session may have expired while it waited, which is allowed.
-            if self.answer_sync(turn, &member_id, Ok(synced)) {
-                self.restart_session(turn, &member_id);
+            if self.answer_sync(context, &member_id, Ok(synced)) {
+                self.restart_session(context, &member_id);
             }
         }
     }
 
-    fn assign(&mut self, turn: &mut Turn<'_>, assignments: Vec<(String, Bytes)>) {
+    fn assign(&mut self, context: &mut GroupContext<'_>, assignments: Vec<(String, Bytes)>) {
         let mut by_member: BTreeMap<MemberId, Bytes> = assignments
             .into_iter()
             .map(|(member_id, assignment)| (MemberId::new(&member_id), detached(&assignment)))
@@ -135,7 +135,7 @@ impl ClassicGroup {
             group_id,
             assignments: by_member,
         };
-        self.assigning = Some(turn.append(vec![record], purpose));
+        self.assigning = Some(context.append(vec![record], purpose));
     }
 
     fn check_sync(&self, sync: &Sync) -> Result<(), GroupError> {
@@ -154,15 +154,15 @@ impl ClassicGroup {
         Ok(())
     }
 
-    fn mark_synced(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
+    fn mark_synced(&mut self, context: &mut GroupContext<'_>, member_id: &MemberId) {
         self.pending_sync.remove(member_id);
         if self.pending_sync.is_empty() {
-            turn.cancel(&self.id, TimerKind::Sync);
+            context.cancel(&self.id, TimerKind::Sync);
         }
     }
 
-    fn synced(&self, member_id: &MemberId) -> Synced {
-        Synced {
+    fn synced(&self, member_id: &MemberId) -> SyncResult {
+        SyncResult {
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol_name.clone(),
             assignment: self.members[member_id].assignment.clone(),

@@ -54,7 +54,7 @@ impl Change {
 
 /// An offset from the log.
 #[derive(Debug)]
-struct Logged {
+struct LoggedOffset {
     value: CommittedOffset,
     /// The offset of its record, or of the batch with that record. Two offsets of one partition are
     /// compared only if they come from different batches.
@@ -64,9 +64,9 @@ struct Logged {
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
-    committed: Option<Logged>,
+    committed: Option<LoggedOffset>,
     /// The offsets that open transactions hold.
-    held: BTreeMap<ProducerId, Logged>,
+    held: BTreeMap<ProducerId, LoggedOffset>,
     /// The changes whose records are being appended, in the order of their appends.
     pending: VecDeque<(AppendId, Change)>,
 }
@@ -127,9 +127,10 @@ impl Slot {
     /// Applies a change whose record is in the log.
     pub(super) fn apply(&mut self, change: Change, logged_at: Offset) {
         match change {
-            Change::Commit(value) => self.committed = Some(Logged { value, logged_at }),
+            Change::Commit(value) => self.committed = Some(LoggedOffset { value, logged_at }),
             Change::Hold(producer, value) => {
-                self.held.insert(producer.id, Logged { value, logged_at });
+                self.held
+                    .insert(producer.id, LoggedOffset { value, logged_at });
             }
             Change::Delete => {
                 self.committed = None;

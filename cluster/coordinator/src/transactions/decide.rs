@@ -4,7 +4,8 @@
 use super::expiry::RETRY;
 use super::ids::Entry;
 use super::{
-    Durability, Effect, Transaction, TransactionCoordinator, TransactionError, Turn, WaitsFor,
+    Durability, Effect, Transaction, TransactionContext, TransactionCoordinator, TransactionError,
+    WaitReason,
 };
 use crate::record::transaction::transaction_record;
 use crate::{AppendError, AppendId, LogRecord, TransactionalId};
@@ -30,39 +31,39 @@ impl TransactionCoordinator {
     /// safe as `when` requires.
     pub(super) fn decide(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         id: &TransactionalId,
         next: Option<Transaction>,
         when: Durability,
     ) -> AppendId {
         let record = transaction_record(id.as_str(), next.as_ref());
-        self.stage(turn, id, next, record, when)
+        self.stage(context, id, next, record, when)
     }
 
     /// The same as [`decide`](Self::decide), with an encoded record.
     pub(super) fn stage(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         id: &TransactionalId,
         next: Option<Transaction>,
         record: LogRecord,
         when: Durability,
     ) -> AppendId {
         let append_id = self.promises.begin(id.clone());
-        turn.effects.push(Effect::Append {
+        context.effects.push(Effect::Append {
             append_id,
             records: vec![record],
             when,
         });
         self.ids.entry(id).stage(append_id, next);
-        self.schedule(turn.now, id, turn.now.instant);
+        self.schedule(context.now, id, context.now.instant);
         append_id
     }
 
     /// An append is finished.
     pub(super) fn appended(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         append_id: AppendId,
         result: Result<(), AppendError>,
     ) {
@@ -70,22 +71,22 @@ impl TransactionCoordinator {
             return;
         };
         let abort = self.aborts.remove(&append_id).filter(|_| result.is_ok());
-        turn.effects.extend(abort.map(Effect::Notice));
+        context.effects.extend(abort.map(Effect::Notice));
         for (token, reply) in replies {
             let reply = match result {
                 Ok(()) => reply,
                 Err(error) => reply.refused(error.into()),
             };
-            turn.reply(token, reply);
+            context.reply(token, reply);
         }
         match result {
             Ok(()) => {
                 if self.ids.entry(&id).appended(append_id) {
-                    self.send_markers(turn, append_id, &id);
+                    self.send_markers(context, append_id, &id);
                 }
-                self.send_lost_marker(turn, append_id, &id);
+                self.send_lost_marker(context, append_id, &id);
             }
-            Err(error) => self.undo(turn, append_id, &id, error),
+            Err(error) => self.undo(context, append_id, &id, error),
         }
         self.ids.remove_if_gone(&id);
     }
@@ -94,7 +95,7 @@ impl TransactionCoordinator {
     /// may be what was undone. Our own decisions are made again after a while.
     fn undo(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         append_id: AppendId,
         id: &TransactionalId,
         error: AppendError,
@@ -102,9 +103,9 @@ impl TransactionCoordinator {
         let entry = self.ids.entry(id);
         entry.undo(append_id);
         entry.forget_lost_marker(append_id);
-        for held in self.held.take(&WaitsFor::Markers(id.clone())) {
-            turn.reply(held.token, held.request.refused(error.into()));
+        for held in self.held.take(&WaitReason::Markers(id.clone())) {
+            context.reply(held.token, held.request.refused(error.into()));
         }
-        self.schedule(turn.now, id, turn.now.instant + RETRY);
+        self.schedule(context.now, id, context.now.instant + RETRY);
     }
 }

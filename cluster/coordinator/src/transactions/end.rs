@@ -1,8 +1,8 @@
 //! EndTxn, and the transactions that the coordinator aborts itself.
 
 use super::{
-    Answer, Durability, End, Reply, Transaction, TransactionCoordinator, TransactionError,
-    TransactionResult, TransactionState, TransactionVersion, Turn, WaitsFor,
+    Answer, Durability, End, Reply, Transaction, TransactionContext, TransactionCoordinator,
+    TransactionError, TransactionResult, TransactionState, TransactionVersion, WaitReason,
 };
 use crate::{AppendId, Notice, TransactionalId};
 
@@ -21,7 +21,7 @@ impl TransactionCoordinator {
     /// the partitions are marked.
     pub(super) fn end(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         end: &End,
     ) -> Result<Answer, TransactionError> {
         if end.transactional_id.is_empty() {
@@ -32,10 +32,10 @@ impl TransactionCoordinator {
         let reply = Reply::End(Ok(transaction.producer()));
         match meaning(transaction, end)? {
             Meaning::End => {
-                let decided = self.end_transaction(turn, &id, end.result, end.version);
+                let decided = self.end_transaction(context, &id, end.result, end.version);
                 Ok(match decided {
                     Some((append_id, reply)) => Answer::After(append_id, reply),
-                    None => Answer::Wait(WaitsFor::ProducerId),
+                    None => Answer::Wait(WaitReason::ProducerId),
                 })
             }
             Meaning::Ending => match entry.last_append() {
@@ -52,9 +52,14 @@ impl TransactionCoordinator {
     /// this requires a producer id and there is none yet.
     ///
     /// The client's own version does not matter: the new epoch fences its late requests.
-    pub(super) fn fence(&mut self, turn: &mut Turn<'_>, id: &TransactionalId, why: Notice) -> bool {
+    pub(super) fn fence(
+        &mut self,
+        context: &mut TransactionContext<'_>,
+        id: &TransactionalId,
+        why: Notice,
+    ) -> bool {
         let (result, version) = (TransactionResult::Abort, TransactionVersion::V2);
-        let Some((append_id, _)) = self.end_transaction(turn, id, result, version) else {
+        let Some((append_id, _)) = self.end_transaction(context, id, result, version) else {
             return false;
         };
         self.aborts.insert(append_id, why);
@@ -65,7 +70,7 @@ impl TransactionCoordinator {
     /// `None` if a producer id is missing.
     fn end_transaction(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         id: &TransactionalId,
         result: TransactionResult,
         version: TransactionVersion,
@@ -76,9 +81,9 @@ impl TransactionCoordinator {
             TransactionVersion::V1 | TransactionVersion::V2 => None,
         };
         let transaction = self.latest(id.as_str())?;
-        let ending = transaction.ending(result, version, next_id, turn.now.wall);
+        let ending = transaction.ending(result, version, next_id, context.now.wall);
         let reply = Reply::End(Ok(ending.producer()));
-        let append_id = self.decide(turn, id, Some(ending), Durability::Synced);
+        let append_id = self.decide(context, id, Some(ending), Durability::Synced);
         Some((append_id, reply))
     }
 }

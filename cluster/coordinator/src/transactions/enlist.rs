@@ -6,8 +6,8 @@ use bytes::Bytes;
 use klamm_model::TopicPartition;
 
 use super::{
-    Answer, Durability, Enlist, Reply, TransactionCoordinator, TransactionError,
-    TransactionVersion, Turn, WaitsFor,
+    Answer, Durability, Enlist, Reply, TransactionContext, TransactionCoordinator,
+    TransactionError, TransactionVersion, WaitReason,
 };
 use crate::record::transaction::transaction_record;
 use crate::{Notice, TransactionalId};
@@ -22,7 +22,7 @@ impl TransactionCoordinator {
     /// the log.
     pub(super) fn enlist(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         enlist: &Enlist,
     ) -> Result<Answer, TransactionError> {
         if enlist.transactional_id.is_empty() {
@@ -35,7 +35,7 @@ impl TransactionCoordinator {
         if transaction.result().is_some()
             || partitions.any(|partition| entry.has_lost_marker(partition))
         {
-            return Ok(Answer::Wait(WaitsFor::Markers(id)));
+            return Ok(Answer::Wait(WaitReason::Markers(id)));
         }
         let reply = reply(enlist, &transaction.partitions);
         let is_known = |partition| transaction.partitions.contains(partition);
@@ -46,12 +46,12 @@ impl TransactionCoordinator {
                 None => Answer::Now(reply),
             });
         }
-        let (partitions, now) = (&enlist.partitions, turn.now.wall);
+        let (partitions, now) = (&enlist.partitions, context.now.wall);
         let next = transaction.enlisted(partitions, enlist.version, now);
         let record = transaction_record(id.as_str(), Some(&next));
         let size = record.value.as_ref().map_or(0, Bytes::len);
         if size > RECORD_BYTES_MAX {
-            turn.notice(&mut self.refusals, Notice::TransactionTooLarge(id));
+            context.notice(&mut self.refusals, Notice::TransactionTooLarge(id));
             return Err(TransactionError::UnknownServerError);
         }
         let durability = match enlist.version {
@@ -60,7 +60,7 @@ impl TransactionCoordinator {
             TransactionVersion::V1 => Durability::Synced,
             TransactionVersion::V2 => Durability::Visible,
         };
-        let append_id = self.stage(turn, &id, Some(next), record, durability);
+        let append_id = self.stage(context, &id, Some(next), record, durability);
         Ok(Answer::After(append_id, reply))
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use klamm_model::{Instant, Timestamp};
 
 use super::ids::Entry;
-use super::{Config, Durability, TransactionCoordinator, TransactionState, Turn};
-use crate::{Notice, Now, TransactionalId};
+use super::{Config, Durability, TransactionContext, TransactionCoordinator, TransactionState};
+use crate::{CurrentTime, Notice, TransactionalId};
 
 /// How long to wait after a record could not be appended.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
@@ -16,36 +16,36 @@ const DUE_MAX: usize = 1_000;
 
 impl TransactionCoordinator {
     /// Calculates when something is due for an id, but not before `earliest`.
-    pub(super) fn schedule(&mut self, now: Now, id: &TransactionalId, earliest: Instant) {
+    pub(super) fn schedule(&mut self, now: CurrentTime, id: &TransactionalId, earliest: Instant) {
         let entry = self.ids.get(id.as_str());
         let deadline = entry.and_then(|entry| deadline(entry, &self.config, now));
         self.ids.schedule(id, deadline.map(|at| at.max(earliest)));
     }
 
     /// Calculates when something is due for each id.
-    pub(super) fn schedule_all(&mut self, now: Now) {
+    pub(super) fn schedule_all(&mut self, now: CurrentTime) {
         let config = &self.config;
         self.ids.schedule_all(|entry| deadline(entry, config, now));
     }
 
     /// Does what is due.
-    pub(super) fn perform_due(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn perform_due(&mut self, context: &mut TransactionContext<'_>) {
         for _ in 0..DUE_MAX {
-            let Some(id) = self.ids.pop_due(turn.now.instant) else {
+            let Some(id) = self.ids.pop_due(context.now.instant) else {
                 break;
             };
             let entry = self.ids.get(id.as_str());
             let due = entry.and_then(|entry| due(entry, &self.config));
-            if due.is_some_and(|at| at <= turn.now.wall) {
-                self.perform(turn, &id);
+            if due.is_some_and(|at| at <= context.now.wall) {
+                self.perform(context, &id);
             } else {
                 // The wall clock was set back, or the settings have changed.
-                self.schedule(turn.now, &id, turn.now.instant);
+                self.schedule(context.now, &id, context.now.instant);
             }
         }
     }
 
-    fn perform(&mut self, turn: &mut Turn<'_>, id: &TransactionalId) {
+    fn perform(&mut self, context: &mut TransactionContext<'_>, id: &TransactionalId) {
         let Some(transaction) = self.latest(id.as_str()) else {
             return;
         };
@@ -55,19 +55,19 @@ impl TransactionCoordinator {
                     id: id.clone(),
                     timeout_ms: transaction.timeout_ms,
                 };
-                if !self.fence(turn, id, why) {
+                if !self.fence(context, id, why) {
                     // The next epoch requires a producer id, which has been ordered.
-                    self.schedule(turn.now, id, turn.now.instant + RETRY);
+                    self.schedule(context.now, id, context.now.instant + RETRY);
                 }
             }
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
                 let unchanged = transaction.clone();
-                self.decide(turn, id, Some(unchanged), Durability::Synced);
+                self.decide(context, id, Some(unchanged), Durability::Synced);
             }
             TransactionState::Empty
             | TransactionState::CompleteCommit
             | TransactionState::CompleteAbort => {
-                self.decide(turn, id, None, Durability::Visible);
+                self.decide(context, id, None, Durability::Visible);
             }
         }
     }
@@ -100,7 +100,7 @@ fn due(entry: &Entry, config: &Config) -> Option<Timestamp> {
 }
 
 /// The monotonic time when something is due for an id.
-fn deadline(entry: &Entry, config: &Config, now: Now) -> Option<Instant> {
+fn deadline(entry: &Entry, config: &Config, now: CurrentTime) -> Option<Instant> {
     let millis = due(entry, config)?
         .millis()
         .saturating_sub(now.wall.millis());

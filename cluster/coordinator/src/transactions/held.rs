@@ -10,7 +10,7 @@ use crate::{Token, TransactionalId};
 
 /// What a request waits for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum WaitsFor {
+pub(super) enum WaitReason {
     /// The markers of the transaction that is ending.
     Markers(TransactionalId),
     /// A producer id from the controller.
@@ -26,7 +26,7 @@ pub(super) struct HeldRequest {
 }
 
 /// The obstacle, and a number that increases in the order of arrival.
-type Key = (WaitsFor, u64);
+type Key = (WaitReason, u64);
 
 /// All requests that wait.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(super) struct HeldRequests {
 }
 
 impl HeldRequests {
-    pub(super) fn hold(&mut self, obstacle: WaitsFor, held: HeldRequest) {
+    pub(super) fn hold(&mut self, obstacle: WaitReason, held: HeldRequest) {
         let key = (obstacle, self.next);
         self.next += 1;
         self.by_time.insert((held.until, key.clone()));
@@ -45,14 +45,14 @@ impl HeldRequests {
     }
 
     /// Removes and returns the requests that wait for `obstacle`, the earliest first.
-    pub(super) fn take(&mut self, obstacle: &WaitsFor) -> Vec<HeldRequest> {
+    pub(super) fn take(&mut self, obstacle: &WaitReason) -> Vec<HeldRequest> {
         let keys: Vec<Key> = self.keys(obstacle).cloned().collect();
         let held = keys.into_iter().map(|key| self.remove(key));
         held.collect()
     }
 
     /// Number of requests that wait for `obstacle`.
-    pub(super) fn count(&self, obstacle: &WaitsFor) -> usize {
+    pub(super) fn count(&self, obstacle: &WaitReason) -> usize {
         self.keys(obstacle).count()
     }
 
@@ -62,7 +62,7 @@ impl HeldRequests {
     }
 
     /// Removes and returns the request with the earliest deadline, if that has passed.
-    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(WaitsFor, HeldRequest)> {
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(WaitReason, HeldRequest)> {
         let (_, key) = self.by_time.first().filter(|(until, _)| *until <= now)?;
         let key = key.clone();
         let obstacle = key.0.clone();
@@ -75,7 +75,7 @@ impl HeldRequests {
         std::mem::take(&mut self.by_obstacle).into_values()
     }
 
-    fn keys(&self, obstacle: &WaitsFor) -> impl Iterator<Item = &Key> {
+    fn keys(&self, obstacle: &WaitReason) -> impl Iterator<Item = &Key> {
         let range = (obstacle.clone(), 0)..=(obstacle.clone(), u64::MAX);
         self.by_obstacle.range(range).map(|(key, _)| key)
     }

@@ -6,7 +6,7 @@ use klamm_model::{Instant, TopicPartition};
 
 use super::Transaction;
 use super::history::History;
-use super::settle::Lost;
+use super::settle::LostMarker;
 use crate::{AppendId, TransactionalId};
 
 /// A transactional id.
@@ -22,7 +22,7 @@ pub(super) struct Entry {
     /// The results of earlier transactions.
     pub(super) history: History,
     /// Partitions that need a marker for an earlier transaction.
-    pub(super) lost: Vec<Lost>,
+    pub(super) lost: Vec<LostMarker>,
     /// When to check whether something is due.
     deadline: Option<Instant>,
 }

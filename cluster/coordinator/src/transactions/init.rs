@@ -1,8 +1,8 @@
 //! InitProducerId with a transactional id.
 
 use super::{
-    Answer, Config, Durability, Init, Producer, Reply, Transaction, TransactionCoordinator,
-    TransactionError, TransactionState, Turn, WaitsFor,
+    Answer, Config, Durability, Init, Producer, Reply, Transaction, TransactionContext,
+    TransactionCoordinator, TransactionError, TransactionState, WaitReason,
 };
 use crate::record::STRING_LENGTH_MAX;
 use crate::{Notice, TransactionalId};
@@ -12,13 +12,13 @@ impl TransactionCoordinator {
     /// is aborted first, and the request waits for its markers.
     pub(super) fn init(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         init: &Init,
     ) -> Result<Answer, TransactionError> {
         let claimed = check(init, &self.config)?;
         let id = TransactionalId::new(&init.transactional_id);
         let Some(transaction) = self.latest(id.as_str()) else {
-            return self.create(turn, &id, init.timeout_ms);
+            return self.create(context, &id, init.timeout_ms);
         };
         // Checked before anything happens: a fenced producer must not abort the transaction of its
         // successor.
@@ -28,63 +28,68 @@ impl TransactionCoordinator {
         }
         match transaction.state {
             TransactionState::Ongoing => {
-                if !self.fence(turn, &id, Notice::TransactionAbandoned(id.clone())) {
-                    return Ok(Answer::Wait(WaitsFor::ProducerId));
+                if !self.fence(context, &id, Notice::TransactionAbandoned(id.clone())) {
+                    return Ok(Answer::Wait(WaitReason::ProducerId));
                 }
-                Ok(Answer::Wait(WaitsFor::Markers(id)))
+                Ok(Answer::Wait(WaitReason::Markers(id)))
             }
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                Ok(Answer::Wait(WaitsFor::Markers(id)))
+                Ok(Answer::Wait(WaitReason::Markers(id)))
             }
             TransactionState::Empty
             | TransactionState::CompleteCommit
             | TransactionState::CompleteAbort => {
                 let transaction = transaction.clone();
-                let (timeout_ms, now) = (init.timeout_ms, turn.now.wall);
+                let (timeout_ms, now) = (init.timeout_ms, context.now.wall);
                 if is_retry {
                     let repeated = transaction.repeated(timeout_ms, now);
-                    return Ok(self.hand_out(turn, &id, repeated));
+                    return Ok(self.hand_out(context, &id, repeated));
                 }
                 let mut new_id = None;
                 if transaction.is_exhausted() {
                     new_id = self.producer_ids.take();
                     if new_id.is_none() {
-                        return Ok(Answer::Wait(WaitsFor::ProducerId));
+                        return Ok(Answer::Wait(WaitReason::ProducerId));
                     }
                 }
                 let next = transaction.initialized(new_id, claimed.is_some(), timeout_ms, now);
-                Ok(self.hand_out(turn, &id, next))
+                Ok(self.hand_out(context, &id, next))
             }
         }
     }
 
     fn create(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         id: &TransactionalId,
         timeout_ms: i32,
     ) -> Result<Answer, TransactionError> {
         let (count, max) = (self.ids.len() + 1, self.config.ids_max);
         if count > max {
             let id = id.clone();
-            turn.notice(&mut self.refusals, Notice::IdRefused { id, max });
+            context.notice(&mut self.refusals, Notice::IdRefused { id, max });
             return Err(TransactionError::CoordinatorNotAvailable);
         }
         let Some(producer_id) = self.producer_ids.take() else {
-            return Ok(Answer::Wait(WaitsFor::ProducerId));
+            return Ok(Answer::Wait(WaitReason::ProducerId));
         };
         if count >= max - max / 5 {
-            turn.notice(&mut self.warnings, Notice::ManyIds { count, max });
+            context.notice(&mut self.warnings, Notice::ManyIds { count, max });
         }
-        let created = Transaction::new(producer_id, timeout_ms, turn.now.wall);
-        Ok(self.hand_out(turn, id, created))
+        let created = Transaction::new(producer_id, timeout_ms, context.now.wall);
+        Ok(self.hand_out(context, id, created))
     }
 
     /// Replies with the producer id and epoch once they are synced. Otherwise a power failure could
     /// hand out the same epoch to two producers.
-    fn hand_out(&mut self, turn: &mut Turn<'_>, id: &TransactionalId, next: Transaction) -> Answer {
+    fn hand_out(
+        &mut self,
+        context: &mut TransactionContext<'_>,
+        id: &TransactionalId,
+        next: Transaction,
+    ) -> Answer {
         let reply = Reply::Init(Ok(next.producer()));
-        let append_id = self.decide(turn, id, Some(next), Durability::Synced);
+        let append_id = self.decide(context, id, Some(next), Durability::Synced);
         Answer::After(append_id, reply)
     }
 }

@@ -6,11 +6,11 @@ use super::held::HeldRequests;
 use super::ids::Ids;
 use super::producer_ids::ProducerIds;
 use super::promises::Promises;
-use super::{Config, Effect, TransactionCoordinator, Turn};
+use super::{Config, Effect, TransactionContext, TransactionCoordinator};
 use crate::notice::NoticeLimit;
 use crate::record::RecordError;
 use crate::record::transaction::TransactionRecord;
-use crate::{Now, TransactionalId};
+use crate::{CurrentTime, TransactionalId};
 
 /// Collects the records of the partition, from its start to its end.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ impl Loader {
         self,
         config: Config,
         coordinator_epoch: i32,
-        now: Now,
+        now: CurrentTime,
         effects: &mut Vec<Effect>,
     ) -> TransactionCoordinator {
         let mut coordinator = TransactionCoordinator {
@@ -61,10 +61,10 @@ impl Loader {
             warnings: NoticeLimit::default(),
             refusals: NoticeLimit::default(),
         };
-        let turn = &mut Turn { now, effects };
+        let context = &mut TransactionContext { now, effects };
         coordinator.schedule_all(now);
-        coordinator.perform_due(turn);
-        coordinator.order_producer_ids(turn);
+        coordinator.perform_due(context);
+        coordinator.order_producer_ids(context);
         coordinator
     }
 }

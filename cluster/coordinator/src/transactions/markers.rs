@@ -3,7 +3,8 @@
 use klamm_model::TopicPartition;
 
 use super::{
-    Durability, Effect, MarkerId, Markers, Producer, TransactionCoordinator, Turn, WaitsFor,
+    Durability, Effect, MarkerId, Markers, Producer, TransactionContext, TransactionCoordinator,
+    WaitReason,
 };
 use crate::{AppendId, TransactionalId};
 
@@ -13,7 +14,7 @@ impl TransactionCoordinator {
     /// fences late records.
     pub(super) fn send_markers(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         append_id: AppendId,
         id: &TransactionalId,
     ) {
@@ -25,7 +26,7 @@ impl TransactionCoordinator {
             return;
         };
         if transaction.partitions.is_empty() {
-            return self.complete(turn, id);
+            return self.complete(context, id);
         }
         let markers = Markers {
             id: MarkerId(append_id.0),
@@ -40,20 +41,20 @@ impl TransactionCoordinator {
         };
         entry.unmarked = Some(transaction.partitions.clone());
         self.marking.insert(markers.id, id.clone());
-        turn.effects.push(Effect::Mark(markers));
+        context.effects.push(Effect::Mark(markers));
     }
 
     /// Some partitions have their marker.
     pub(super) fn marked(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         marker_id: MarkerId,
         partitions: &[TopicPartition],
     ) {
         let Some(id) = self.marking.get(&marker_id).cloned() else {
             return;
         };
-        if self.settled(turn, marker_id, &id) {
+        if self.settled(context, marker_id, &id) {
             return;
         }
         let Some(unmarked) = &mut self.ids.entry(&id).unmarked else {
@@ -64,18 +65,18 @@ impl TransactionCoordinator {
         }
         if unmarked.is_empty() {
             self.marking.remove(&marker_id);
-            self.complete(turn, &id);
+            self.complete(context, &id);
         }
     }
 
     /// Ends a transaction that is marked everywhere. Nothing waits for the record: if it is lost,
     /// the next coordinator sends the markers again.
-    fn complete(&mut self, turn: &mut Turn<'_>, id: &TransactionalId) {
+    fn complete(&mut self, context: &mut TransactionContext<'_>, id: &TransactionalId) {
         let Some(transaction) = self.latest(id.as_str()) else {
             return;
         };
-        let completed = transaction.completed(turn.now.wall);
-        self.decide(turn, id, Some(completed), Durability::Visible);
-        self.wake(turn, &WaitsFor::Markers(id.clone()));
+        let completed = transaction.completed(context.now.wall);
+        self.decide(context, id, Some(completed), Durability::Visible);
+        self.wake(context, &WaitReason::Markers(id.clone()));
     }
 }

@@ -17,7 +17,7 @@ pub enum Request {
     /// Commits or aborts the transaction (EndTxn).
     End(End),
     /// Ends an earlier transaction in a partition that has lost its marker.
-    Settle(Settle),
+    Settle(SettleRequest),
 }
 
 impl Request {
@@ -104,7 +104,7 @@ pub struct End {
 
 /// A partition in which a transaction has been open for long.
 #[derive(Clone, Debug)]
-pub struct Settle {
+pub struct SettleRequest {
     /// The transactional id.
     pub transactional_id: String,
     /// The producer id and epoch in the partition.

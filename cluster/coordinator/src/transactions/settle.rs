@@ -4,15 +4,16 @@
 use klamm_model::{ProducerId, TopicPartition};
 
 use super::{
-    Answer, Durability, Effect, MarkerId, Markers, Producer, Reply, Settle, TransactionCoordinator,
-    TransactionError, TransactionVersion, Turn, WaitsFor, history,
+    Answer, Durability, Effect, MarkerId, Markers, Producer, Reply, SettleRequest,
+    TransactionContext, TransactionCoordinator, TransactionError, TransactionVersion, WaitReason,
+    history,
 };
 use crate::{AppendId, TransactionalId};
 
 /// A partition that needs another marker. Nobody may add it to a transaction meanwhile, because the
 /// marker would end that one, too.
 #[derive(Debug)]
-pub(super) struct Lost {
+pub(super) struct LostMarker {
     /// The append after which the marker is sent. Also determines the marker's id.
     append_id: AppendId,
     partition: TopicPartition,
@@ -46,8 +47,8 @@ impl TransactionCoordinator {
     /// replaced without knowing it sends none.
     pub(super) fn settle(
         &mut self,
-        turn: &mut Turn<'_>,
-        settle: &Settle,
+        context: &mut TransactionContext<'_>,
+        settle: &SettleRequest,
     ) -> Result<Answer, TransactionError> {
         let id = TransactionalId::new(&settle.transactional_id);
         let (entry, transaction) = self.known(&id)?;
@@ -68,15 +69,15 @@ impl TransactionCoordinator {
             // The markers of the current transaction may wait for this one. It can be sent at once,
             // because the epoch is over: a later coordinator knows no other result.
             true => self.promises.skip(),
-            false => self.decide(turn, &id, Some(unchanged), Durability::Visible),
+            false => self.decide(context, &id, Some(unchanged), Durability::Visible),
         };
-        self.ids.entry(&id).lost.push(Lost {
+        self.ids.entry(&id).lost.push(LostMarker {
             append_id,
             partition: settle.partition.clone(),
             producer: settle.producer,
         });
         if is_ending {
-            self.send_lost_marker(turn, append_id, &id);
+            self.send_lost_marker(context, append_id, &id);
             return Ok(Answer::Now(reply));
         }
         Ok(Answer::After(append_id, reply))
@@ -85,7 +86,7 @@ impl TransactionCoordinator {
     /// Sends the marker that waited for this append, if there is one.
     pub(super) fn send_lost_marker(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         append_id: AppendId,
         id: &TransactionalId,
     ) {
@@ -103,13 +104,13 @@ impl TransactionCoordinator {
             partitions: vec![lost.partition.clone()],
         };
         self.marking.insert(markers.id, id.clone());
-        turn.effects.push(Effect::Mark(markers));
+        context.effects.push(Effect::Mark(markers));
     }
 
     /// A partition has its marker. Returns whether that was one that had been lost.
     pub(super) fn settled(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut TransactionContext<'_>,
         marker_id: MarkerId,
         id: &TransactionalId,
     ) -> bool {
@@ -120,7 +121,7 @@ impl TransactionCoordinator {
             return false;
         }
         self.marking.remove(&marker_id);
-        self.wake(turn, &WaitsFor::Markers(id.clone()));
+        self.wake(context, &WaitReason::Markers(id.clone()));
         true
     }
 }

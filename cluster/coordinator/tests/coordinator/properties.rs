@@ -23,7 +23,7 @@ use klamm_model::{ProducerEpoch, ProducerId, TopicId, TopicPartition};
 use proptest::prelude::*;
 
 use crate::world::{Entry, World};
-use logged::{Fetched, OffsetRecord};
+use logged::{FetchedOffsets, OffsetRecord};
 
 const GROUPS: [&str; 2] = ["g", "h"];
 const INSTANCES: usize = 2;
@@ -145,7 +145,7 @@ struct Client {
     members: Vec<String>,
 }
 
-enum Asked {
+enum PendingRequest {
     Join {
         group: usize,
         instance_id: Option<String>,
@@ -166,7 +166,7 @@ enum Asked {
 struct Clients {
     world: World,
     clients: [Vec<Client>; GROUPS.len()],
-    asked: BTreeMap<Token, Asked>,
+    asked: BTreeMap<Token, PendingRequest>,
     /// The highest generation that a client joined, since the group was created or the process
     /// started.
     generations: [i32; GROUPS.len()],
@@ -229,7 +229,7 @@ impl Clients {
                         member_id,
                         instance_id,
                     };
-                    self.ask(Request::Heartbeat(request), Asked::Other);
+                    self.ask(Request::Heartbeat(request), PendingRequest::Other);
                 }
             }
             Step::Leave { group, member } => {
@@ -247,7 +247,7 @@ impl Clients {
                         group_id: GROUPS[group].to_owned(),
                         members,
                     };
-                    self.ask(Request::Leave(request), Asked::Other);
+                    self.ask(Request::Leave(request), PendingRequest::Other);
                 }
             }
             Step::Commit {
@@ -269,11 +269,11 @@ impl Clients {
                     group_id: GROUPS[group].to_owned(),
                     topics,
                 };
-                self.ask(Request::OffsetDelete(request), Asked::Other);
+                self.ask(Request::OffsetDelete(request), PendingRequest::Other);
             }
             Step::DeleteGroup { group } => {
                 let group_id = GROUPS[group].to_owned();
-                self.ask(Request::DeleteGroup { group_id }, Asked::Other);
+                self.ask(Request::DeleteGroup { group_id }, PendingRequest::Other);
             }
             Step::Advance { seconds } => self.world.advance(Duration::from_secs(seconds)),
             Step::Hold => self.world.holding = true,
@@ -322,7 +322,7 @@ impl Clients {
         clients.get(clients.len().checked_sub(1 + member)?).cloned()
     }
 
-    fn ask(&mut self, request: Request, asked: Asked) {
+    fn ask(&mut self, request: Request, asked: PendingRequest) {
         let token = self.world.request(request);
         self.asked.insert(token, asked);
     }
@@ -345,7 +345,7 @@ impl Clients {
             name: name.to_owned(),
             metadata: metadata.clone().into(),
         };
-        let asked = Asked::Join {
+        let asked = PendingRequest::Join {
             group,
             instance_id: instance_id.clone(),
         };
@@ -383,7 +383,7 @@ impl Clients {
             generation,
             ..
         } = client;
-        let asked = Asked::Sync {
+        let asked = PendingRequest::Sync {
             group,
             member_id: member_id.clone(),
             generation,
@@ -443,7 +443,7 @@ impl Clients {
         };
         self.ask(
             request,
-            Asked::Commit {
+            PendingRequest::Commit {
                 group,
                 partition,
                 offset,
@@ -455,7 +455,7 @@ impl Clients {
         for (token, reply) in std::mem::take(&mut self.world.replies) {
             let asked = self.asked.remove(&token).expect("it was asked");
             match (asked, reply) {
-                (Asked::Join { group, instance_id }, Reply::Join(Ok(joined))) => {
+                (PendingRequest::Join { group, instance_id }, Reply::Join(Ok(joined))) => {
                     let generation = joined.generation;
                     assert!(
                         generation >= self.generations[group],
@@ -471,7 +471,7 @@ impl Clients {
                     };
                     self.remember(group, client);
                 }
-                (Asked::Join { group, instance_id }, Reply::Join(Err(refused))) => {
+                (PendingRequest::Join { group, instance_id }, Reply::Join(Err(refused))) => {
                     if refused.error == GroupError::MemberIdRequired {
                         let member_id = refused.member_id;
                         let members = Vec::new();
@@ -487,7 +487,7 @@ impl Clients {
                     }
                 }
                 (
-                    Asked::Sync {
+                    PendingRequest::Sync {
                         group,
                         member_id,
                         generation,
@@ -497,7 +497,7 @@ impl Clients {
                     self.check_assignment(group, &member_id, generation, &synced.assignment);
                 }
                 (
-                    Asked::Commit {
+                    PendingRequest::Commit {
                         group,
                         partition,
                         offset,
@@ -513,12 +513,12 @@ impl Clients {
                     let records = logged::offset_records(&self.world.log);
                     assert!(records.iter().any(is_it), "it is in the log");
                 }
-                (Asked::Sync { .. }, Reply::Sync(Err(_)))
+                (PendingRequest::Sync { .. }, Reply::Sync(Err(_)))
                 | (
-                    Asked::Commit { .. },
+                    PendingRequest::Commit { .. },
                     Reply::OffsetCommit(Err(_)) | Reply::TxnOffsetCommit(Err(_)),
                 )
-                | (Asked::Other, _) => {}
+                | (PendingRequest::Other, _) => {}
                 (_, reply) => panic!("not what was asked: {reply:?}"),
             }
         }
@@ -574,7 +574,7 @@ impl Clients {
 
     /// Checks that reads return what the log contains. A commit that is not there yet makes its
     /// partition unstable if it belongs to a transaction.
-    fn check_live(&self, group_id: &str, partition: i32, expected: Fetched) {
+    fn check_live(&self, group_id: &str, partition: i32, expected: FetchedOffsets) {
         let [current, mut stable] = expected;
         let under_way: Vec<Entry> = self.world.under_way().cloned().collect();
         let under_way = logged::offset_records(&under_way);
@@ -607,7 +607,7 @@ impl Clients {
 }
 
 /// What clients read for a partition.
-fn fetch(coordinator: &GroupCoordinator, group_id: &str, partition: i32) -> Fetched {
+fn fetch(coordinator: &GroupCoordinator, group_id: &str, partition: i32) -> FetchedOffsets {
     [false, true].map(|require_stable| {
         let topic = FetchTopic {
             name: "t".to_owned(),

@@ -2,7 +2,7 @@
 
 use klamm_coordinator::record::{CommittedOffset, GroupMetadata, Record};
 use klamm_coordinator::reply::{
-    DescribedGroup, FetchedTopic, JoinRefused, Joined, Left, ListedGroup, TopicResult,
+    DescribedGroup, FetchedTopic, JoinRefused, JoinResult, LeaveResult, ListedGroup, TopicResult,
 };
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{GroupError, LogRecord, Reply};
@@ -29,7 +29,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
     }
 }
 
-fn joined(joined: &Joined) -> String {
+fn joined(joined: &JoinResult) -> String {
     let members = joined.members.iter().map(|member| {
         let instance = member
             .instance_id
@@ -57,7 +57,7 @@ fn joined(joined: &Joined) -> String {
     )
 }
 
-fn left(left: &Left) -> String {
+fn left(left: &LeaveResult) -> String {
     let who = left.instance_id.as_deref().unwrap_or(&left.member_id);
     format!("{who}={}", outcome(left.error.map_or(Ok(()), Err)))
 }

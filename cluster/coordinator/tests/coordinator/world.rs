@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{
-    AppendError, AppendId, Config, Effect, Event, GroupCoordinator, Loader, LogRecord, Notice, Now,
-    RecordOrigin, Reply, Request, Token,
+    AppendError, AppendId, Config, CurrentTime, Effect, Event, GroupCoordinator, Loader, LogRecord,
+    Notice, RecordOrigin, Reply, Request, Token,
 };
 use klamm_model::{Instant, Offset, ProducerId, Timestamp, TopicPartition};
 
@@ -30,7 +30,7 @@ pub(crate) enum Entry {
 }
 
 /// Entries that are not in the log yet. A marker has no append id.
-struct Staged {
+struct StagedEntries {
     append_id: Option<AppendId>,
     entries: Vec<Entry>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct World {
     pub(crate) notices: Vec<Notice>,
     /// Whether appends wait for a command instead of succeeding immediately.
     pub(crate) holding: bool,
-    under_way: VecDeque<Staged>,
+    under_way: VecDeque<StagedEntries>,
     outstanding: BTreeSet<Token>,
     elapsed: Duration,
     next_token: u64,
@@ -55,7 +55,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(config: Config) -> Self {
-        let now = Now {
+        let now = CurrentTime {
             instant: Instant::START,
             wall: Timestamp(EPOCH_MS),
         };
@@ -89,7 +89,7 @@ impl World {
 
     /// Ends the transaction of a producer: a marker follows everything that is under way.
     pub(crate) fn end_transaction(&mut self, producer_id: ProducerId, commits: bool) {
-        self.under_way.push_back(Staged {
+        self.under_way.push_back(StagedEntries {
             append_id: None,
             entries: vec![Entry::Marker {
                 producer_id,
@@ -129,7 +129,7 @@ impl World {
     }
 
     fn settle_first(&mut self, result: Result<(), AppendError>) -> bool {
-        let Some(Staged { append_id, entries }) = self.under_way.pop_front() else {
+        let Some(StagedEntries { append_id, entries }) = self.under_way.pop_front() else {
             return false;
         };
         let offset = self.log_end();
@@ -207,7 +207,7 @@ impl World {
     fn load(
         &self,
         indexes: impl Iterator<Item = usize>,
-        now: Now,
+        now: CurrentTime,
         effects: &mut Vec<Effect>,
     ) -> GroupCoordinator {
         let mut loader = Loader::new();
@@ -230,9 +230,9 @@ impl World {
         loader.finish(self.config.clone(), [self.lives; 32], now, effects)
     }
 
-    fn now(&self) -> Now {
+    fn now(&self) -> CurrentTime {
         let millis = i64::try_from(self.elapsed.as_millis()).expect("tests are short");
-        Now {
+        CurrentTime {
             instant: Instant::after_start(self.elapsed),
             wall: Timestamp(EPOCH_MS).plus_millis(millis),
         }
@@ -271,7 +271,7 @@ impl World {
                 } => {
                     let entries = records.into_iter();
                     let entries = entries.map(|record| Entry::Record { record, producer });
-                    self.under_way.push_back(Staged {
+                    self.under_way.push_back(StagedEntries {
                         append_id: Some(append_id),
                         entries: entries.collect(),
                     });

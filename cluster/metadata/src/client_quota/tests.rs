@@ -41,8 +41,8 @@ const ORDER: [&str; 8] = ["u c", "u *", "u -", "* c", "* *", "* -", "- c", "- *"
 
 #[test]
 fn the_most_specific_entity_with_a_limit_applies() {
-    use SharedBy::{ClientId, User, UserAndClientId};
-    const SHARED_BY: [SharedBy; 8] = [
+    use QuotaScope::{ClientId, User, UserAndClientId};
+    const SHARED_BY: [QuotaScope; 8] = [
         UserAndClientId,
         UserAndClientId,
         User,
@@ -70,14 +70,14 @@ fn the_most_specific_entity_with_a_limit_applies() {
 
 #[test]
 fn default_limits_apply_to_clients_without_a_client_id() {
-    let check = |entities: &[&str], expected: Option<(SharedBy, f64)>| {
+    let check = |entities: &[&str], expected: Option<(QuotaScope, f64)>| {
         let found = quotas(entities).resolve(QuotaKey::ProducerByteRate, "u", "");
         let found = found.map(|(shared_by, limit)| (shared_by, limit.get()));
         assert_eq!(found, expected, "{entities:?}");
     };
     check(&["- c", "u c", "* c"], None);
-    check(&["- c", "- *"], Some((SharedBy::ClientId, 2.0)));
-    check(&["u c", "* *"], Some((SharedBy::UserAndClientId, 2.0)));
+    check(&["- c", "- *"], Some((QuotaScope::ClientId, 2.0)));
+    check(&["u c", "* *"], Some((QuotaScope::UserAndClientId, 2.0)));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use klamm_model::{BrokerId, PartitionIndex, TopicId};
 use super::*;
 use crate::describe::Describer;
 use crate::image::{PartitionImage, ResourceKind};
-use crate::setting::{Kind, Setting, Synonym, Table, Valid, setting};
+use crate::setting::{Kind, Setting, Synonym, Table, ValidValues, setting};
 use crate::topic_config::Configs;
 
 mod acls;
@@ -28,7 +28,7 @@ const ROWS: &[Setting] = &[
     setting("node.id", Kind::Int, None).says("."),
     setting("num.partitions", Kind::Int, Some("1")).says("."),
     setting("max.connections", Kind::Int, Some("100"))
-        .valid(Valid::AtLeast(0))
+        .valid(ValidValues::AtLeast(0))
         .at_once()
         .says("."),
     setting("log.cleanup.policy", Kind::List, Some("delete"))

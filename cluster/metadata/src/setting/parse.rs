@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use super::{Kind, Setting, Standing, Valid};
+use super::{Kind, Setting, SupportLevel, ValidValues};
 use crate::topic_config::RemoteRefusal;
 
 /// A parsed value. It is printed in the same format as in Kafka (`ConfigDef.convertToString`).
@@ -130,8 +130,8 @@ impl Setting {
     /// [`ConfigError::Invalid`] and [`ConfigError::NotServed`].
     pub fn check(&self, text: &str) -> Result<Value, ConfigError> {
         let value = self.parse(text)?;
-        match self.standing {
-            Standing::DefaultOnly(reason) if Some(&value) != self.default_value().as_ref() => {
+        match self.support {
+            SupportLevel::DefaultOnly(reason) if Some(&value) != self.default_value().as_ref() => {
                 Err(ConfigError::NotServed {
                     name: self.name,
                     value: text.to_owned(),
@@ -172,40 +172,45 @@ impl Setting {
 
     fn check_range(&self, value: &Value) -> Result<(), ConfigError> {
         let problem = match (self.valid, value) {
-            (Valid::AtLeast(least) | Valid::Between(least, _), Value::Number(number))
-                if *number < least =>
-            {
-                Problem::TooSmall(least.to_string())
-            }
-            (Valid::Between(_, most), Value::Number(number)) if *number > most => {
+            (
+                ValidValues::AtLeast(least) | ValidValues::Between(least, _),
+                Value::Number(number),
+            ) if *number < least => Problem::TooSmall(least.to_string()),
+            (ValidValues::Between(_, most), Value::Number(number)) if *number > most => {
                 Problem::TooLarge(most.to_string())
             }
-            (Valid::RealBetween(least, _), Value::Real(number)) if *number < least => {
+            (ValidValues::RealBetween(least, _), Value::Real(number)) if *number < least => {
                 Problem::TooSmall(least.to_string())
             }
-            (Valid::RealBetween(_, most), Value::Real(number)) if *number > most => {
+            (ValidValues::RealBetween(_, most), Value::Real(number)) if *number > most => {
                 Problem::TooLarge(most.to_string())
             }
-            (Valid::GzipLevel, Value::Number(level)) if !matches!(level, -1 | 1..=9) => {
+            (ValidValues::GzipLevel, Value::Number(level)) if !matches!(level, -1 | 1..=9) => {
                 Problem::GzipLevel
             }
-            (Valid::NonEmpty, Value::Text(text)) if text.is_empty() => Problem::Empty,
-            (Valid::PositiveOrNoLimit, Value::Number(number)) if *number < -1 || *number == 0 => {
+            (ValidValues::NonEmpty, Value::Text(text)) if text.is_empty() => Problem::Empty,
+            (ValidValues::PositiveOrNoLimit, Value::Number(number))
+                if *number < -1 || *number == 0 =>
+            {
                 Problem::NotPositive
             }
-            (Valid::CountsByAddress, Value::Text(text)) if counts_by_address(text).is_none() => {
+            (ValidValues::CountsByAddress, Value::Text(text))
+                if counts_by_address(text).is_none() =>
+            {
                 Problem::NotCountsByAddress
             }
-            (Valid::OneOf(names), Value::Text(text)) if !names.contains(&text.as_str()) => {
+            (ValidValues::OneOf(names), Value::Text(text)) if !names.contains(&text.as_str()) => {
                 Problem::NotOneOf(names)
             }
-            (Valid::OneOf(names), Value::List(list)) => {
+            (ValidValues::OneOf(names), Value::List(list)) => {
                 return match list.iter().find(|text| !names.contains(&text.as_str())) {
                     Some(bad) => Err(self.invalid(bad.clone(), Problem::NotOneOf(names))),
                     None => Ok(()),
                 };
             }
-            (Valid::ThrottledReplicas, Value::List(list)) if !are_throttled_replicas(list) => {
+            (ValidValues::ThrottledReplicas, Value::List(list))
+                if !are_throttled_replicas(list) =>
+            {
                 let shown = format!("[{}]", list.join(", "));
                 return Err(self.invalid(shown, Problem::ThrottledReplicas(self.name)));
             }
@@ -298,7 +303,7 @@ mod tests {
         );
         let size = setting("segment.bytes", Kind::Int, Some("1"))
             .unit(Unit::Bytes)
-            .valid(Valid::AtLeast(1_048_576));
+            .valid(ValidValues::AtLeast(1_048_576));
         check(size, "2097152", Ok("2097152"));
         check(
             size,
@@ -313,7 +318,7 @@ mod tests {
             Err("Invalid value 1 for configuration segment.bytes: Value must be at least 1048576"),
         );
         let ratio = setting("min.cleanable.dirty.ratio", Kind::Double, Some("0.5"))
-            .valid(Valid::RealBetween(0.0, 1.0));
+            .valid(ValidValues::RealBetween(0.0, 1.0));
         check(ratio, "1", Ok("1.0"));
         check(
             ratio,
@@ -323,7 +328,7 @@ mod tests {
             ),
         );
         let policy = setting("cleanup.policy", Kind::List, Some("delete"))
-            .valid(Valid::OneOf(&["compact", "delete"]));
+            .valid(ValidValues::OneOf(&["compact", "delete"]));
         check(policy, "", Ok(""));
         check(policy, "compact , delete", Ok("compact,delete"));
         check(
@@ -334,7 +339,7 @@ mod tests {
             ),
         );
         let level =
-            setting("compression.gzip.level", Kind::Int, Some("-1")).valid(Valid::GzipLevel);
+            setting("compression.gzip.level", Kind::Int, Some("-1")).valid(ValidValues::GzipLevel);
         check(level, "-1", Ok("-1"));
         check(
             level,
@@ -352,7 +357,7 @@ mod tests {
             Kind::List,
             Some(""),
         )
-        .valid(Valid::ThrottledReplicas);
+        .valid(ValidValues::ThrottledReplicas);
         check(row, "*", Ok("*"));
         check(row, "0:1,1:2", Ok("0:1,1:2"));
         check(
@@ -380,7 +385,7 @@ mod tests {
 
     #[test]
     fn limits_by_address_are_parsed() {
-        let row = setting("overrides", Kind::String, Some("")).valid(Valid::CountsByAddress);
+        let row = setting("overrides", Kind::String, Some("")).valid(ValidValues::CountsByAddress);
         check(row, "", Ok(""));
         check(row, "10.0.0.1:5,[::1]:7", Ok("10.0.0.1:5,[::1]:7"));
         let counts = counts_by_address("10.0.0.1:5, [::1]:7").expect("valid");
@@ -396,7 +401,7 @@ mod tests {
 
     #[test]
     fn a_secret_is_not_repeated_in_an_error() {
-        let row = setting("k", Kind::Password, None).valid(Valid::NonEmpty);
+        let row = setting("k", Kind::Password, None).valid(ValidValues::NonEmpty);
         check(
             row,
             " ",

@@ -11,7 +11,7 @@ pub struct RemoteConfig {
     /// `remote.storage.enable`.
     pub is_enabled: bool,
     /// `remote.log.copy.disable`: archived records are kept, but no more are added.
-    pub copies_nothing_more: bool,
+    pub copy_disabled: bool,
     /// `remote.log.delete.on.disable`: disabling remote storage deletes the archived records.
     pub goes_when_disabled: bool,
     /// `klamm.archive.full.policy`: whether to drop old records if the disk is nearly full, instead
@@ -79,7 +79,7 @@ impl RemoteConfig {
     pub(super) const NONE: Self = Self {
         is_there: false,
         is_enabled: false,
-        copies_nothing_more: false,
+        copy_disabled: false,
         goes_when_disabled: false,
         drops_oldest: false,
         local_retention_ms: AS_WHOLE,
@@ -108,7 +108,7 @@ impl TopicConfig {
     fn local_limit(&self, local: i64, whole: Option<u64>) -> Option<u64> {
         // Without copying, no record leaves the disk for the archive, so only the overall limit
         // applies (KAFKA-17236).
-        let is_local = self.remote.is_enabled && !self.remote.copies_nothing_more;
+        let is_local = self.remote.is_enabled && !self.remote.copy_disabled;
         match is_local && local != AS_WHOLE {
             true => u64::try_from(local).ok(),
             false => whole,

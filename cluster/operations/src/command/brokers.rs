@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use klamm_metadata::{Duty, DutyOrder, Loss, MetadataRecord};
 use klamm_model::BrokerId;
 
-use super::{Decided, Removal, check_level, check_reports, find_broker};
+use super::{CommandDecision, Removal, check_level, check_reports, find_broker};
 use crate::cluster::{Broker, Cluster, Partition};
 use crate::health::names;
 use crate::plan::{Obstacle, Scope, plan};
@@ -20,7 +20,7 @@ pub(super) fn set_duty(
     duty: Duty,
     reason: &str,
     accepts_fewer_racks: bool,
-) -> Result<Decided, Rejection> {
+) -> Result<CommandDecision, Rejection> {
     let before = match find_broker(cluster, id)? {
         Some(broker) => broker.duty,
         // The caller may repeat its request because it has missed the response.
@@ -34,7 +34,7 @@ pub(super) fn set_duty(
         }
     };
     if before == duty {
-        return Ok(Decided::default());
+        return Ok(CommandDecision::default());
     }
     check_level(cluster, "Draining a broker")?;
     let mut records = vec![order(cluster, id, duty, reason)];
@@ -43,7 +43,7 @@ pub(super) fn set_duty(
         (true, false) => records.extend(called_off(cluster, id)),
         _ => {}
     }
-    Ok(Decided::of(records))
+    Ok(CommandDecision::of(records))
 }
 
 fn order(cluster: &Cluster<'_>, id: BrokerId, duty: Duty, reason: &str) -> MetadataRecord {
@@ -178,9 +178,9 @@ pub(super) fn remove(
     id: BrokerId,
     is_dead: bool,
     accepts_loss: bool,
-) -> Result<Decided, Rejection> {
+) -> Result<CommandDecision, Rejection> {
     let Some(broker) = find_broker(cluster, id)? else {
-        return Ok(Decided::default());
+        return Ok(CommandDecision::default());
     };
     let (number, held) = (id.0, cluster.held_by(id).count());
     let drain = format!("`klamm cluster drain {number} --remove`");
@@ -204,9 +204,9 @@ pub(super) fn remove(
         accepts_loss,
         elections: elections.into_iter().map(Partition::key).collect(),
     };
-    Ok(Decided {
+    Ok(CommandDecision {
         removal: Some(removal),
-        ..Decided::default()
+        ..CommandDecision::default()
     })
 }
 

@@ -6,9 +6,9 @@ use klamm_metadata::controller::Reassignment;
 use klamm_metadata::{MetadataRecord, Refusal, TopicImage};
 use klamm_model::BrokerId;
 
-use super::{Decided, check_reports, find_broker};
+use super::{CommandDecision, check_reports, find_broker};
 use crate::cluster::{Cluster, Partition};
-use crate::plan::topic::{self, Wish};
+use crate::plan::topic::{self, PlacementRequest};
 use crate::reason::{Code, Reason, Rejection};
 use crate::words::count;
 
@@ -17,12 +17,16 @@ pub(super) fn place(
     name: &str,
     wanted: Option<&[BrokerId]>,
     factor: Option<usize>,
-) -> Result<Decided, Rejection> {
+) -> Result<CommandDecision, Rejection> {
     let topic = find_topic(cluster, name)?;
     place_all(cluster, |one| one.topic.id == topic.id, wanted, factor)
 }
 
-pub(super) fn resize(cluster: &Cluster<'_>, from: usize, to: usize) -> Result<Decided, Rejection> {
+pub(super) fn resize(
+    cluster: &Cluster<'_>,
+    from: usize,
+    to: usize,
+) -> Result<CommandDecision, Rejection> {
     let is_chosen = |one: &Partition<'_>| one.image.target().count() == from;
     place_all(cluster, is_chosen, None, Some(to))
 }
@@ -32,13 +36,13 @@ fn place_all(
     is_chosen: impl Fn(&Partition<'_>) -> bool,
     wanted: Option<&[BrokerId]>,
     factor: Option<usize>,
-) -> Result<Decided, Rejection> {
+) -> Result<CommandDecision, Rejection> {
     let all = 0..cluster.partitions.len();
     let chosen: Vec<_> = all
         .filter(|at| is_chosen(&cluster.partitions[*at]))
         .collect();
     if chosen.is_empty() {
-        return Ok(Decided::default());
+        return Ok(CommandDecision::default());
     }
     let brokers = match wanted {
         Some(wanted) => check_brokers(cluster, wanted)?,
@@ -57,7 +61,7 @@ fn place_all(
         return Err(Rejection::new(Code::TooFewBrokers, text));
     }
     check_reports(cluster)?;
-    let wish = Wish {
+    let wish = PlacementRequest {
         partitions: &chosen,
         brokers: &brokers,
         factor,
@@ -109,9 +113,9 @@ const REASONS_MAX: usize = 20;
 pub(super) fn assign(
     cluster: &Cluster<'_>,
     requests: &[Reassignment],
-) -> Result<Decided, Rejection> {
+) -> Result<CommandDecision, Rejection> {
     let image = &cluster.snapshot.image;
-    let (mut decided, mut reasons) = (Decided::default(), Vec::new());
+    let (mut decided, mut reasons) = (CommandDecision::default(), Vec::new());
     for request in requests {
         match image.reassign(request, true) {
             Ok(records) => decided.records.extend(records),
@@ -136,7 +140,10 @@ fn invalid(request: &Reassignment, refusal: &Refusal) -> Reason {
 }
 
 /// Moves away from lost and draining brokers are left alone: the planner would start them again.
-pub(super) fn cancel(cluster: &Cluster<'_>, name: Option<&str>) -> Result<Decided, Rejection> {
+pub(super) fn cancel(
+    cluster: &Cluster<'_>,
+    name: Option<&str>,
+) -> Result<CommandDecision, Rejection> {
     let topic = name.map(|name| find_topic(cluster, name)).transpose()?;
     let is_cancelled = |partition: &&Partition<'_>| {
         topic.is_none_or(|topic| topic.id == partition.topic.id)
@@ -147,7 +154,7 @@ pub(super) fn cancel(cluster: &Cluster<'_>, name: Option<&str>) -> Result<Decide
                 .any(|id| cluster.is_vacated(*id))
     };
     let cancelled: Vec<_> = cluster.partitions.iter().filter(is_cancelled).collect();
-    let mut decided = Decided::of(cancelled.iter().map(|one| one.called_off()));
+    let mut decided = CommandDecision::of(cancelled.iter().map(|one| one.called_off()));
     decided.held = cancelled.iter().map(|one| one.topic.id).collect();
     if topic.is_none() && cluster.snapshot.image.is_balancing() {
         let stop = MetadataRecord::Balancing { is_active: false };

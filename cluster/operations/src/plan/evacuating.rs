@@ -7,14 +7,14 @@ use std::time::Duration;
 use klamm_model::BrokerId;
 
 use super::layout::Layout;
-use super::{Blocked, Goal, Obstacle};
+use super::{BlockedReplica, Goal, Obstacle};
 use crate::cluster::Broker;
 
 /// A move whose receiver has been away for this long gets another one.
 const RECEIVER_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Moves all replicas off lost and draining brokers. Returns those that cannot move.
-pub(super) fn vacate(layout: &mut Layout<'_>) -> Vec<Blocked> {
+pub(super) fn vacate(layout: &mut Layout<'_>) -> Vec<BlockedReplica> {
     let mut leaving = Vec::new();
     for (at, target) in layout.targets.iter().enumerate() {
         let goal = |broker: &BrokerId| Some((reason_to_leave(layout, at, *broker)?, at, *broker));
@@ -26,7 +26,7 @@ pub(super) fn vacate(layout: &mut Layout<'_>) -> Vec<Blocked> {
     for (goal, at, broker) in leaving {
         match destination(layout, at, broker, goal) {
             Ok(to) => layout.replace(at, broker, to, goal),
-            Err(obstacle) => blocked.push(Blocked {
+            Err(obstacle) => blocked.push(BlockedReplica {
                 partition: at,
                 broker,
                 obstacle,

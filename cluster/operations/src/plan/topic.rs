@@ -10,11 +10,11 @@ use super::layout::Layout;
 use crate::cluster::Cluster;
 
 /// The new replicas of each partition, with its position in the cluster's partitions.
-pub(crate) type Placed = Vec<(usize, Vec<BrokerId>)>;
+pub(crate) type NewReplicas = Vec<(usize, Vec<BrokerId>)>;
 
 /// What an operator wants for some partitions.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wish<'a> {
+pub(crate) struct PlacementRequest<'a> {
     /// Their positions in the cluster's partitions.
     pub(crate) partitions: &'a [usize],
     /// The brokers that may hold their replicas; at least as many as any partition needs.
@@ -26,9 +26,12 @@ pub(crate) struct Wish<'a> {
 }
 
 /// Places the partitions. Fails with the position of a partition that no broker can take.
-pub(crate) fn place(cluster: &Cluster<'_>, wish: Wish<'_>) -> Result<Placed, usize> {
+pub(crate) fn place(
+    cluster: &Cluster<'_>,
+    wish: PlacementRequest<'_>,
+) -> Result<NewReplicas, usize> {
     let held = BTreeSet::new();
-    let mut placing = Placing {
+    let mut placing = TopicPlacer {
         layout: Layout::of(cluster, &held),
         counts: wish.brokers.iter().map(|id| (*id, 0)).collect(),
     };
@@ -52,7 +55,7 @@ pub(crate) fn place(cluster: &Cluster<'_>, wish: Wish<'_>) -> Result<Placed, usi
     Ok(placed.collect())
 }
 
-struct Placing<'a> {
+struct TopicPlacer<'a> {
     layout: Layout<'a>,
     /// The replicas of the chosen partitions on each broker that may hold any.
     counts: BTreeMap<BrokerId, usize>,
@@ -61,7 +64,7 @@ struct Placing<'a> {
 /// Stands for the replica that is replaced, where there is none.
 const NOBODY: BrokerId = BrokerId(-1);
 
-impl Placing<'_> {
+impl TopicPlacer<'_> {
     /// Gives a partition `factor` replicas, all on the wanted brokers.
     fn resize(&mut self, at: usize, factor: usize) -> Option<()> {
         for broker in self.layout.targets[at].clone() {

@@ -32,7 +32,7 @@ fn a_drain_is_accepted_before_during_and_after_its_work() {
     assert_eq!(records(&mut world), 0);
     assert_eq!(
         world.command(remove(3, false, false)),
-        Ok(Decided::default())
+        Ok(CommandDecision::default())
     );
     assert_eq!(
         world.ask(Query::Broker(BrokerId(3))).body,

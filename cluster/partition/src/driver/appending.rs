@@ -5,7 +5,7 @@ use klamm_model::{Instant, RecordBatch, Timestamp};
 use klamm_replication::{EntryId, Event, Replica};
 use klamm_storage::{AppendDone, AppendError, AppendTicket};
 
-use super::{AppendOrigin, Outcome, PartitionDriver, StageError, Staged};
+use super::{AppendOrigin, Outcome, PartitionDriver, StageError, StagedBatch};
 
 impl PartitionDriver {
     /// Checks a batch and assigns its offsets; [`turn`](Self::turn) proposes it. The caller has
@@ -14,7 +14,7 @@ impl PartitionDriver {
         &mut self,
         batch: RecordBatch,
         origin: AppendOrigin,
-    ) -> Result<Staged, StageError> {
+    ) -> Result<StagedBatch, StageError> {
         self.check_leadership(origin)?;
         if let Some(original) = self.staging.check(&batch, origin, self.log.producers())? {
             return Ok(original);

@@ -7,7 +7,7 @@ use klamm_model::raft::LogEntry;
 use klamm_model::{Instant, LogIndex, Offset};
 use klamm_replication::{EntryId, Envelope, Event, Members, Replica, ReplicaId};
 
-use super::{Holding, Outcome, Outgoing, PartitionDriver};
+use super::{HoldingReport, Outcome, OutgoingMessage, PartitionDriver};
 
 /// Number of entries that a follower may lack and still count as caught up.
 const LAG_MAX: u64 = 1_000;
@@ -90,9 +90,9 @@ impl PartitionDriver {
 
     /// The state of this replica's log, counting entries that are written but not fsynced; `None`
     /// if the partition is offline.
-    pub fn holding(&self) -> Option<Holding> {
+    pub fn holding(&self) -> Option<HoldingReport> {
         let replica = self.replica.get().filter(|_| self.offline.is_none())?;
-        Some(Holding {
+        Some(HoldingReport {
             replica: self.id,
             last: EntryId {
                 index: self.log.last_index(),
@@ -173,7 +173,7 @@ impl PartitionDriver {
     }
 
     /// Takes the messages for other replicas, in order. Call it at the end of each turn.
-    pub fn take_outgoing(&mut self) -> Vec<Outgoing> {
+    pub fn take_outgoing(&mut self) -> Vec<OutgoingMessage> {
         self.sending.take_outgoing()
     }
 }

@@ -3,13 +3,13 @@
 use klamm_model::raft::MetaKind;
 use klamm_model::{LeaderEpoch, LogIndex, Offset, Timestamp};
 use klamm_replication::{
-    Members, Position, Replica, ReplicaId, ReplicaSettings, Restored, VisibleWhen,
+    Members, Position, Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
 };
 use klamm_storage::{AppendError, Log, LogConfig};
 
 use super::guarded::GuardedReplica;
-use super::peers::Sending;
-use super::staging::Staging;
+use super::peers::SendQueue;
+use super::staging::StagingArea;
 use super::steps::Steps;
 use super::watermarks::Watermarks;
 use super::writes::Writes;
@@ -82,12 +82,12 @@ impl PartitionDriver {
             visible_when: visible_when(log.config()),
         };
         let replica = Replica::new(settings, &restored)?;
-        let mut sending = Sending::new(params.message_bytes, params.copy_from);
+        let mut sending = SendQueue::new(params.message_bytes, params.copy_from);
         sending.members_changed(params.replica, replica.members());
         let watermarks = Watermarks::new(replica.visible(), replica.commit());
         log.committed(watermarks.commit.offset);
         Ok(Self {
-            staging: Staging::new(replica.last()),
+            staging: StagingArea::new(replica.last()),
             sync_staged: false,
             steps: Steps::default(),
             writes: Writes::default(),
@@ -121,7 +121,7 @@ pub(super) fn visible_when(config: &LogConfig) -> VisibleWhen {
 
 /// Reads the replica's state from the log. If the log names no members yet, `first` are written to
 /// it, so that the caller's opinion no longer matters afterwards.
-pub(crate) fn restored(log: &mut Log, first: Members) -> Result<Restored, OpenError> {
+pub(crate) fn restored(log: &mut Log, first: Members) -> Result<RestoredState, OpenError> {
     let known = log.anchored_members();
     let members = match known.is_empty() {
         true => first,
@@ -143,7 +143,7 @@ pub(crate) fn restored(log: &mut Log, first: Members) -> Result<Restored, OpenEr
             MetaKind::Archive(state) => archives.push((meta.index, *state)),
         }
     }
-    Ok(Restored {
+    Ok(RestoredState {
         hard_state: log.hard_state(),
         first_index: log.first_index(),
         previous_term: log.prev_term(),

@@ -16,7 +16,7 @@ use super::CopyFrom;
 
 /// A message for another replica, with the entries of a [`PeerMessage::Append`].
 #[derive(Clone, Debug)]
-pub struct Outgoing {
+pub struct OutgoingMessage {
     /// The message.
     pub envelope: Envelope,
     /// Exactly as many entries as the message announces.
@@ -25,18 +25,18 @@ pub struct Outgoing {
 
 /// The messages for other replicas, and the entries that they may need.
 #[derive(Debug)]
-pub(super) struct Sending {
+pub(super) struct SendQueue {
     /// `None` if the group has no other replica.
-    recent: Option<Recent>,
+    recent: Option<RecentEntries>,
     message_bytes: usize,
     copy_from: CopyFrom,
-    outgoing: Vec<Outgoing>,
+    outgoing: Vec<OutgoingMessage>,
     /// Messages that carried fewer entries than the replica intended: the receiver, and the last
     /// entry sent. Not reported to the replica yet.
     cuts: Vec<(ReplicaId, LogIndex)>,
 }
 
-impl Sending {
+impl SendQueue {
     /// For a replica without a group. The parameters are those of
     /// [`DriverParams`](super::DriverParams).
     pub(super) fn new(message_bytes: usize, copy_from: CopyFrom) -> Self {
@@ -55,7 +55,7 @@ impl Sending {
         if members.all().eq([own]) {
             self.recent = None;
         } else if self.recent.is_none() {
-            self.recent = Some(Recent::new(self.message_bytes));
+            self.recent = Some(RecentEntries::new(self.message_bytes));
         }
     }
 
@@ -125,7 +125,7 @@ impl Sending {
     }
 
     /// Takes the outgoing messages, in order.
-    pub(super) fn take_outgoing(&mut self) -> Vec<Outgoing> {
+    pub(super) fn take_outgoing(&mut self) -> Vec<OutgoingMessage> {
         std::mem::take(&mut self.outgoing)
     }
 
@@ -138,14 +138,14 @@ impl Sending {
 
 /// The latest entries of the log, some of which may not be written yet.
 #[derive(Debug)]
-struct Recent {
+struct RecentEntries {
     entries: VecDeque<LogEntry>,
     bytes: usize,
     /// Maximum size of the entries in one message, unless the first batch alone is larger.
     message_bytes: usize,
 }
 
-impl Recent {
+impl RecentEntries {
     /// Written entries are kept for this number of full messages.
     const KEPT_MESSAGES: usize = 4;
     /// Maximum number of written entries to keep, if they are small.
@@ -240,15 +240,15 @@ fn refer_to_copy(envelope: &mut Envelope, log: &Log, is_large: impl FnOnce() -> 
 /// reduced. In this case, the last entry of the message is returned too.
 fn with_entries(
     mut envelope: Envelope,
-    recent: &Recent,
+    recent: &RecentEntries,
     log: &mut Log,
-) -> Result<(Outgoing, Option<LogIndex>), ReadError> {
+) -> Result<(OutgoingMessage, Option<LogIndex>), ReadError> {
     let PeerMessage::Append {
         previous, count, ..
     } = &mut envelope.message
     else {
         let entries = Vec::new();
-        return Ok((Outgoing { envelope, entries }, None));
+        return Ok((OutgoingMessage { envelope, entries }, None));
     };
     let first = previous.index.next();
     let wanted = *count as usize;
@@ -262,7 +262,7 @@ fn with_entries(
     *count = u32::try_from(entries.len()).expect("not more than were wanted");
     let through = LogIndex(previous.index.0 + entries.len() as u64);
     let cut = (entries.len() < wanted).then_some(through);
-    Ok((Outgoing { envelope, entries }, cut))
+    Ok((OutgoingMessage { envelope, entries }, cut))
 }
 
 /// Reads written entries from the log, up to the first damaged one.

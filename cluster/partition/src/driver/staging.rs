@@ -4,12 +4,12 @@ use klamm_model::{LeaderEpoch, LogIndex, Offset, RecordBatch, Timestamp};
 use klamm_replication::Position;
 use klamm_storage::{MarkerCheck, ProducerCheck, ProducerRefusal, ProducerState, StagedProducers};
 
-use super::{AppendOrigin, StageError, Staged};
+use super::{AppendOrigin, StageError, StagedBatch};
 
 /// Batches that Raft is about to append. Their predicted positions are asserted once Raft has
 /// appended them. See the [module](self).
 #[derive(Debug)]
-pub(super) struct Staging {
+pub(super) struct StagingArea {
     batches: Vec<RecordBatch>,
     /// Number of batches in the last turn, as an estimate for the next one.
     usual: usize,
@@ -29,7 +29,7 @@ pub(super) struct Staging {
 /// Maximum number of batches for which memory is allocated in advance.
 const USUAL_MAX: usize = 64;
 
-impl Staging {
+impl StagingArea {
     pub(super) fn new(log_end: Position) -> Self {
         Self {
             batches: Vec::new(),
@@ -67,7 +67,7 @@ impl Staging {
         batch: &RecordBatch,
         origin: AppendOrigin,
         producers: &ProducerState,
-    ) -> Result<Option<Staged>, StageError> {
+    ) -> Result<Option<StagedBatch>, StageError> {
         if let AppendOrigin::Marker(epoch) = origin {
             let checked = self.producers.check_marker(producers, batch, epoch)?;
             return Ok((checked == MarkerCheck::Repeated).then(|| self.last_staged()));
@@ -93,7 +93,7 @@ impl Staging {
                 producer_id: header.producer_id().0,
             }
             .into()),
-            (ProducerCheck::Duplicate(original), _) => Ok(Some(Staged::Duplicate {
+            (ProducerCheck::Duplicate(original), _) => Ok(Some(StagedBatch::Duplicate {
                 base_offset: original.base_offset(),
                 last_offset: original.last_offset,
                 timestamp: original.timestamp,
@@ -103,9 +103,9 @@ impl Staging {
 
     /// The position of the last record, for a marker that is staged or written already. Once that
     /// record is visible, so is the marker.
-    fn last_staged(&self) -> Staged {
+    fn last_staged(&self) -> StagedBatch {
         let last = Offset::checked(self.end.offset.get() - 1).unwrap_or(Offset::ZERO);
-        Staged::Duplicate {
+        StagedBatch::Duplicate {
             base_offset: last,
             last_offset: last,
             timestamp: Timestamp::NONE,
@@ -118,7 +118,7 @@ impl Staging {
         mut batch: RecordBatch,
         epoch: LeaderEpoch,
         producers: &ProducerState,
-    ) -> Staged {
+    ) -> StagedBatch {
         batch.stamp(self.end.offset, epoch);
         self.producers.stage(producers, &batch);
         self.bytes += batch.size_bytes() as u64;
@@ -126,7 +126,7 @@ impl Staging {
             index: self.end.index.next(),
             offset: batch.next_offset(),
         };
-        let staged = Staged::Appended {
+        let staged = StagedBatch::Appended {
             index: self.end.index,
             base_offset: batch.base_offset(),
             last_offset: batch.last_offset(),
@@ -211,7 +211,7 @@ mod tests {
             offset: Offset::new(offset as i64),
         };
         let known = ProducerState::default();
-        let mut staging = Staging::new(end(0));
+        let mut staging = StagingArea::new(end(0));
         staging.push(batch(0), LeaderEpoch(1), &known);
         staging.take();
         staging.log_ends_at(end(1));
@@ -221,7 +221,7 @@ mod tests {
         staging.log_caught_up();
         assert!(staging.is_certain());
         let staged = staging.push(batch(1), LeaderEpoch(1), &known);
-        let Staged::Appended { base_offset, .. } = staged else {
+        let StagedBatch::Appended { base_offset, .. } = staged else {
             panic!("{staged:?}");
         };
         assert_eq!(

@@ -150,14 +150,14 @@ fn flush(driver: &mut PartitionDriver) -> Vec<Outcome> {
 }
 
 /// Whether the batch is new, and its first and last offset.
-fn place(staged: Result<Staged, StageError>) -> (bool, i64, i64) {
+fn place(staged: Result<StagedBatch, StageError>) -> (bool, i64, i64) {
     match staged.unwrap() {
-        Staged::Appended {
+        StagedBatch::Appended {
             base_offset,
             last_offset,
             ..
         } => (true, base_offset.get(), last_offset.get()),
-        Staged::Duplicate {
+        StagedBatch::Duplicate {
             base_offset,
             last_offset,
             ..

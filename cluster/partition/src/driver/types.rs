@@ -3,7 +3,7 @@
 use klamm_model::archive::ArchiveState;
 use klamm_model::{LeaderEpoch, LogIndex, Offset, Term, Timestamp};
 use klamm_replication::{Configuration, EntryId, Members, MembersError, ReplicaId, RestoreError};
-use klamm_storage::{AppendError, JournalError, MarkerEpoch, Offline, ProducerRefusal};
+use klamm_storage::{AppendError, JournalError, MarkerEpoch, OfflineError, ProducerRefusal};
 
 /// The origin of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum AppendOrigin {
 
 /// The result of staging a batch: the offsets at which the next turn will append it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Staged {
+pub enum StagedBatch {
     /// The batch will be appended at these offsets. Answer `acks=1` after the turn, `acks=all` once
     /// the high watermark is above `last_offset`.
     Appended {
@@ -89,7 +89,7 @@ pub enum StageError {
 
 /// A replica's report on its log and its vote, for deciding about an unclean election.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Holding {
+pub struct HoldingReport {
     /// The replica that reports.
     pub replica: ReplicaId,
     /// The last entry in its log.
@@ -216,7 +216,7 @@ pub enum OpenError {
     Members(#[from] MembersError),
     /// The existing log could not be synced.
     #[error(transparent)]
-    Log(#[from] Offline),
+    Log(#[from] OfflineError),
     /// The journal could not be written.
     #[error(transparent)]
     Journal(#[from] AppendError),

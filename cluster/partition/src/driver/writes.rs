@@ -4,7 +4,9 @@
 
 use klamm_model::raft::DataEntry;
 use klamm_model::{Instant, Timestamp};
-use klamm_storage::{AppendDone, AppendError, AppendRefused, AppendTicket, Appended, Log, Offline};
+use klamm_storage::{
+    AppendDone, AppendError, AppendOutcome, AppendRefused, AppendTicket, Log, OfflineError,
+};
 
 use super::steps::ROOM_RETRY;
 
@@ -77,7 +79,7 @@ impl Writes {
         log: &mut Log,
         now: Instant,
         wall: Timestamp,
-    ) -> Result<Option<AppendTicket>, Offline> {
+    ) -> Result<Option<AppendTicket>, OfflineError> {
         if !self.are_ready() {
             return Ok(None);
         }
@@ -97,7 +99,7 @@ impl Writes {
         log: &mut Log,
         now: Instant,
         done: AppendDone,
-    ) -> Result<Option<(Appended, u64)>, Offline> {
+    ) -> Result<Option<(AppendOutcome, u64)>, OfflineError> {
         let bytes = self.out.take().expect("a write was begun");
         match log.append_done(done) {
             Ok(appended) => Ok(Some((appended, bytes))),
@@ -109,7 +111,12 @@ impl Writes {
     }
 
     /// Puts refused entries back in front of those that have arrived meanwhile.
-    fn put_off(&mut self, refused: AppendRefused, log: &Log, now: Instant) -> Result<(), Offline> {
+    fn put_off(
+        &mut self,
+        refused: AppendRefused,
+        log: &Log,
+        now: Instant,
+    ) -> Result<(), OfflineError> {
         let AppendRefused { mut entries, error } = refused;
         let error = match error {
             AppendError::NoSpace(error) => error,

@@ -8,7 +8,7 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 use super::*;
 use crate::{
-    Effect, Event, JournalTicket, Members, Replica, ReplicaSettings, Restored, VisibleWhen,
+    Effect, Event, JournalTicket, Members, Replica, ReplicaSettings, RestoredState, VisibleWhen,
 };
 
 #[global_allocator]
@@ -48,7 +48,7 @@ fn id() -> ReplicaId {
 /// raft-rs with this crate's store as an elected leader. Proposes with as few allocations as
 /// possible.
 fn raft_alone(entries: usize) -> usize {
-    let restored = Restored::empty();
+    let restored = RestoredState::empty();
     let mut consensus = Consensus::new(Setup {
         id: id(),
         members: Members::of_voters([id()]),
@@ -102,9 +102,9 @@ fn replica(entries: usize) -> usize {
         preferred: false,
         visible_when: VisibleWhen::Written,
     };
-    let past = Restored {
+    let past = RestoredState {
         members: Members::of_voters([id()]),
-        ..Restored::empty()
+        ..RestoredState::empty()
     };
     let replica = Replica::new(settings, &past).expect("no past");
     let mut state = (replica, Vec::new());

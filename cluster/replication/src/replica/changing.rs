@@ -12,7 +12,7 @@ use klamm_model::LogIndex;
 use klamm_model::raft::{LogEntry, MetaEntry, MetaKind};
 
 use super::Replica;
-use crate::early_election::Turn;
+use crate::early_election::CandidateOrder;
 use crate::{Configuration, Effect, Members};
 
 impl Replica {
@@ -164,7 +164,7 @@ impl Replica {
         match self.consensus.leader() {
             Some(leader) if !members.is_voter(leader) => self.leader_unreachable(leader, &[]),
             None if members.has_lone_voter(self.id) => {
-                self.early_election.leader_is_gone(Turn::FIRST)
+                self.early_election.leader_is_gone(CandidateOrder::FIRST)
             }
             _ => {}
         }

@@ -4,7 +4,7 @@ use klamm_model::raft::{LogEntry, MetaKind};
 use klamm_model::{Instant, LogIndex};
 
 use super::Replica;
-use crate::consensus::Ready;
+use crate::consensus::StepOutput;
 use crate::envelope::{EntryId, Envelope, PeerMessage};
 use crate::{Effect, Members, Position};
 
@@ -112,7 +112,7 @@ impl Replica {
     fn replace(
         &mut self,
         first: LogIndex,
-        ready: &Ready,
+        ready: &StepOutput,
         entries: Vec<LogEntry>,
         effects: &mut Vec<Effect>,
     ) {

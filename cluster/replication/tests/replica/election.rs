@@ -5,7 +5,7 @@ use std::time::Duration;
 use klamm_model::Instant;
 use klamm_replication::{
     Effect, Envelope, Event, JournalTicket, Members, PeerMessage, Replica, ReplicaId,
-    ReplicaSettings, Restored, VisibleWhen,
+    ReplicaSettings, RestoredState, VisibleWhen,
 };
 
 struct Group {
@@ -32,9 +32,9 @@ impl Group {
                 preferred: false,
                 visible_when: VisibleWhen::Written,
             };
-            let past = Restored {
+            let past = RestoredState {
                 members: Members::of_voters(voters.clone()),
-                ..Restored::empty()
+                ..RestoredState::empty()
             };
             Replica::new(settings, &past).unwrap()
         };

@@ -34,7 +34,7 @@ const SEEDS_TO_NOTICE: u64 = 500;
 /// Runs one history. Returns the number of visible entries, and two kinds of counts.
 fn history(seed: u64, faults: Faults, trace: &Trace) -> (u64, Counts, Tally) {
     let mut world = World::new(seed, faults, trace);
-    world.live(match faults.changes {
+    world.run(match faults.changes {
         true => STEPS_WITH_CHANGES,
         false => STEPS,
     });
@@ -55,14 +55,14 @@ fn histories(name: &str, faults: Faults) {
 /// Returns the number of histories and what happened in them; `None` if only a single one was
 /// requested.
 fn histories_of(name: &str, faults: Faults) -> Option<(u64, Counts)> {
-    let lived = SEEDS.live(|seed, trace| history(seed, faults, trace));
+    let results = SEEDS.run(|seed, trace| history(seed, faults, trace));
     let (mut visible, mut counts) = (0, Counts::default());
-    for (shown, happened, _) in &lived {
+    for (shown, happened, _) in &results {
         visible += shown;
         counts.add(happened);
     }
-    let tally = Tally::sum(lived.iter().map(|(_, _, tally)| tally));
-    let seeds = tally.lives();
+    let tally = Tally::sum(results.iter().map(|(_, _, tally)| tally));
+    let seeds = tally.runs();
     #[expect(clippy::print_stdout, reason = "how much happened is asked for")]
     {
         println!("groups, {name}: {tally}; {visible} entries shown, {counts:?}");

@@ -4,7 +4,7 @@ use klamm_model::raft::{DataEntry, HardState, MetaEntry};
 use klamm_model::{Instant, LogIndex, Offset, Term};
 use klamm_replication::{
     Effect, EntryId, Event, JournalTicket, Members, Position, Replica, ReplicaId, ReplicaSettings,
-    Restored, VisibleWhen,
+    RestoredState, VisibleWhen,
 };
 use proptest::prelude::*;
 
@@ -52,9 +52,9 @@ impl World {
     fn new() -> Self {
         let mut world = Self {
             replica: replica(
-                &Restored {
+                &RestoredState {
                     members: alone(),
-                    ..Restored::empty()
+                    ..RestoredState::empty()
                 },
                 false,
             ),
@@ -133,7 +133,7 @@ impl World {
         self.handle(Event::Start);
     }
 
-    fn restored(&self) -> Restored {
+    fn restored(&self) -> RestoredState {
         let from_log = self.log.last().map(|entry| Position {
             index: entry.index,
             offset: entry.batch.next_offset(),
@@ -145,7 +145,7 @@ impl World {
         let ends = [from_log, from_journal].into_iter().flatten();
         let last = ends.max_by_key(|end| end.index);
         let row = |meta: &MetaEntry| (meta.term, meta.index);
-        Restored {
+        RestoredState {
             hard_state: self.hard_state,
             first_index: LogIndex(1),
             previous_term: Term::ZERO,
@@ -249,7 +249,7 @@ fn alone() -> Members {
     Members::of_voters(ReplicaId::new(1))
 }
 
-fn replica(restored: &Restored, strict: bool) -> Replica {
+fn replica(restored: &RestoredState, strict: bool) -> Replica {
     let settings = ReplicaSettings {
         id: ReplicaId::new(1).unwrap(),
         seed: 0,

@@ -8,7 +8,7 @@ use klamm_model::raft::{DataEntry, HardState, LogEntry, MetaEntry, MetaKind, Pla
 use klamm_model::{Instant, LogIndex, Offset, Term};
 use klamm_replication::{
     Configuration, Effect, EntryId, Envelope, Event, JournalTicket, Members, PeerMessage, Position,
-    Replica, ReplicaId, ReplicaSettings, Restored, VisibleWhen,
+    Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
 };
 
 use crate::batch;
@@ -343,9 +343,9 @@ impl World {
         let mut preferred = false;
         let mut visible_when = VisibleWhen::Written;
         let mut recovering = false;
-        let mut restored = Restored {
+        let mut restored = RestoredState {
             members: members("1"),
-            ..Restored::empty()
+            ..RestoredState::empty()
         };
         for argument in arguments {
             let (key, value) = argument.split_once('=').unwrap_or((argument, ""));

@@ -24,7 +24,7 @@ use crate::rules::{Edition, RowRules};
 /// All types of a set of files, by full name with a leading dot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Files {
-    pub(super) messages: BTreeMap<String, Declared>,
+    pub(super) messages: BTreeMap<String, DeclaredMessage>,
     pub(super) enums: BTreeMap<String, Arc<BTreeMap<i32, Bytes>>>,
     /// The names of the top-level messages in the last file, in their order.
     pub(super) top: Vec<String>,
@@ -32,7 +32,7 @@ pub(super) struct Files {
 
 /// A message as declared by its file.
 #[derive(Clone, Debug)]
-pub(super) struct Declared {
+pub(super) struct DeclaredMessage {
     pub(super) fields: Vec<FieldDescriptorProto>,
     pub(super) nested: Vec<String>,
     pub(super) is_entry: bool,
@@ -127,7 +127,7 @@ impl Files {
         }
         let add = |message: DescriptorProto| {
             let name = format!("{scope}.{}", message.name());
-            let declared = Declared {
+            let declared = DeclaredMessage {
                 is_entry: is_entry(&message) || options.has_level_11 && is_declared_entry(&message),
                 fields: message.field,
                 nested: self.add_types(&name, message.nested_type, message.enum_type, options),

@@ -15,7 +15,7 @@ use crate::value::Value;
 /// The maximum depth of nested messages, as in Protobuf's own libraries.
 const DEPTH_MAX: usize = 100;
 
-type Written = Result<(), String>;
+type WriteResult = Result<(), String>;
 
 impl Reader<'_> {
     /// Decodes and writes the message with this full name.
@@ -24,7 +24,7 @@ impl Reader<'_> {
         name: &str,
         bytes: Bytes,
         out: &mut JsonText,
-    ) -> Written {
+    ) -> WriteResult {
         if self.json_depth == DEPTH_MAX {
             return Err(format!("it has more than {DEPTH_MAX} levels of messages"));
         }
@@ -53,7 +53,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn write(&mut self, kind: &Kind, value: &Value, out: &mut JsonText) -> Written {
+    fn write(&mut self, kind: &Kind, value: &Value, out: &mut JsonText) -> WriteResult {
         match (kind, value) {
             (Kind::Map(entry), Value::List(entries)) => out.object(|out| {
                 let mut entries = entries.iter();
@@ -79,7 +79,7 @@ impl Reader<'_> {
         }
     }
 
-    fn write_entry(&mut self, kind: &Kind, entry: &Value, out: &mut JsonText) -> Written {
+    fn write_entry(&mut self, kind: &Kind, entry: &Value, out: &mut JsonText) -> WriteResult {
         let Value::Struct(entry) = entry else {
             return Err(UNFIT.to_owned());
         };

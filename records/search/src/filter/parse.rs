@@ -9,9 +9,9 @@ use super::regexes::Regexes;
 use super::token::{Kind, Token, Tokens};
 use super::{BYTES_MAX, Comparison, Condition, DEPTH_MAX, Field, FilterError, Literal, Step, Test};
 
-type Parsed<T> = Result<T, FilterError>;
+type ParseResult<T> = Result<T, FilterError>;
 
-pub(super) fn parse(filter: &str) -> Parsed<Condition> {
+pub(super) fn parse(filter: &str) -> ParseResult<Condition> {
     let tokens = Tokens::new(filter);
     if filter.len() > BYTES_MAX {
         let excess = filter.floor_char_boundary(BYTES_MAX)..filter.len();
@@ -35,7 +35,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    fn any(&mut self, depth: usize) -> Parsed<Condition> {
+    fn any(&mut self, depth: usize) -> ParseResult<Condition> {
         self.joined("||", Condition::Any, |parser| {
             parser.joined("&&", Condition::All, |parser| parser.condition(depth))
         })
@@ -46,8 +46,8 @@ impl Parser<'_> {
         &mut self,
         symbol: &str,
         join: fn(Vec<Condition>) -> Condition,
-        part: impl Fn(&mut Self) -> Parsed<Condition>,
-    ) -> Parsed<Condition> {
+        part: impl Fn(&mut Self) -> ParseResult<Condition>,
+    ) -> ParseResult<Condition> {
         let mut parts = vec![part(self)?];
         while self.tokens.skip(symbol).is_some() {
             parts.push(part(self)?);
@@ -58,7 +58,7 @@ impl Parser<'_> {
         })
     }
 
-    fn condition(&mut self, depth: usize) -> Parsed<Condition> {
+    fn condition(&mut self, depth: usize) -> ParseResult<Condition> {
         let token = self.tokens.next()?;
         match token.kind {
             Kind::Symbol("!" | "(") if depth == DEPTH_MAX => Err(self.expected(
@@ -79,7 +79,7 @@ impl Parser<'_> {
     }
 
     /// Takes the token that ends a list of conditions.
-    fn close(&mut self, end: &Kind<'_>, expected: &str) -> Parsed<()> {
+    fn close(&mut self, end: &Kind<'_>, expected: &str) -> ParseResult<()> {
         let token = self.tokens.next()?;
         match token.kind == *end {
             true => Ok(()),
@@ -87,7 +87,7 @@ impl Parser<'_> {
         }
     }
 
-    fn field(&mut self, token: Token<'_>) -> Parsed<Field> {
+    fn field(&mut self, token: Token<'_>) -> ParseResult<Field> {
         const FIELDS: &str = "a field: key, value, headers, partition, offset or timestamp";
         Ok(match token.kind {
             Kind::Word("key") => Field::Key(self.path()?),
@@ -111,7 +111,7 @@ impl Parser<'_> {
         })
     }
 
-    fn path(&mut self) -> Parsed<Vec<Step>> {
+    fn path(&mut self) -> ParseResult<Vec<Step>> {
         let mut path = Vec::new();
         loop {
             let (span, step) = if let Some(span) = self.tokens.skip(".") {
@@ -128,7 +128,7 @@ impl Parser<'_> {
         }
     }
 
-    fn name(&mut self) -> Parsed<Step> {
+    fn name(&mut self) -> ParseResult<Step> {
         let token = self.tokens.next()?;
         match token.kind {
             Kind::Word(name) => Ok(Step::Name(name.to_owned())),
@@ -139,7 +139,7 @@ impl Parser<'_> {
         }
     }
 
-    fn subscript(&mut self) -> Parsed<Step> {
+    fn subscript(&mut self) -> ParseResult<Step> {
         let token = self.tokens.next()?;
         let step = match token.kind {
             Kind::Text(name) => Some(Step::Name(name)),
@@ -157,7 +157,7 @@ impl Parser<'_> {
     }
 
     /// Parses the operator and the literal after a field.
-    fn test(&mut self, field: Field) -> Parsed<Condition> {
+    fn test(&mut self, field: Field) -> ParseResult<Condition> {
         let token = self.tokens.next()?;
         let test = match token.kind {
             Kind::Symbol("==" | "!=") => self.comparison(&field, Comparison::Equal)?,
@@ -179,7 +179,7 @@ impl Parser<'_> {
         })
     }
 
-    fn comparison(&mut self, field: &Field, comparison: Comparison) -> Parsed<Test> {
+    fn comparison(&mut self, field: &Field, comparison: Comparison) -> ParseResult<Test> {
         let (literal, span) = self.literal()?;
         let literal = match (field, literal) {
             (Field::Timestamp, Literal::Text(time)) => match klamm_view::time::parse(&time) {
@@ -194,7 +194,7 @@ impl Parser<'_> {
         Ok(Test::Compare(comparison, literal))
     }
 
-    fn literal(&mut self) -> Parsed<(Literal, Range<usize>)> {
+    fn literal(&mut self) -> ParseResult<(Literal, Range<usize>)> {
         let Token { kind, span } = self.tokens.next_literal()?;
         let literal = match kind {
             Kind::Text(text) => Literal::Text(text),
@@ -216,7 +216,7 @@ impl Parser<'_> {
         Ok((literal, span))
     }
 
-    fn regex(&mut self) -> Parsed<Regex> {
+    fn regex(&mut self) -> ParseResult<Regex> {
         let Token { kind, span } = self.tokens.next_literal()?;
         let Kind::Text(pattern) = kind else {
             return Err(self.expected(span, "a regular expression in double quotes"));

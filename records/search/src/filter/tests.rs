@@ -267,11 +267,11 @@ fn filters_have_limits() {
 }
 
 /// A filter on `value.n`, with its result for each of [`NUMBERS`].
-type Modelled = (String, [bool; NUMBERS.len()]);
+type ModelledFilter = (String, [bool; NUMBERS.len()]);
 
 const NUMBERS: [i64; 5] = [i64::MIN, -1, 0, 1 << 53, (1 << 53) + 1];
 
-fn modelled() -> impl Strategy<Value = Modelled> {
+fn modelled() -> impl Strategy<Value = ModelledFilter> {
     let operators = prop::sample::select(&["==", "!=", "<", "<=", ">", ">="][..]);
     let leaf = (operators, prop::sample::select(&NUMBERS[..])).prop_map(|(operator, literal)| {
         let results = NUMBERS.map(|number| match operator {

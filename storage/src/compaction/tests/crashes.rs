@@ -24,7 +24,7 @@ fn world(seed: u64) -> World {
 }
 
 /// The number of operations that a compaction takes, and the records before and after it.
-fn whole_run() -> (u64, Vec<Keyed>, Vec<Keyed>) {
+fn whole_run() -> (u64, Vec<KeyedRecord>, Vec<KeyedRecord>) {
     let mut world = world(1);
     let before = read_keyed(&mut world.log);
     let began = world.disk.operations();
@@ -34,9 +34,9 @@ fn whole_run() -> (u64, Vec<Keyed>, Vec<Keyed>) {
 }
 
 /// Checks that the log can be read and compacted again.
-fn check(log: &mut Log, before: &[Keyed], after: &[Keyed], what: &str) {
+fn check(log: &mut Log, before: &[KeyedRecord], after: &[KeyedRecord], what: &str) {
     let left = read_keyed(log);
-    let of_before = |record: &Keyed| before.contains(record);
+    let of_before = |record: &KeyedRecord| before.contains(record);
     assert!(left.iter().all(of_before), "{what}: no record is invented");
     assert_eq!(newest(&left), newest(before), "{what}");
     assert_eq!(log.log_end_offset(), Offset::new(62), "{what}");

@@ -34,7 +34,7 @@ fn operation() -> impl Strategy<Value = Operation> {
 /// All written records, and the log start offset.
 #[derive(Default)]
 struct Model {
-    all: Vec<Keyed>,
+    all: Vec<KeyedRecord>,
     start: i64,
     now: i64,
     term: u64,
@@ -47,8 +47,8 @@ impl Model {
         assert!(left.iter().all(|record| self.all.contains(record)));
         assert!(left.is_sorted_by_key(|record| record.0));
         let kept = self.all.iter().filter(|record| record.0 >= self.start);
-        let kept: Vec<Keyed> = kept.cloned().collect();
-        let values = |records: &[Keyed]| {
+        let kept: Vec<KeyedRecord> = kept.cloned().collect();
+        let values = |records: &[KeyedRecord]| {
             let mut newest = newest(records);
             newest.retain(|_, record| record.2.is_some());
             newest
@@ -56,8 +56,8 @@ impl Model {
         assert_eq!(values(&left), values(&kept));
         // The uncompacted part is complete.
         let whole = log.cleaned_to().unwrap_or(Offset::ZERO).get();
-        let dirty = |records: &[Keyed]| -> Vec<Keyed> {
-            let from = |record: &&Keyed| record.0 >= whole;
+        let dirty = |records: &[KeyedRecord]| -> Vec<KeyedRecord> {
+            let from = |record: &&KeyedRecord| record.0 >= whole;
             records.iter().filter(from).cloned().collect()
         };
         if log.whole_from() == log.log_start_offset() {

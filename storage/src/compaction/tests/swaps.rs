@@ -22,7 +22,7 @@ fn reads_continue_while_files_are_renamed() {
     let held = world.log.read(Offset::ZERO, end, 1 << 20, true).unwrap();
     let held_bytes = held.records.to_vec();
     let mut compaction = begin(&mut world.log);
-    while let Some(group) = compaction.next_group(&mut Unhurried).unwrap() {
+    while let Some(group) = compaction.next_group(&mut UnlimitedPace).unwrap() {
         let ticket = world.log.begin_swap(group).unwrap().unwrap();
         assert_eq!(newest(&read_keyed(&mut world.log)), newest(&before));
         let swapped = ticket.run();
@@ -46,7 +46,7 @@ fn indexes_stay_open_while_their_files_are_removed() {
         close_segment(&mut world.log);
     }
     let mut compaction = begin(&mut world.log);
-    let group = compaction.next_group(&mut Unhurried).unwrap().unwrap();
+    let group = compaction.next_group(&mut UnlimitedPace).unwrap().unwrap();
     let swapped = world.log.begin_swap(group).unwrap().unwrap().run();
     let names = world.names();
     for _ in 0..2 {
@@ -64,7 +64,7 @@ fn indexes_stay_open_while_their_files_are_removed() {
 fn appends_continue_while_files_are_renamed() {
     let mut world = world();
     let mut compaction = begin(&mut world.log);
-    let group = compaction.next_group(&mut Unhurried).unwrap().unwrap();
+    let group = compaction.next_group(&mut UnlimitedPace).unwrap().unwrap();
     let ticket = world.log.begin_swap(group).unwrap().unwrap();
     write(&mut world.log, &["a", "d"].repeat(20), 2);
     let swapped = ticket.run();
@@ -97,14 +97,14 @@ fn records_deleted_meanwhile_do_not_reappear() {
         .delete_records(Offset::new(30), Offset::new(30))
         .unwrap();
     ticket.unwrap().run().unwrap();
-    let gone = compaction.next_group(&mut Unhurried);
+    let gone = compaction.next_group(&mut UnlimitedPace);
     assert!(matches!(gone, Err(CompactionError::Gone)), "{gone:?}");
     let left = offsets(&mut world.log);
     assert_eq!(left[0], 30);
 
     // Deletion after the copy is complete.
     let mut compaction = begin(&mut world.log);
-    let group = compaction.next_group(&mut Unhurried).unwrap().unwrap();
+    let group = compaction.next_group(&mut UnlimitedPace).unwrap().unwrap();
     let ticket = world
         .log
         .delete_records(Offset::new(50), Offset::new(50))
@@ -116,7 +116,7 @@ fn records_deleted_meanwhile_do_not_reappear() {
 
     // Deletion during the swap: the records disappear at once, and their files a little later.
     let mut compaction = begin(&mut world.log);
-    let group = compaction.next_group(&mut Unhurried).unwrap().unwrap();
+    let group = compaction.next_group(&mut UnlimitedPace).unwrap().unwrap();
     let swap = world.log.begin_swap(group).unwrap().unwrap();
     let end = world.log.log_end_offset();
     let ticket = world.log.delete_records(end, end).unwrap().unwrap();
@@ -137,7 +137,7 @@ fn a_log_closed_meanwhile_is_complete() {
     let mut world = world();
     let before = newest(&read_keyed(&mut world.log));
     let mut compaction = begin(&mut world.log);
-    let group = compaction.next_group(&mut Unhurried).unwrap().unwrap();
+    let group = compaction.next_group(&mut UnlimitedPace).unwrap().unwrap();
     let ticket = world.log.begin_swap(group).unwrap().unwrap();
     world.log.close().unwrap();
     world.log.swapped(ticket.run()).unwrap();

@@ -59,7 +59,13 @@ fn start_and_attempt(disk: &MemDisk, source: &Log) -> bool {
 }
 
 /// Checks the log after a restart. Returns whether it is the copy; once it is, it stays so.
-fn check(disk: &MemDisk, source: &Said, installed: bool, had_log: bool, what: &str) -> bool {
+fn check(
+    disk: &MemDisk,
+    source: &LogObservation,
+    installed: bool,
+    had_log: bool,
+    what: &str,
+) -> bool {
     let dir = open_dir(disk).unwrap_or_else(|error| panic!("{what}: {error}"));
     no_leftovers(disk, what);
     let is_new = check_in(&dir, source, installed, had_log, what);
@@ -73,7 +79,13 @@ fn check(disk: &MemDisk, source: &Said, installed: bool, had_log: bool, what: &s
     is_new
 }
 
-fn check_in(dir: &LogDir, source: &Said, installed: bool, had_log: bool, what: &str) -> bool {
+fn check_in(
+    dir: &LogDir,
+    source: &LogObservation,
+    installed: bool,
+    had_log: bool,
+    what: &str,
+) -> bool {
     let is_there = !dir.partitions().is_empty();
     if !is_there {
         assert!(!installed && !had_log, "{what}");

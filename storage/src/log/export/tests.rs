@@ -137,7 +137,7 @@ fn a_batch_whose_first_records_were_deleted_is_exported_whole() {
 fn damaged_records_are_not_exported() {
     let mut world = long();
     let path = Path::new(ROOT).join("orders-0/00000000000000000000.log");
-    let file = world.disk.open(&path, Open::Existing).unwrap();
+    let file = world.disk.open(&path, OpenMode::Existing).unwrap();
     file.write_at(&mut [std::io::IoSlice::new(b"?")], 300)
         .unwrap();
     let error = export(&mut world.log, 0..30).unwrap_err();

@@ -27,7 +27,7 @@ fn begin(log: &mut Log, sequence: i32) {
     append(log, vec![fill(data.transactional(), 0, &["x"])]).unwrap();
 }
 
-fn abort(log: &mut Log) -> Result<Appended, AppendError> {
+fn abort(log: &mut Log) -> Result<AppendOutcome, AppendError> {
     let marker = Marker {
         aborts: true,
         coordinator_epoch: 3,
@@ -139,7 +139,7 @@ fn a_power_loss_before_the_sync_of_a_snapshot_hides_no_aborted_transaction() {
     for seed in 0..300 {
         let mut world = with_aborts(seed);
         let path = world.log.segments[0].path();
-        let records = world.log.disk().open(&path, crate::disk::Open::Create);
+        let records = world.log.disk().open(&path, crate::disk::OpenMode::Create);
         records.unwrap().sync_data().unwrap();
         world.log.roll(NOW).unwrap();
         check_after_power_loss(world, seed);

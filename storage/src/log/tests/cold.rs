@@ -271,7 +271,7 @@ fn a_log_with_an_unreadable_end_is_not_opened_and_nothing_is_lost() {
     let open = || dir.open_log(&partition(), TOPIC_ID, small_config(), NOW);
     assert!(matches!(open(), Err(OpenLogError::Disk(_))));
     // The disk works again.
-    let file = disk.open(&path, crate::disk::Open::Existing).unwrap();
+    let file = disk.open(&path, crate::disk::OpenMode::Existing).unwrap();
     file.write_at(&mut [std::io::IoSlice::new(&bytes)], 0)
         .unwrap();
     assert_eq!(read_all(&mut open().unwrap()).len(), 12);

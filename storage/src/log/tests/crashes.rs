@@ -5,7 +5,7 @@ use super::*;
 
 /// The operations that the log has confirmed.
 #[derive(Clone, Copy, Debug, Default)]
-struct Told {
+struct Confirmations {
     /// Records whose append has returned.
     written: i64,
     /// Records that the log has reported as durable.
@@ -19,7 +19,7 @@ struct Told {
 }
 
 /// Runs until the first error, which means that the machine is down.
-fn scenario(disk: &MemDisk, told: &mut Told) -> Option<()> {
+fn scenario(disk: &MemDisk, told: &mut Confirmations) -> Option<()> {
     let mut dir = open_dir(disk).ok()?;
     for round in 0..3 {
         let mut log = dir
@@ -55,7 +55,7 @@ fn scenario(disk: &MemDisk, told: &mut Told) -> Option<()> {
     dir.delete_log(&other, id).ok()?.run().ok()
 }
 
-fn election(log: &mut Log, told: &mut Told, term: u64) -> Option<()> {
+fn election(log: &mut Log, told: &mut Confirmations, term: u64) -> Option<()> {
     told.vote_saved = term;
     let hard_state = HardState {
         term: Term::new(term),
@@ -68,7 +68,7 @@ fn election(log: &mut Log, told: &mut Told, term: u64) -> Option<()> {
     lead(log, term).ok()
 }
 
-fn appends(log: &mut Log, told: &mut Told) -> Option<()> {
+fn appends(log: &mut Log, told: &mut Confirmations) -> Option<()> {
     for _ in 0..4 {
         let number = log.log_end_offset().get();
         let batches = vec![
@@ -91,7 +91,7 @@ fn next_start(
     disk: &MemDisk,
     dir: crate::LogDir,
     mut log: Log,
-    told: &mut Told,
+    told: &mut Confirmations,
     round: u64,
 ) -> Option<crate::LogDir> {
     let checkpoint = |log: &Log| crate::LogCheckpoint {
@@ -113,7 +113,7 @@ fn next_start(
 }
 
 /// Checks the log after the next start.
-fn check(disk: &MemDisk, told: &Told, kept: i64, what: &str) {
+fn check(disk: &MemDisk, told: &Confirmations, kept: i64, what: &str) {
     let dir = open_dir(disk).unwrap_or_else(|error| panic!("{what}: {error}"));
     let mut log = dir
         .open_log(&partition(), TOPIC_ID, small_config(), NOW)
@@ -146,7 +146,7 @@ fn check(disk: &MemDisk, told: &Told, kept: i64, what: &str) {
 
 fn operations_of_the_scenario() -> u64 {
     let disk = MemDisk::new(0);
-    let mut told = Told::default();
+    let mut told = Confirmations::default();
     scenario(&disk, &mut told).unwrap();
     assert_eq!(told.vote, 3);
     assert!(told.start > 3 && told.synced > 60, "{told:?}");
@@ -159,7 +159,7 @@ fn a_kill_in_the_middle_of_any_operation_loses_no_written_record() {
     assert!(operations > 300);
     for nth in 1..=operations {
         let disk = MemDisk::new(nth);
-        let mut told = Told::default();
+        let mut told = Confirmations::default();
         disk.crash_at(nth);
         let finished = scenario(&disk, &mut told);
         assert!(
@@ -177,7 +177,7 @@ fn a_power_loss_in_the_middle_of_any_operation_loses_no_synced_record() {
     for nth in 1..=operations {
         for seed in 0..3 {
             let disk = MemDisk::new(nth * 1000 + seed);
-            let mut told = Told::default();
+            let mut told = Confirmations::default();
             disk.crash_at(nth);
             let _ = scenario(&disk, &mut told);
             disk.restart(Crash::PowerLoss);
@@ -197,7 +197,7 @@ fn a_second_crash_during_recovery_is_no_worse_than_one() {
     for nth in (1..=operations).step_by(17) {
         for second in 1..40 {
             let disk = MemDisk::new(nth);
-            let mut told = Told::default();
+            let mut told = Confirmations::default();
             disk.crash_at(nth);
             let _ = scenario(&disk, &mut told);
             disk.restart(Crash::PowerLoss);
@@ -219,7 +219,7 @@ fn a_full_disk_at_any_operation_is_survived_and_later_tries_succeed() {
     let operations = operations_of_the_scenario();
     for nth in 1..=operations {
         let disk = MemDisk::new(nth);
-        let mut told = Told::default();
+        let mut told = Confirmations::default();
         disk.fail_at(nth, Fault::NoSpace);
         let _ = scenario(&disk, &mut told);
         disk.restart(Crash::Kill);

@@ -5,7 +5,7 @@ use super::*;
 use crate::StagedProducers;
 
 /// Entries as the log lists them: index, term and end offset.
-type Listed = Vec<(u64, u64, i64)>;
+type EntryList = Vec<(u64, u64, i64)>;
 
 /// The first entry of the deposed leader: its no-op.
 const CUT: LogIndex = LogIndex(5);
@@ -21,7 +21,7 @@ fn of_two_terms(seed: u64) -> World {
     world
 }
 
-fn listed(log: &mut Log) -> Listed {
+fn listed(log: &mut Log) -> EntryList {
     let entries = log.entries(LogIndex(1), 100).unwrap();
     let listed = entries
         .iter()

@@ -131,7 +131,7 @@ fn a_file_that_became_shorter_is_damaged_not_unfinished() {
     for cut in [1, 100, length] {
         let disk = world.disk.fork();
         disk.restart(Crash::Kill);
-        let file = disk.open(&path, disk::Open::Existing).unwrap();
+        let file = disk.open(&path, disk::OpenMode::Existing).unwrap();
         file.truncate(length - cut).unwrap();
         let mut world = World::open(disk, small_config());
         assert_eq!(world.log.log_end_offset(), Offset::new(24));
@@ -185,7 +185,7 @@ fn damage_after_a_kill_is_told_from_an_unfinished_write_even_if_nothing_was_sync
     for cut in 1..size {
         let disk = world.disk.fork();
         disk.restart(Crash::Kill);
-        let file = disk.open(&path, disk::Open::Existing).unwrap();
+        let file = disk.open(&path, disk::OpenMode::Existing).unwrap();
         file.truncate(length - cut).unwrap();
         let mut world = World::open(disk, LogConfig::default());
         assert_eq!(offsets(&mut world.log), (0..9).collect::<Vec<_>>());

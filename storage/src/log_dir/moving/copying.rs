@@ -13,12 +13,12 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use klamm_model::{Offset, TopicId, TopicPartition};
 
 use super::ORIGIN_FILE;
-use crate::copy::Turn;
-use crate::disk::{self, Disk, DiskError, DiskFile, Open};
+use crate::copy::CopyGuard;
+use crate::disk::{self, Disk, DiskError, DiskFile, OpenMode};
 use crate::journal::JournalError;
 use crate::log::{LogFiles, SegmentFiles};
 use crate::segment::{Segment, file_name};
-use crate::{Offline, Pace};
+use crate::{OfflineError, Pace};
 
 /// Bytes that are read and written at once.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -47,7 +47,7 @@ pub enum MoveError {
     Journal(#[from] JournalError),
     /// The log has failed.
     #[error(transparent)]
-    Offline(#[from] Offline),
+    Offline(#[from] OfflineError),
 }
 
 /// An unfinished copy of a log, in the log directory that the replica moves to.
@@ -59,7 +59,7 @@ pub struct LogMove {
     topic_id: TopicId,
     segments: BTreeMap<Offset, CopiedFiles>,
     progress: Arc<MoveProgress>,
-    _turn: Turn,
+    _turn: CopyGuard,
 }
 
 /// The copied part of a segment.
@@ -91,9 +91,9 @@ impl MoveProgress {
 }
 
 /// Copies as fast as the disks allow.
-struct Unlimited;
+struct UnlimitedPace;
 
-impl Pace for Unlimited {
+impl Pace for UnlimitedPace {
     fn moved(&mut self, _bytes: u64) -> bool {
         true
     }
@@ -105,7 +105,7 @@ impl LogMove {
         disk: Arc<dyn Disk>,
         directory: PathBuf,
         (topic_partition, topic_id): (&TopicPartition, TopicId),
-        turn: Turn,
+        turn: CopyGuard,
     ) -> Result<Self, MoveError> {
         let created =
             remove_directory(&*disk, &directory).and_then(|()| disk.create_dir_all(&directory));
@@ -171,7 +171,7 @@ impl LogMove {
     /// segment and all snapshots.
     pub(super) fn copy_rest(&mut self, files: &LogFiles) -> Result<(), MoveError> {
         for segment in &files.segments {
-            self.copy_segment(files, segment, &mut Unlimited)?;
+            self.copy_segment(files, segment, &mut UnlimitedPace)?;
             if !segment.is_closed && segment.has_indexes {
                 self.copy_indexes(files, segment.base_offset)?;
             }
@@ -242,7 +242,11 @@ impl LogMove {
         pace: &mut dyn Pace,
     ) -> Result<bool, MoveError> {
         let name = file_name(segment.base_offset, "log");
-        let open = if is_new { Open::Truncate } else { Open::Create };
+        let open = if is_new {
+            OpenMode::Truncate
+        } else {
+            OpenMode::Create
+        };
         let mut copy = self.begin_file(files, &name, open)?;
         copy.position = self.segments[&segment.base_offset].log_bytes;
         let mut goes_on = true;
@@ -269,14 +273,14 @@ impl LogMove {
 
     /// Copies a small file, if there is one.
     fn copy_whole(&self, files: &LogFiles, name: &str) -> Result<(), MoveError> {
-        let mut copy = match self.begin_file(files, name, Open::Truncate) {
+        let mut copy = match self.begin_file(files, name, OpenMode::Truncate) {
             Err(MoveError::Source(DiskError::NotFound { .. })) => return Ok(()),
             copy => copy?,
         };
         let size = copy.source.length().map_err(MoveError::Source)?;
         // An empty file is synced, too: it may have replaced a longer one.
         loop {
-            copy.advance(size, &mut Unlimited)?;
+            copy.advance(size, &mut UnlimitedPace)?;
             if copy.position == size {
                 return Ok(());
             }
@@ -284,9 +288,14 @@ impl LogMove {
     }
 
     /// Opens a file of the log, and then its copy.
-    fn begin_file(&self, files: &LogFiles, name: &str, open: Open) -> Result<FileCopy, MoveError> {
+    fn begin_file(
+        &self,
+        files: &LogFiles,
+        name: &str,
+        open: OpenMode,
+    ) -> Result<FileCopy, MoveError> {
         let path = files.place.directory.join(name);
-        let source = files.place.disk.open(&path, Open::Existing);
+        let source = files.place.disk.open(&path, OpenMode::Existing);
         let source = source.map_err(MoveError::Source)?;
         let target = self.disk.open(&self.directory.join(name), open);
         Ok(FileCopy {

@@ -7,7 +7,7 @@ use klamm_model::Term;
 use klamm_model::raft::HardState;
 
 use super::*;
-use crate::copy::tests::{Said, compact, eventful, said};
+use crate::copy::tests::{LogObservation, compact, eventful, said};
 use crate::log_dir::LogDirOptions;
 use crate::testing::*;
 use crate::{Crash, Fault, Log, LogDirIdentity, MemDisk, OpenLogError, Pace};
@@ -75,7 +75,7 @@ fn try_move(from: &LogDir, to: &LogDir, log: &mut Log) -> Result<(), TakeOverErr
     let mut moved = to.begin_move(&partition(), TOPIC_ID, from)?;
     let mut copied = log.files().map_err(MoveError::from);
     for _ in 0..2 {
-        let done = copied.and_then(|files| moved.copy(&files, &mut Unhurried));
+        let done = copied.and_then(|files| moved.copy(&files, &mut UnlimitedPace));
         if let Err(error) = done {
             moved.discard();
             return Err(error.into());
@@ -97,7 +97,7 @@ fn voted(term: u64) -> HardState {
 }
 
 /// A log with every kind of content, partly unsynced, and a vote. The other directory is empty.
-fn template() -> (MemDisk, Said) {
+fn template() -> (MemDisk, LogObservation) {
     let mut world = eventful(small_config());
     compact(&mut world.log);
     lead(&mut world.log, 6).unwrap();
@@ -138,7 +138,7 @@ fn operations(template: &MemDisk) -> u64 {
 
 /// Checks that one directory has the complete log and its vote, and keeps what is added to them.
 /// Returns whether it is the new directory.
-fn check(disk: &MemDisk, expected: &Said, what: &str) -> bool {
+fn check(disk: &MemDisk, expected: &LogObservation, what: &str) -> bool {
     let dirs = Dirs::open(disk).unwrap_or_else(|error| panic!("{what}: {error}"));
     let mut log = dirs.open_log();
     let log = log
@@ -266,9 +266,9 @@ fn a_full_or_failing_disk_at_any_operation_loses_nothing() {
 }
 
 /// Ends a copy after some bytes.
-struct Until(u64);
+struct ByteLimit(u64);
 
-impl Pace for Until {
+impl Pace for ByteLimit {
     fn moved(&mut self, bytes: u64) -> bool {
         self.0 = self.0.saturating_sub(bytes);
         self.0 > 0
@@ -281,7 +281,7 @@ fn segments_that_change_during_the_copy_are_copied_again() {
     let new = open_other(&world.disk).unwrap();
     let mut moved = new.begin_move(&partition(), TOPIC_ID, &world.dir).unwrap();
     moved
-        .copy(&world.log.files().unwrap(), &mut Unhurried)
+        .copy(&world.log.files().unwrap(), &mut UnlimitedPace)
         .unwrap();
     assert_eq!(moved.missing_bytes(&world.log.files().unwrap()), 0);
     // Truncate within the copied part, and append new entries of the same length.
@@ -292,11 +292,11 @@ fn segments_that_change_during_the_copy_are_copied_again() {
     let files = world.log.files().unwrap();
     assert!(moved.missing_bytes(&files) > 3000);
     let missing = moved.missing_bytes(&files);
-    moved.copy(&files, &mut Until(1000)).unwrap();
+    moved.copy(&files, &mut ByteLimit(1000)).unwrap();
     assert!((1..missing).contains(&moved.missing_bytes(&files)));
     compact(&mut world.log);
     moved
-        .copy(&world.log.files().unwrap(), &mut Unhurried)
+        .copy(&world.log.files().unwrap(), &mut UnlimitedPace)
         .unwrap();
     assert_eq!(
         moved.progress().end_offset(),

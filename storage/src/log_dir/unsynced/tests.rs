@@ -116,7 +116,7 @@ fn the_mark_needs_neither_space_nor_a_file_descriptor() {
     disk.set_capacity(Some(disk.used_bytes()));
     let file = dir
         .disk
-        .open(&dir.path.join("klamm.journal"), Open::Existing);
+        .open(&dir.path.join("klamm.journal"), OpenMode::Existing);
     disk.run_out_of_files(true);
     disk.fail_syncs(true);
     file.unwrap().sync_data().unwrap_err();

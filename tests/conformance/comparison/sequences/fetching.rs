@@ -16,7 +16,7 @@ const SESSIONS_FROM: i16 = 7;
 const TOPIC_IDS_FROM: i16 = 13;
 
 /// The base offset and size of a batch in the log.
-type Stored = (i64, i64);
+type StoredBatch = (i64, i64);
 
 /// Fills a partition, several batches in a write.
 fn fill(
@@ -24,7 +24,7 @@ fn fill(
     topic: &Topic,
     partition: i64,
     contents: &[Contents],
-) -> Result<Vec<Stored>> {
+) -> Result<Vec<StoredBatch>> {
     let mut stored = Vec::new();
     for contents in contents.chunks(4) {
         let batches: Vec<_> = contents.iter().map(Contents::plain).collect();
@@ -39,7 +39,7 @@ fn fill(
 }
 
 /// The size of the first few of these batches, or a byte more or less.
-fn near_batch_end(s: &mut Session, batches: &[Stored]) -> i64 {
+fn near_batch_end(s: &mut Session, batches: &[StoredBatch]) -> i64 {
     let count = s.between(1..=6) as usize;
     let size: i64 = batches.iter().take(count).map(|(_, size)| size).sum();
     size + s.pick(&[-1, 0, 0, 1])

@@ -3,7 +3,7 @@
 use klamm_protocol::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
-use crate::comparison::cluster::{Coordinated, PARTITIONS, Topic};
+use crate::comparison::cluster::{CoordinatedId, PARTITIONS, Topic};
 use crate::comparison::producer::{Kind, Producer};
 use crate::comparison::records::encode;
 use crate::comparison::request::{Request, first, has_error, number};
@@ -26,7 +26,7 @@ struct Member {
 
 /// A group as its members see it. The first member is the leader.
 struct Group {
-    coordinated: Coordinated,
+    coordinated: CoordinatedId,
     topic: Topic,
     subscription: Value,
     members: Vec<Member>,
@@ -296,7 +296,7 @@ fn text(response: &Value, field: &str) -> String {
     text.unwrap_or_default().to_owned()
 }
 
-fn delete_group(group: &Coordinated) -> Request {
+fn delete_group(group: &CoordinatedId) -> Request {
     Request::new(
         ApiKey::DeleteGroups,
         group.port,
@@ -304,7 +304,7 @@ fn delete_group(group: &Coordinated) -> Request {
     )
 }
 
-fn delete_offset(group: &Coordinated, topic: &Topic, partition: i64) -> Request {
+fn delete_offset(group: &CoordinatedId, topic: &Topic, partition: i64) -> Request {
     let topics = [json!({"name": topic.name, "partitions": [{"partitionIndex": partition}]})];
     group.request(ApiKey::OffsetDelete, json!({"topics": topics}))
 }

@@ -1,7 +1,7 @@
 //! Transactions in both protocols.
 
 use super::producing::{SMALL_BATCHES, pipeline};
-use crate::comparison::cluster::{Coordinated, LATEST, PARTITIONS, Topic};
+use crate::comparison::cluster::{CoordinatedId, LATEST, PARTITIONS, Topic};
 use crate::comparison::consumer::Position;
 use crate::comparison::producer::{Kind, Producer};
 use crate::comparison::request::{Request, is_ok};
@@ -63,7 +63,7 @@ pub(super) fn mixed(s: &mut Session, kind: Kind) -> Result {
 fn commit_offset(
     s: &mut Session,
     producer: &Producer,
-    group: &Coordinated,
+    group: &CoordinatedId,
     topic: &Topic,
 ) -> Vec<Request> {
     let (partition, offset) = (s.pick(&PARTITIONS), s.between(100..=199));
@@ -71,7 +71,7 @@ fn commit_offset(
 }
 
 /// A request that shows the state of transactions.
-fn observe(s: &mut Session, producer: &Producer, group: &Coordinated, topic: &Topic) -> Request {
+fn observe(s: &mut Session, producer: &Producer, group: &CoordinatedId, topic: &Topic) -> Request {
     let partition = s.pick(&PARTITIONS);
     match s.between(0..=6) {
         0 => topic.fetch(&[Position::at(partition, 0)]).committed(true),
@@ -163,7 +163,7 @@ pub(super) fn fencing(s: &mut Session, kind: Kind) -> Result {
 fn late_requests(
     s: &mut Session,
     zombie: &mut Producer,
-    group: &Coordinated,
+    group: &CoordinatedId,
     topic: &Topic,
 ) -> Result {
     for partition in PARTITIONS {

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Ask, ask, each_topic};
+use super::{RequestCase, ask, each_topic};
 
 /// Matches every type, operation and permission of an ACL.
 const ANY: i8 = 1;
 
-pub(super) fn reads() -> Vec<Ask> {
+pub(super) fn reads() -> Vec<RequestCase> {
     let partitions = each_topic(|name| json!({"name": name, "partitionIndexes": [0]}));
     let sizes = each_topic(|name| json!({"topic": name, "partitions": [0]}));
     vec![
@@ -56,7 +56,7 @@ pub(super) fn reads() -> Vec<Ask> {
     ]
 }
 
-pub(super) fn changes() -> Vec<Ask> {
+pub(super) fn changes() -> Vec<RequestCase> {
     let partitions =
         |key: &'static str| each_topic(move |name| json!({key: name, "partitions": [0]}));
     let moved = |replicas: Value| {
@@ -109,7 +109,7 @@ pub(super) fn changes() -> Vec<Ask> {
     .collect()
 }
 
-fn acls() -> [Ask; 2] {
+fn acls() -> [RequestCase; 2] {
     let acl = |name: &str| {
         json!({
             "resourceType": 2,
@@ -137,7 +137,7 @@ fn acls() -> [Ask; 2] {
     ]
 }
 
-fn tokens() -> [Ask; 5] {
+fn tokens() -> [RequestCase; 5] {
     const HOUR: i32 = 3_600_000;
     let create = |owner: Value| {
         json!({

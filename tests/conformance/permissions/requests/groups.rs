@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Ask, GROUPS, NO_GROUP, ask, each_topic, id};
+use super::{GROUPS, NO_GROUP, RequestCase, ask, each_topic, id};
 
 /// What a consumer tells the others in its group: it has subscribed to the topic `orders`.
 const SUBSCRIPTION: &str = "0x00000000000100066f7264657273ffffffff";
 
-pub(super) fn all() -> Vec<Ask> {
+pub(super) fn all() -> Vec<RequestCase> {
     let groups = || GROUPS.into_iter().chain([NO_GROUP]);
     let names: Vec<_> = groups().collect();
     let fetch = |group: &str, all_topics: bool| {
@@ -68,7 +68,7 @@ pub(super) fn all() -> Vec<Ask> {
 
 /// A member joins and leaves. Since version 4, it learns its id with the first response and joins
 /// with the second request.
-fn membership(group: &str) -> Vec<Ask> {
+fn membership(group: &str) -> Vec<RequestCase> {
     let join = |member| {
         let protocols = json!([{"name": "range", "metadata": SUBSCRIPTION}]);
         json!({

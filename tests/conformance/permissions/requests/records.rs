@@ -5,7 +5,7 @@ use klamm_model::{ProducerEpoch, ProducerId, Timestamp};
 use serde_json::{Value, json};
 
 use super::super::schema::hexadecimal;
-use super::{Ask, ask, each_topic, id};
+use super::{RequestCase, ask, each_topic, id};
 
 /// The partitions that Fetch reads never change. The others are written.
 const READ: i32 = 0;
@@ -16,7 +16,7 @@ const NO_PARTITION: i32 = 9;
 const CONSUMER: i32 = -1;
 const FOLLOWER: i32 = 2;
 
-pub(super) fn all() -> Vec<Ask> {
+pub(super) fn all() -> Vec<RequestCase> {
     let epochs = json!([
         {"partition": READ, "leaderEpoch": 0},
         {"partition": NO_PARTITION, "leaderEpoch": 0},

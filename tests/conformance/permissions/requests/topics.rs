@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Ask, MISSING, TOPICS, UNKNOWN_ID, ask, each_topic, id};
+use super::{MISSING, RequestCase, TOPICS, UNKNOWN_ID, ask, each_topic, id};
 
 /// Types of resources that have settings.
 const TOPIC: i8 = 2;
@@ -10,7 +10,7 @@ const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 const GROUP: i8 = 32;
 
-pub(super) fn reads() -> Vec<Ask> {
+pub(super) fn reads() -> Vec<RequestCase> {
     let metadata = |topics: Value| {
         json!({
             "topics": topics,
@@ -45,7 +45,7 @@ pub(super) fn reads() -> Vec<Ask> {
     ]
 }
 
-pub(super) fn changes() -> Vec<Ask> {
+pub(super) fn changes() -> Vec<RequestCase> {
     let create = |names: &[&str], validate_only| {
         let topic = |name: &&str| {
             json!({

@@ -3,14 +3,14 @@
 
 use serde_json::{Value, json};
 
-use super::{Ask, GROUPS, TOPICS, ask, each_topic, id};
+use super::{GROUPS, RequestCase, TOPICS, ask, each_topic, id};
 
 const ID: &str = "pay";
 const UNKNOWN_PRODUCER: i64 = 1 << 50;
 const PARTITION: i32 = 0;
 const NO_PARTITION: i32 = 9;
 
-pub(super) fn all() -> Vec<Ask> {
+pub(super) fn all() -> Vec<RequestCase> {
     let add = |topics: Value| {
         let transaction = json!({
             "transactionalId": ID,

@@ -24,7 +24,7 @@ const SHORT_LIVED: &[(&str, &str)] = &[
 ];
 
 /// A cluster of three brokers, one of which was killed, with a topic of short-lived segments.
-struct OneAway {
+struct DegradedCluster {
     cluster: Cluster,
     producer: i64,
     /// Number of produced records.
@@ -34,7 +34,7 @@ struct OneAway {
     away: usize,
 }
 
-impl OneAway {
+impl DegradedCluster {
     fn after(records: usize) -> Self {
         Self::of(Cluster::start(), records)
     }
@@ -61,13 +61,13 @@ impl OneAway {
 
 #[test]
 fn a_broker_that_missed_deleted_entries_copies_the_log_and_continues() {
-    let OneAway {
+    let DegradedCluster {
         mut cluster,
         producer,
         sent,
         leader,
         away,
-    } = OneAway::after(50);
+    } = DegradedCluster::after(50);
     let mut follower = Follower::resumed(&cluster, "t", producer, sent);
     for _ in 0..250 {
         follower.produce();
@@ -102,13 +102,13 @@ fn a_broker_that_missed_deleted_entries_copies_the_log_and_continues() {
 
 #[test]
 fn a_log_is_copied_over_an_encrypted_connection() {
-    let OneAway {
+    let DegradedCluster {
         mut cluster,
         producer,
         sent,
         leader,
         away,
-    } = OneAway::of(Cluster::start_with(&[SECRET]), 50);
+    } = DegradedCluster::of(Cluster::start_with(&[SECRET]), 50);
     let mut follower = Follower::resumed(&cluster, "t", producer, sent);
     for _ in 0..100 {
         follower.produce();
@@ -166,13 +166,13 @@ fn a_new_replica_copies_a_large_log_within_the_rate_limit_while_records_are_prod
 #[test]
 fn deleted_records_do_not_come_back_with_another_leader() {
     // One replica is down and does not learn about the deletion.
-    let OneAway {
+    let DegradedCluster {
         mut cluster,
         producer,
         sent,
         leader: first,
         away,
-    } = OneAway::after(100);
+    } = DegradedCluster::after(100);
     let deleted = cluster.client(first).delete_records("t", 70);
     assert_eq!(deleted, (0, 70));
     cluster.start_one(away);

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::Cluster;
-use crate::binary::commands::{Did, did, limited};
+use crate::binary::commands::{CommandResult, did, limited};
 use crate::requests::batch;
 use crate::support::eventually;
 
@@ -21,7 +21,7 @@ impl Cluster {
     }
 
     /// Runs a command, and repeats it while the cluster says that it cannot answer yet.
-    pub(super) fn run(&self, at: usize, line: &str) -> Did {
+    pub(super) fn run(&self, at: usize, line: &str) -> CommandResult {
         eventually(line, || {
             Some(did(&mut self.klamm(at, line))).filter(|did| did.code != 3)
         })

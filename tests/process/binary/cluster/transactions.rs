@@ -21,14 +21,14 @@ fn commit(producer: &BaseProducer) -> KafkaResult<()> {
 
 /// Transactions with the numbers from 0 on, and how they ended.
 #[derive(Debug, Default)]
-struct Sent {
+struct SentTransactions {
     committed: Vec<u64>,
     aborted: Vec<u64>,
 }
 
 /// Writes transactions until `is_over`, and counts those `committed`. Every third one is aborted.
-fn write(ports: &[u16], committed: &AtomicUsize, is_over: &AtomicBool) -> Sent {
-    let mut sent = Sent::default();
+fn write(ports: &[u16], committed: &AtomicUsize, is_over: &AtomicBool) -> SentTransactions {
+    let mut sent = SentTransactions::default();
     let mut client = producer(ports, "writer");
     for number in 0.. {
         if is_over.load(Ordering::Relaxed) {

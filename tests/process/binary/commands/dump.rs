@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::{Did, World, did, limited, lines_of_json};
+use super::{CommandResult, World, did, limited, lines_of_json};
 use crate::support::files;
 
 /// Creates a topic with several segments, their indexes and a key for each record. The broker keeps
@@ -28,7 +28,7 @@ fn filled() -> (World, PathBuf) {
     (world, directory)
 }
 
-fn local(words: &[&str]) -> Did {
+fn local(words: &[&str]) -> CommandResult {
     did(limited().args(words))
 }
 

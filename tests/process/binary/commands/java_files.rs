@@ -4,12 +4,12 @@ use p12_keystore::{
     Certificate, EncryptionAlgorithm, KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain,
 };
 
-use super::{Did, World};
+use super::{CommandResult, World};
 use crate::binary::security::tls::{Authority, Identity};
 use crate::support::{TempDir, root};
 
 /// Runs a command with properties in addition to those that all clients of [`start`] need.
-fn run(world: &World, properties: &str) -> Did {
+fn run(world: &World, properties: &str) -> CommandResult {
     // The broker's certificate is for localhost, and its address is 127.0.0.1.
     let common = "security.protocol=SSL\nssl.endpoint.identification.algorithm=\n";
     let file = format!("{common}{properties}\n");

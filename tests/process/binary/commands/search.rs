@@ -10,7 +10,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::{Did, World, did, ended, limited};
+use super::{CommandResult, World, did, ended, limited};
 use crate::binary::admin_port::port_of;
 use crate::binary::http_api::Api;
 use crate::ports::Ports;
@@ -42,7 +42,7 @@ impl World {
             .to_owned()
     }
 
-    fn search(&self, words: &[&str]) -> Did {
+    fn search(&self, words: &[&str]) -> CommandResult {
         self.run(&[&["search", "--http", &self.http()], words].concat())
     }
 
@@ -65,7 +65,7 @@ fn orders() -> Vec<Value> {
 }
 
 /// The cursor at the end of a command's notes.
-fn cursor(did: &Did) -> &str {
+fn cursor(did: &CommandResult) -> &str {
     let (_, rest) = did.err.split_once("--cursor ").expect("it names a cursor");
     rest.lines()
         .next()

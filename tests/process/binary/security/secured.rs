@@ -11,7 +11,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::{logins, tls};
-use crate::binary::commands::{Did, did, limited};
+use crate::binary::commands::{CommandResult, did, limited};
 use crate::broker::Broker;
 use crate::ports::Ports;
 use crate::process::{Process, binary, command};
@@ -21,13 +21,13 @@ use crate::support::{LIMIT, TempDir, eventually};
 const DISTANCES: [u16; 2] = [99, 551];
 
 /// Runs `klamm` in the directory of the cluster.
-fn run(dir: &TempDir, words: &[&str]) -> Did {
+fn run(dir: &TempDir, words: &[&str]) -> CommandResult {
     let mut command = limited();
     command.current_dir(dir.path()).args(words);
     did(command.stdin(Stdio::null()))
 }
 
-fn init(dir: &TempDir, brokers: &str, more: &[&str]) -> Did {
+fn init(dir: &TempDir, brokers: &str, more: &[&str]) -> CommandResult {
     let words = ["secure", "init", "--dir", ".", "--brokers", brokers];
     run(dir, &[&words[..], more].concat())
 }
@@ -379,7 +379,7 @@ const KAFKA_METADATA: &str = concat!(
     "/../tests/process/binary/kafka-metadata"
 );
 
-fn users_of_kafka(dir: &TempDir, metadata: &str) -> Did {
+fn users_of_kafka(dir: &TempDir, metadata: &str) -> CommandResult {
     run(dir, &["secure", "users", "--kafka-metadata", metadata])
 }
 

@@ -9,9 +9,9 @@ use klamm_model::archive::ArchiveState;
 /// All reported states, ordered by values that only increase: the number of plans, and the end and
 /// start of the archive.
 #[derive(Default)]
-pub(super) struct Agreed(BTreeMap<[u64; 3], ArchiveState>);
+pub(super) struct AgreedStates(BTreeMap<[u64; 3], ArchiveState>);
 
-impl Agreed {
+impl AgreedStates {
     /// The latest state that any replica knows.
     pub(super) fn latest(&self) -> Option<ArchiveState> {
         self.0.last_key_value().map(|(_, state)| *state)

@@ -45,7 +45,7 @@ impl World<'_> {
             if self.sabotage == Some(Sabotage::ObjectsGoFirst) {
                 archive.store.delete_before(start);
             }
-            archive.lived.expiries += 1;
+            archive.counts.expiries += 1;
             self.trace
                 .note(format!("{}: archive: expired before {start}", at + 1));
             self.agree_to_begin_at(at, start);
@@ -148,7 +148,7 @@ impl World<'_> {
         }
         let start = process.driver.log_start_offset();
         if start > before {
-            self.archive().lived.removals += 1;
+            self.archive().counts.removals += 1;
             self.trace.note(format!("{}: begins at {start}", at + 1));
         }
         self.drive(at, |process, now, outcomes| {

@@ -179,7 +179,7 @@ fn next_step(driver: &PartitionDriver, is_due: bool) -> Step {
         committed,
         closed: driver.log().closed_segment_end(end, committed),
         is_enabled: true,
-        copies_nothing_more: false,
+        copy_disabled: false,
         is_due,
     };
     situation.next()

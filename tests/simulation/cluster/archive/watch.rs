@@ -114,7 +114,7 @@ impl Archive {
                 false => ledger.check(&batches, name.range()),
             }
         }
-        self.lived.placeholders += placeholders;
+        self.counts.placeholders += placeholders;
     }
 
     /// Whether these batches are in place of records that a leader has dropped. Panics if they are,

@@ -22,6 +22,6 @@ pub mod trace;
 pub use network::{Network, Packet};
 pub use pace::{Pace, Step};
 pub use random::Random;
-pub use seeds::{Seeds, any_fails, lived_twice};
+pub use seeds::{Seeds, any_fails, run_twice};
 pub use tally::Tally;
 pub use trace::Trace;

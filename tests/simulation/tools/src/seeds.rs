@@ -39,31 +39,31 @@ impl Seeds {
 
     /// Runs all seeds, and returns the results. If one fails, prints the end of its trace, or the
     /// whole trace if it was the only one.
-    pub fn live<T>(&self, live: impl Fn(u64, &Trace) -> T) -> Vec<T> {
+    pub fn run<T>(&self, run: impl Fn(u64, &Trace) -> T) -> Vec<T> {
         let shown = match self.is_one() {
             true => usize::MAX,
             false => LINES_SHOWN,
         };
-        let live_one = |seed| {
+        let run_one = |seed| {
             let trace = Trace::default();
-            attempt(|| live(seed, &trace)).unwrap_or_else(|panic| {
+            attempt(|| run(seed, &trace)).unwrap_or_else(|panic| {
                 eprintln!("{}", trace.tail(shown));
-                eprintln!("seed {seed} failed: {}={seed} lives it alone", self.one);
+                eprintln!("seed {seed} failed: rerun with {}={seed}", self.one);
                 std::panic::resume_unwind(panic)
             })
         };
-        self.asked().map(live_one).collect()
+        self.asked().map(run_one).collect()
     }
 }
 
 /// Runs a seed twice, and returns its trace, which must be the same both times.
 ///
 /// Panics if the traces differ.
-pub fn lived_twice<T>(seed: u64, live: impl Fn(u64, &Trace) -> T) -> Vec<String> {
+pub fn run_twice<T>(seed: u64, run: impl Fn(u64, &Trace) -> T) -> Vec<String> {
     let [first, second] = [(); 2].map(|()| {
         let trace = Trace::default();
         // Other tests check whether the simulation succeeds.
-        let _ = attempt(|| live(seed, &trace));
+        let _ = attempt(|| run(seed, &trace));
         trace.lines()
     });
     assert!(first.len() > 100, "something happens");
@@ -72,12 +72,12 @@ pub fn lived_twice<T>(seed: u64, live: impl Fn(u64, &Trace) -> T) -> Vec<String>
 }
 
 /// Whether any of this many seeds fails.
-pub fn any_fails<T>(seeds: u64, live: impl Fn(u64, &Trace) -> T) -> bool {
-    (0..seeds).any(|seed| attempt(|| live(seed, &Trace::default())).is_err())
+pub fn any_fails<T>(seeds: u64, run: impl Fn(u64, &Trace) -> T) -> bool {
+    (0..seeds).any(|seed| attempt(|| run(seed, &Trace::default())).is_err())
 }
 
-fn attempt<T>(life: impl FnOnce() -> T) -> std::thread::Result<T> {
-    catch_unwind(AssertUnwindSafe(life))
+fn attempt<T>(run: impl FnOnce() -> T) -> std::thread::Result<T> {
+    catch_unwind(AssertUnwindSafe(run))
 }
 
 #[expect(

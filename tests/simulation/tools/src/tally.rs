@@ -7,8 +7,8 @@ use std::time::Duration;
 /// See the [module](self).
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    lives: u64,
-    lived: Duration,
+    runs: u64,
+    elapsed: Duration,
     faults: BTreeMap<&'static str, u64>,
 }
 
@@ -20,16 +20,16 @@ impl Tally {
 
     /// Records that a simulation has ended after this virtual time.
     pub fn ended(&mut self, after: Duration) {
-        self.lives += 1;
-        self.lived += after;
+        self.runs += 1;
+        self.elapsed += after;
     }
 
     /// The sum of all tallies.
     pub fn sum<'a>(tallies: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut sum = Self::default();
         for tally in tallies {
-            sum.lives += tally.lives;
-            sum.lived += tally.lived;
+            sum.runs += tally.runs;
+            sum.elapsed += tally.elapsed;
             for (kind, count) in &tally.faults {
                 *sum.faults.entry(kind).or_default() += count;
             }
@@ -38,19 +38,19 @@ impl Tally {
     }
 
     /// Number of simulations that have ended.
-    pub fn lives(&self) -> u64 {
-        self.lives
+    pub fn runs(&self) -> u64 {
+        self.runs
     }
 }
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hours = self.lived.as_secs_f64() / 3_600.0;
+        let hours = self.elapsed.as_secs_f64() / 3_600.0;
         let all: u64 = self.faults.values().sum();
         write!(
             f,
             "{} seeds, {hours:.1} virtual hours, {all} faults",
-            self.lives
+            self.runs
         )?;
         let mut before = ": ";
         for (kind, count) in &self.faults {
@@ -63,13 +63,13 @@ impl fmt::Display for Tally {
 
 #[test]
 fn events_of_many_runs_are_added_up() {
-    let life = |kinds: &[&'static str]| {
+    let run = |kinds: &[&'static str]| {
         let mut tally = Tally::default();
         kinds.iter().for_each(|kind| tally.count(kind));
         tally.ended(Duration::from_secs(1_800));
         tally
     };
-    let sum = Tally::sum(&[life(&["kills"]), life(&["cuts", "kills"]), life(&[])]);
+    let sum = Tally::sum(&[run(&["kills"]), run(&["cuts", "kills"]), run(&[])]);
     let expected = "3 seeds, 1.5 virtual hours, 3 faults: 1 cuts, 2 kills";
     assert_eq!(sum.to_string(), expected);
 }

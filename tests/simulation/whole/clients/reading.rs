@@ -24,7 +24,7 @@ pub(in super::super) enum Isolation {
 }
 
 /// The result of a fetch.
-pub(super) struct Polled {
+pub(super) struct PollResult {
     pub(super) values: Vec<Value>,
     /// The end of the records that the consumer may read, if the leader knows it.
     pub(super) end: Option<i64>,
@@ -38,7 +38,7 @@ impl Client {
         partition: &Partition,
         position: &mut i64,
         isolation: Isolation,
-    ) -> Option<Polled> {
+    ) -> Option<PollResult> {
         let leader = self.leader(partition).await?;
         let wanted = FetchPartition::default()
             .with_partition(partition.index)
@@ -69,7 +69,7 @@ impl Client {
             Isolation::Uncommitted => found.high_watermark,
             Isolation::Committed => found.last_stable_offset,
         };
-        Some(Polled {
+        Some(PollResult {
             end: (end >= *position).then_some(end),
             values: self.deliver(partition, position, found),
         })
@@ -81,7 +81,7 @@ impl Client {
         position: &mut i64,
         found: PartitionData,
     ) -> Vec<Value> {
-        let mut aborted = Aborted::new(found.aborted_transactions.unwrap_or_default());
+        let mut aborted = AbortedTransactions::new(found.aborted_transactions.unwrap_or_default());
         let (mut bytes, mut values) = (found.records.unwrap_or_default(), Vec::new());
         while !bytes.is_empty() {
             let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
@@ -114,14 +114,14 @@ impl Client {
 }
 
 /// The aborted transactions in a response.
-struct Aborted {
+struct AbortedTransactions {
     /// The transactions that have not begun yet, the next one last.
     later: Vec<AbortedTransaction>,
     /// The producers whose records belong to an aborted transaction.
     producers: BTreeSet<i64>,
 }
 
-impl Aborted {
+impl AbortedTransactions {
     fn new(mut later: Vec<AbortedTransaction>) -> Self {
         later.reverse();
         Self {

@@ -26,7 +26,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(4);
 const GONE_MS: u64 = 1_000;
 const IN_FLIGHT_MAX: u64 = 3;
 
-struct Transactional {
+struct TransactionalProducer {
     client: Client,
     id: &'static str,
     version: TransactionVersion,
@@ -38,10 +38,10 @@ struct Transactional {
 }
 
 /// The producer has crashed, or was replaced by another one.
-struct Gone;
+struct ProducerLoss;
 
 /// A part of a transaction has failed. It may still take effect later.
-struct Failed;
+struct StepFailure;
 
 /// Runs transactions until the clients end. `nth` makes their numbers in the history unique.
 pub(in super::super) async fn run(
@@ -53,7 +53,7 @@ pub(in super::super) async fn run(
     let world = client.world.clone();
     let consumer = client.name.clone();
     world.record(Event::ReadsCommitted { consumer });
-    let mut producer = Transactional {
+    let mut producer = TransactionalProducer {
         client,
         id,
         version,
@@ -69,9 +69,9 @@ pub(in super::super) async fn run(
     }
 }
 
-impl Transactional {
+impl TransactionalProducer {
     /// Starts as a new producer, which ends the transaction that an earlier one has left.
-    async fn process(&mut self) -> Result<(), Gone> {
+    async fn process(&mut self) -> Result<(), ProducerLoss> {
         let world = self.client.world.clone();
         let pause_ms = 50 + world.below(300);
         self.initialize(Producer::NONE).await?;
@@ -86,7 +86,7 @@ impl Transactional {
                     inputs,
                 });
                 if world.one_in(20) {
-                    return Err(Gone);
+                    return Err(ProducerLoss);
                 }
             }
             let commits = worked.is_ok() && !world.one_in(5);
@@ -135,7 +135,7 @@ impl Transactional {
     }
 
     /// Writes, reads, and commits the offset of the next input.
-    async fn work(&mut self, next_input: i64) -> Result<Result<(), Failed>, Gone> {
+    async fn work(&mut self, next_input: i64) -> Result<Result<(), StepFailure>, ProducerLoss> {
         let world = self.client.world.clone();
         let deadline = Instant::now() + DELIVERY_TIMEOUT;
         let mut partitions = data();
@@ -151,7 +151,7 @@ impl Transactional {
             }
         }
         if !self.writer.flush(&mut self.client, deadline).await {
-            return Ok(Err(Failed));
+            return Ok(Err(StepFailure));
         }
         self.read().await;
         Ok(self.commit_offset(next_input, deadline).await)

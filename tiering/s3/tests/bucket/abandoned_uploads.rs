@@ -16,12 +16,12 @@ use crate::open;
 use crate::suite::key;
 
 /// A body that blocks when it is read, until the test is over.
-struct Stuck {
+struct StuckBody {
     asked: Arc<Notify>,
     over: Mutex<Receiver<()>>,
 }
 
-impl Stuck {
+impl StuckBody {
     fn new() -> (Self, Arc<Notify>, Sender<()>) {
         let (sender, over) = channel();
         let asked = Arc::new(Notify::new());
@@ -33,7 +33,7 @@ impl Stuck {
     }
 }
 
-impl ObjectBody for Stuck {
+impl ObjectBody for StuckBody {
     fn size_bytes(&self) -> u64 {
         20 * 1024 * 1024
     }
@@ -53,7 +53,7 @@ fn abandoned_uploads_are_aborted_when_they_are_old() {
         let mut settings = gateway.settings();
         settings.prefix = "an/archive".to_owned();
         let store = open(&settings).await;
-        let (stuck, asked, over) = Stuck::new();
+        let (stuck, asked, over) = StuckBody::new();
         let theirs = store.clone();
         let begun = tokio::spawn(async move {
             let at = key("log/large");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klamm_s3::{S3Keys, S3Settings, S3Store};
-use klamm_tiering::{ObjectTag, StoreError, Unfit, probe};
+use klamm_tiering::{ObjectTag, ProbeError, StoreError, probe};
 use tokio::runtime::Runtime;
 
 use crate::gateway::Gateway;
@@ -36,7 +36,7 @@ async fn reasons(store: &Store) -> Vec<StoreError> {
         store.delete(&at).await.unwrap_err(),
         store.abort_stale("", Duration::ZERO).await.unwrap_err(),
         match probe(&**store).await {
-            Err(Unfit::Store(error)) => error,
+            Err(ProbeError::Store(error)) => error,
             other => panic!("{other:?}"),
         },
     ]

@@ -1,13 +1,13 @@
 //! Tests that unsuitable stores and unnecessarily expensive buckets are detected.
 
-use klamm_tiering::{Unfit, probe};
+use klamm_tiering::{ProbeError, probe};
 
 use crate::headers::{check, obeys};
 use crate::recorder::{Answer, Request};
 
 const REFUSED: &str = "412 Precondition Failed\r\n";
 
-fn is_probed(answer: fn(&Request) -> Answer, expected: Unfit) {
+fn is_probed(answer: fn(&Request) -> Answer, expected: ProbeError) {
     check(
         answer,
         |_| {},
@@ -41,9 +41,9 @@ fn lists_unsorted(request: &Request) -> Answer {
 
 #[test]
 fn a_store_that_cannot_hold_an_archive_is_detected() {
-    is_probed(obeys, Unfit::Overwrites);
-    is_probed(overwrites_by_parts, Unfit::OverwritesByParts);
-    is_probed(lists_unsorted, Unfit::Listings);
+    is_probed(obeys, ProbeError::Overwrites);
+    is_probed(overwrites_by_parts, ProbeError::OverwritesByParts);
+    is_probed(lists_unsorted, ProbeError::Listings);
 }
 
 const VERSIONED: &str =

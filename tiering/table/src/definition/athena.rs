@@ -2,14 +2,14 @@
 
 use klamm_schema::{Column, ColumnKind};
 
-use super::place::Place;
+use super::place::TableLocation;
 use super::{TableDefinition, comment, view};
 
 pub(super) fn ddl(table: &TableDefinition) -> String {
     view::over_places(table, |name, place| create(table, name, place))
 }
 
-fn create(table: &TableDefinition, name: &str, place: &Place) -> String {
+fn create(table: &TableDefinition, name: &str, place: &TableLocation) -> String {
     let column = |column: &Column| {
         let comment = comment::of(column).map(|it| format!(" COMMENT {}", text(&it)));
         let (kind, comment) = (quoted_type(&column.kind), comment.unwrap_or_default());
@@ -43,7 +43,7 @@ fn text(value: &str) -> String {
 }
 
 /// The properties that describe the folders to Glue.
-pub(super) fn properties(place: &Place) -> Vec<(String, String)> {
+pub(super) fn properties(place: &TableLocation) -> Vec<(String, String)> {
     let mut properties = vec![("classification".to_owned(), "parquet".to_owned())];
     if place.is_flat() {
         return properties;

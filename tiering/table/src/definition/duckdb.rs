@@ -1,6 +1,6 @@
 //! The definition for DuckDB, a view that reads the files directly.
 
-use super::place::Place;
+use super::place::TableLocation;
 use super::projection::Projection;
 use super::{TableDefinition, comment, text};
 use crate::prefix::{Folder, FolderPart, HIVE_NULL, KeyKind};
@@ -26,7 +26,7 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
 }
 
 /// `option` asks for the column of file names, and `file` refers to it.
-fn select(place: &Place, (option, file): (&str, &str)) -> String {
+fn select(place: &TableLocation, (option, file): (&str, &str)) -> String {
     let files = text(&place.glob());
     // Files of older schemas have fewer columns.
     let read = |keys: &str| format!("read_parquet({files}, {keys}, union_by_name = true)");
@@ -49,7 +49,7 @@ fn select(place: &Place, (option, file): (&str, &str)) -> String {
 }
 
 /// The columns of folders that are not all named `name=value`, extracted from file names.
-fn from_names(place: &Place, file: &str) -> impl Iterator<Item = String> {
+fn from_names(place: &TableLocation, file: &str) -> impl Iterator<Item = String> {
     let folders = place.folders().iter().map(pattern_of);
     let folders: String = folders.map(|folder| format!("/{folder}")).collect();
     let rest = "/[^/]*".repeat(1 + place.levels_without_columns());

@@ -9,7 +9,7 @@ use crate::prefix::{Folder, FolderNames, KeyKind, Keys, Prefix};
 
 /// See the [module](self).
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct TableLocation {
     /// The path of the folders' parent, with a trailing slash.
     pub(super) location: String,
     keys: Keys,
@@ -19,7 +19,7 @@ pub(super) struct Place {
     since: Timestamp,
 }
 
-impl Place {
+impl TableLocation {
     pub(super) fn new(
         archive: &str,
         prefix: &Prefix,

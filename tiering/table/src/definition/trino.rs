@@ -2,7 +2,7 @@
 
 use klamm_schema::{Column, ColumnKind};
 
-use super::place::Place;
+use super::place::TableLocation;
 use super::projection::{Projection, unit_of};
 use super::{TableDefinition, comment, text, view};
 
@@ -10,7 +10,7 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
     view::over_places(table, |name, place| create(table, name, place))
 }
 
-fn create(table: &TableDefinition, name: &str, place: &Place) -> String {
+fn create(table: &TableDefinition, name: &str, place: &TableLocation) -> String {
     let column = |column: &Column| {
         let comment = comment::of(column).map(|it| format!(" COMMENT {}", text(&it)));
         let (kind, comment) = (trino_type(&column.kind), comment.unwrap_or_default());

@@ -2,14 +2,14 @@
 //! view over all of them.
 
 use super::TableDefinition;
-use super::place::Place;
+use super::place::TableLocation;
 use super::projection::Projection;
 
 /// The statements for Athena or Trino. `create` returns the statement for the table of one place,
 /// given its name.
 pub(super) fn over_places(
     table: &TableDefinition,
-    create: impl Fn(&str, &Place) -> String,
+    create: impl Fn(&str, &TableLocation) -> String,
 ) -> String {
     if let [place] = &table.places[..] {
         return create(&table.name, place);
@@ -37,9 +37,9 @@ pub(super) fn over_places(
 }
 
 /// The keys of all places with their types. The type is text where places disagree.
-fn common_keys(places: &[Place]) -> Vec<(String, &'static str)> {
+fn common_keys(places: &[TableLocation]) -> Vec<(String, &'static str)> {
     let mut keys: Vec<(String, &'static str)> = Vec::new();
-    for (name, key) in places.iter().flat_map(Place::projections) {
+    for (name, key) in places.iter().flat_map(TableLocation::projections) {
         let kind = type_of(&key);
         match keys.iter_mut().find(|(known, _)| known == name) {
             Some((_, known)) if *known != kind => *known = "varchar",
@@ -50,7 +50,7 @@ fn common_keys(places: &[Place]) -> Vec<(String, &'static str)> {
     keys
 }
 
-fn select_key(place: &Place, name: &str, kind: &str) -> String {
+fn select_key(place: &TableLocation, name: &str, kind: &str) -> String {
     let key = place.projections().find(|(known, _)| *known == name);
     match key {
         Some((_, key)) if type_of(&key) == kind => quote(name),

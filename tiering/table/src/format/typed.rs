@@ -18,7 +18,7 @@ use crate::config::ValueFormat;
 use crate::schema::{Fit, TableSchema};
 
 /// Decodes values and collects the columns that their schemas need.
-pub(crate) struct Typed {
+pub(crate) struct TypedDecoder {
     format: ValueFormat,
     /// The columns of the plan.
     agreed: TableSchema,
@@ -38,7 +38,7 @@ struct Reader {
     fit: Fit,
 }
 
-impl Typed {
+impl TypedDecoder {
     pub(crate) fn new(format: &ValueFormat, agreed: TableSchema) -> Self {
         let mut typed = Self {
             format: format.clone(),

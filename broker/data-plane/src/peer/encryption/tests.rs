@@ -8,7 +8,7 @@ use tokio::task::LocalSet;
 
 use super::*;
 use crate::peer::socket;
-use crate::peer::wire::{Greeting, Levels, Purpose, Welcome, WireError};
+use crate::peer::wire::{Greeting, GreetingAcceptance, Levels, Purpose, WireError};
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const OTHER_SECRET: &str = "fedcba9876543210fedcba9876543210";
@@ -78,7 +78,7 @@ async fn welcome_all(listener: TcpListener, encryption: Encryption) {
         let Ok(greeting) = socket::read_greeting(&mut channel.reader).await else {
             continue;
         };
-        let welcome = Welcome {
+        let welcome = GreetingAcceptance {
             level: greeting.level(),
             cluster_id: String::new(),
             broker: None,
@@ -142,7 +142,7 @@ fn brokers_of_versions_without_encryption_are_recognised() {
                 let (mut stream, _) = listener.accept().await.expect("it listens");
                 let mut length = [0; 4];
                 stream.read_exact(&mut length).await.expect("it is sent");
-                let refused = Refused::because(WireError::NotABroker.to_string());
+                let refused = GreetingRefusal::because(WireError::NotABroker.to_string());
                 let refusal: Bytes = refusal(&refused);
                 stream.write_all(&refusal).await.expect("it is open");
             }

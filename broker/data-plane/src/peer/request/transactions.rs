@@ -24,7 +24,7 @@ pub struct Enlist {
 
 /// A transaction that has been open in a partition for long.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settle {
+pub struct SettleRequest {
     /// The partitions of `__transaction_state` whose coordinators may know it.
     pub coordinators: Vec<PartitionIndex>,
     /// The producer id and epoch.
@@ -68,7 +68,7 @@ impl Enlist {
     }
 }
 
-impl Settle {
+impl SettleRequest {
     pub(super) fn put(&self, out: &mut BytesMut) {
         put_producer(out, self.producer);
         put_text(out, &self.topic);

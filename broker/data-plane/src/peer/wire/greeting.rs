@@ -121,7 +121,7 @@ pub struct Greeting {
 
 /// The answer that accepts a greeting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Welcome {
+pub struct GreetingAcceptance {
     /// The protocol level for the rest of the connection.
     pub level: u8,
     /// The ID of the responder's cluster; empty if it belongs to none yet.
@@ -141,7 +141,7 @@ pub struct Welcome {
 
 /// The answer that rejects a greeting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct GreetingRefusal {
     /// The explanation for the operator of the rejected broker.
     pub reason: String,
     pub(crate) cause: Cause,
@@ -158,7 +158,7 @@ pub(crate) enum Cause {
     Removal,
 }
 
-impl Refused {
+impl GreetingRefusal {
     /// Whether the rejected broker does not belong to the cluster, so that retrying is pointless.
     pub fn is_final(&self) -> bool {
         self.cause == Cause::Removal
@@ -250,7 +250,7 @@ impl Greeting {
 }
 
 /// Encodes a refusal as a frame, with its length.
-pub fn refusal(refused: &Refused) -> Bytes {
+pub fn refusal(refused: &GreetingRefusal) -> Bytes {
     let mut out = frame();
     out.put_u8(match refused.cause {
         Cause::Removal => REMOVAL,
@@ -261,7 +261,7 @@ pub fn refusal(refused: &Refused) -> Bytes {
     finished(out)
 }
 
-impl Welcome {
+impl GreetingAcceptance {
     /// Encodes the welcome as a frame, with its length.
     pub fn encode(&self) -> Bytes {
         let mut out = frame();
@@ -283,7 +283,7 @@ impl Welcome {
     }
 
     /// Decodes the answer to a greeting, without its length. The inner error is a refusal.
-    pub fn decode(mut bytes: Bytes) -> Result<Result<Self, Refused>, WireError> {
+    pub fn decode(mut bytes: Bytes) -> Result<Result<Self, GreetingRefusal>, WireError> {
         let bytes = &mut bytes;
         match take_u8(bytes)? {
             WELCOME => {}
@@ -294,7 +294,7 @@ impl Welcome {
                     _ if take_u8(bytes) == Ok(1) => Cause::Encryption,
                     _ => Cause::State,
                 };
-                return Ok(Err(Refused { reason, cause }));
+                return Ok(Err(GreetingRefusal { reason, cause }));
             }
             other => return Err(WireError::Kind(other)),
         }
@@ -356,7 +356,7 @@ mod tests {
         let said = greeting();
         assert_eq!(Greeting::decode(payload(&said.encode())), Ok(said));
         for controller in [None, Some((BrokerId(0), address()))] {
-            let welcome = Welcome {
+            let welcome = GreetingAcceptance {
                 level: 1,
                 cluster_id: "c".to_owned(),
                 broker: Some(BrokerId(1)),
@@ -366,17 +366,17 @@ mod tests {
                 up_for: Duration::from_millis(5),
             };
             let bytes = payload(&welcome.encode());
-            let older = Welcome::decode(bytes.slice(..bytes.len() - 8));
-            assert_eq!(Welcome::decode(bytes), Ok(Ok(welcome.clone())));
+            let older = GreetingAcceptance::decode(bytes.slice(..bytes.len() - 8));
+            assert_eq!(GreetingAcceptance::decode(bytes), Ok(Ok(welcome.clone())));
             let up_for = Duration::from_millis(u64::MAX);
-            assert_eq!(older, Ok(Ok(Welcome { up_for, ..welcome })));
+            assert_eq!(older, Ok(Ok(GreetingAcceptance { up_for, ..welcome })));
         }
         for cause in [Cause::State, Cause::Encryption, Cause::Removal] {
-            let refused = Refused {
+            let refused = GreetingRefusal {
                 cause,
-                ..Refused::because("no")
+                ..GreetingRefusal::because("no")
             };
-            let read = Welcome::decode(payload(&refusal(&refused)));
+            let read = GreetingAcceptance::decode(payload(&refusal(&refused)));
             assert_eq!(read, Ok(Err(refused)));
         }
     }

@@ -10,14 +10,14 @@ use crate::kafka::{Lookup, Position};
 
 /// The ways in which new settings keep fewer records than the present ones.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Tightening {
+struct RetentionCuts {
     retention_ms: Option<u64>,
     retention_bytes: Option<u64>,
     compacts: bool,
     drops_archive: bool,
 }
 
-impl Tightening {
+impl RetentionCuts {
     fn between(before: &TopicConfig, after: &TopicConfig) -> Self {
         let lowered = |limit: fn(&TopicConfig) -> Option<u64>| {
             let in_force =
@@ -47,8 +47,8 @@ pub(super) async fn deletions(
         configs.remove(setting);
         configs.extend(value.clone().map(|value| (setting.clone(), value)));
     }
-    let tightening = Tightening::between(&before, &cluster.topic_defaults.with(&configs));
-    if tightening == Tightening::default() {
+    let tightening = RetentionCuts::between(&before, &cluster.topic_defaults.with(&configs));
+    if tightening == RetentionCuts::default() {
         return Ok(Vec::new());
     }
     let topic = caller.kafka.topic(name).await?;

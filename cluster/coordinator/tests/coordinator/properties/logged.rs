@@ -68,10 +68,10 @@ fn end(rest: &[Entry], producer: ProducerId) -> End {
 }
 
 /// What clients read for a partition, without and with `require_stable`.
-pub(super) type Fetched = [Result<Option<i64>, GroupError>; 2];
+pub(super) type FetchedOffsets = [Result<Option<i64>, GroupError>; 2];
 
 /// The result for a partition according to the log.
-pub(super) fn expected(records: &[OffsetRecord], group_id: &str, partition: i32) -> Fetched {
+pub(super) fn expected(records: &[OffsetRecord], group_id: &str, partition: i32) -> FetchedOffsets {
     let is_it = |record: &&OffsetRecord| {
         record.group_id == group_id && record.partition == partition && record.end != End::Aborted
     };

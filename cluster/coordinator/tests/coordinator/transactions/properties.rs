@@ -20,7 +20,7 @@ use klamm_coordinator::{AppendError, Token};
 use klamm_model::{ProducerEpoch, ProducerId, TopicPartition};
 use proptest::prelude::*;
 
-use super::world::{News, Seen, World};
+use super::world::{News, Observation, World};
 
 const IDS: [&str; 2] = ["t", "u"];
 const TIMEOUT_MS: i32 = 3_000;
@@ -287,7 +287,7 @@ impl Clients {
         }
     }
 
-    fn check_reply(&mut self, seen: &Seen, request: &Request, reply: &Reply) {
+    fn check_reply(&mut self, seen: &Observation, request: &Request, reply: &Reply) {
         let id = request.transactional_id();
         match (request, reply) {
             (Request::Init(init), Reply::Init(Ok(producer))) => {
@@ -327,7 +327,7 @@ impl Clients {
         }
     }
 
-    fn check_markers(&mut self, seen: &Seen, markers: &Markers) {
+    fn check_markers(&mut self, seen: &Observation, markers: &Markers) {
         let is_it = |state: &Transaction| {
             result_of(state) == Some(markers.result)
                 && state.producer_id == markers.producer.id

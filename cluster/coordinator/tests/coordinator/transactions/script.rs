@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_coordinator::Token;
 use klamm_coordinator::record::transaction::transaction_record;
 use klamm_coordinator::transactions::{
-    Config, End, Enlist, Init, Producer, Request, Settle, Transaction, TransactionResult,
+    Config, End, Enlist, Init, Producer, Request, SettleRequest, Transaction, TransactionResult,
     TransactionState, TransactionVersion,
 };
 use klamm_model::{ProducerEpoch, ProducerId, TopicPartition};
@@ -179,7 +179,7 @@ fn request(command: &Command<'_>) -> Request {
                 version,
             })
         }
-        "settle" => Request::Settle(Settle {
+        "settle" => Request::Settle(SettleRequest {
             transactional_id,
             producer,
             partition: TopicPartition::parse(command.words[0]).unwrap(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use klamm_coordinator::transactions::{
     Config, Durability, Effect, Event, Loader, Markers, Reply, Request, TransactionCoordinator,
 };
-use klamm_coordinator::{AppendError, AppendId, LogRecord, Notice, Now, Token};
+use klamm_coordinator::{AppendError, AppendId, CurrentTime, LogRecord, Notice, Token};
 use klamm_model::{Instant, ProducerId, Timestamp, TopicPartition};
 
 /// Wall-clock time at the start, in ms.
@@ -26,7 +26,7 @@ pub(crate) struct World {
     pub(crate) visible: usize,
     pub(crate) synced: usize,
     /// The replies and markers since they were last read.
-    pub(crate) seen: Vec<Seen>,
+    pub(crate) seen: Vec<Observation>,
     /// The notices since they were last read.
     pub(crate) notices: Vec<Notice>,
     /// Whether appends, markers and producer ids wait for a command.
@@ -56,7 +56,7 @@ struct Append {
 
 /// What others learn from the coordinator, and how much of the log was visible and synced then.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct Observation {
     pub(crate) news: News,
     pub(crate) visible: usize,
     pub(crate) synced: usize,
@@ -70,7 +70,7 @@ pub(crate) enum News {
 
 impl World {
     pub(crate) fn new(config: Config) -> Self {
-        let now = Now {
+        let now = CurrentTime {
             instant: Instant::START,
             wall: Timestamp(EPOCH_MS),
         };
@@ -233,9 +233,9 @@ impl World {
         )
     }
 
-    pub(crate) fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> CurrentTime {
         let millis = i64::try_from(self.elapsed.as_millis()).expect("tests are short");
-        Now {
+        CurrentTime {
             instant: Instant::after_start(self.elapsed),
             wall: Timestamp(EPOCH_MS).plus_millis(millis + self.wall_offset),
         }
@@ -350,7 +350,7 @@ impl World {
     }
 
     fn see(&mut self, news: News) {
-        self.seen.push(Seen {
+        self.seen.push(Observation {
             news,
             visible: self.visible,
             synced: self.synced,

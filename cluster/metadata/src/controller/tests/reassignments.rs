@@ -37,9 +37,9 @@ fn reassign(world: &mut World, request: &Reassignment, allow: bool) -> (i16, Str
 }
 
 /// Brokers with their replica ids, brokers being added, and brokers being removed.
-type Shown = (Vec<(i32, u64)>, Vec<BrokerId>, Vec<BrokerId>);
+type ReplicaLists = (Vec<(i32, u64)>, Vec<BrokerId>, Vec<BrokerId>);
 
-fn shown(world: &World) -> Shown {
+fn shown(world: &World) -> ReplicaLists {
     let image = &world.image.topic("t").expect("it exists").partitions[0];
     let replicas = image.replicas.iter().map(|r| (r.broker.0, r.id));
     (

@@ -143,7 +143,7 @@ fn batches_get_the_announced_index_while_two_entries_without_records_are_pending
     let staged = leader.stage(batch(1), AppendOrigin::Client).unwrap();
     group.exchange();
     let last = group.driver(0).log().last_index();
-    assert!(matches!(staged, Staged::Appended { index, .. } if index == last));
+    assert!(matches!(staged, StagedBatch::Appended { index, .. } if index == last));
     group.produce(0, 1);
 }
 

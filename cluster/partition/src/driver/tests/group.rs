@@ -112,8 +112,8 @@ impl Group {
         }
     }
 
-    pub(super) fn deliver(&mut self, messages: Vec<Outgoing>) {
-        for Outgoing { envelope, entries } in messages {
+    pub(super) fn deliver(&mut self, messages: Vec<OutgoingMessage>) {
+        for OutgoingMessage { envelope, entries } in messages {
             let bytes = frame::encode(&envelope, &entries, self.format).concat();
             let (envelope, entries) = frame::decode(bytes.into()).unwrap();
             let records = entries.iter().filter_map(|entry| match entry {

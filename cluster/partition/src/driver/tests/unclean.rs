@@ -5,7 +5,7 @@ use klamm_model::raft::{DataEntry, LogEntry, MetaEntry, MetaKind, Placement};
 use klamm_replication::{EntryId, Envelope, PeerMessage, UncleanElection};
 
 use super::*;
-use crate::unclean::{Settled, settle};
+use crate::unclean::{ElectionAftermath, settle};
 
 fn id(id: u64) -> ReplicaId {
     ReplicaId::new(id).unwrap()
@@ -77,12 +77,18 @@ fn a_survivor_continues_alone_however_often_the_election_is_applied() {
     let mut log = fixture.log(0, strict()).unwrap();
     assert_eq!(
         settle(&mut log, id(1), &election).unwrap(),
-        Settled::GoesOnAlone
+        ElectionAftermath::GoesOnAlone
     );
-    assert_eq!(settle(&mut log, id(1), &election).unwrap(), Settled::GoesOn);
+    assert_eq!(
+        settle(&mut log, id(1), &election).unwrap(),
+        ElectionAftermath::GoesOn
+    );
     drop(log);
     let mut log = fixture.log(0, strict()).unwrap();
-    assert_eq!(settle(&mut log, id(1), &election).unwrap(), Settled::GoesOn);
+    assert_eq!(
+        settle(&mut log, id(1), &election).unwrap(),
+        ElectionAftermath::GoesOn
+    );
     drop(log);
     let mut driver = fixture.driver_of(0, strict(), Members::default());
     driver.start(NOW, &mut Vec::new());
@@ -102,10 +108,13 @@ fn a_discarded_log_reports_the_first_lost_offset() {
         let mut log = fixture.log(0, strict()).unwrap();
         assert_eq!(settle(&mut log, id(4), &election).unwrap(), settled);
     };
-    check(election(2, 4, 6), Settled::GoesOn);
-    check(election(2, 9, 16), Settled::GoesOn);
+    check(election(2, 4, 6), ElectionAftermath::GoesOn);
+    check(election(2, 9, 16), ElectionAftermath::GoesOn);
     let lost_from = Offset::new(4);
-    check(election(2, 3, 4), Settled::IsGivenUp { lost_from });
+    check(
+        election(2, 3, 4),
+        ElectionAftermath::IsGivenUp { lost_from },
+    );
     // The second unclean election of a group. The replica missed the first one, so its log matches
     // the others' at most up to its own end.
     let second = UncleanElection {
@@ -113,7 +122,7 @@ fn a_discarded_log_reports_the_first_lost_offset() {
         ..election(2, 9, 16)
     };
     let lost_from = Offset::new(6);
-    check(second, Settled::IsGivenUp { lost_from });
+    check(second, ElectionAftermath::IsGivenUp { lost_from });
 }
 
 #[test]
@@ -131,15 +140,15 @@ fn after_a_crash_at_any_operation_the_election_was_applied_or_can_be_repeated() 
         let is_through = !disk.is_crashed();
         assert_eq!(
             is_through,
-            matches!(settled, Some(Ok(Settled::GoesOnAlone)))
+            matches!(settled, Some(Ok(ElectionAftermath::GoesOnAlone)))
         );
         disk.restart(Crash::PowerLoss);
         let fixture = Fixture::on(disk);
         let mut log = fixture.log(0, strict()).unwrap();
         match settle(&mut log, id(1), &election).unwrap() {
-            Settled::GoesOnAlone => told_again += 1,
-            Settled::GoesOn => {}
-            given_up @ Settled::IsGivenUp { .. } => panic!("{given_up:?}"),
+            ElectionAftermath::GoesOnAlone => told_again += 1,
+            ElectionAftermath::GoesOn => {}
+            given_up @ ElectionAftermath::IsGivenUp { .. } => panic!("{given_up:?}"),
         }
         assert_eq!(log.log_end_offset(), Offset::new(6));
         drop(log);

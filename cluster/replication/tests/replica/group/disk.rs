@@ -3,7 +3,7 @@
 use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{HardState, LogEntry, MetaEntry, MetaKind};
 use klamm_model::{LogIndex, Offset, Term};
-use klamm_replication::{EntryId, Forced, JournalTicket, Members, Position, Restored};
+use klamm_replication::{EntryId, ForcedRecords, JournalTicket, Members, Position, RestoredState};
 use klamm_simulation::Random;
 
 /// The written data, and how much of it would survive a power loss.
@@ -57,7 +57,7 @@ impl Disk {
 
     /// Writes the records of an unclean election, of which only the first `durable` survive.
     /// Returns whether that is all of them.
-    pub(super) fn force(&mut self, forced: &Forced, durable: u64) -> bool {
+    pub(super) fn force(&mut self, forced: &ForcedRecords, durable: u64) -> bool {
         if durable > 0 {
             self.hard_state = forced.hard_state;
         }
@@ -124,7 +124,7 @@ impl Disk {
     }
 
     /// The state that a new process finds. It is made durable first.
-    pub(super) fn recover(&mut self) -> Restored {
+    pub(super) fn recover(&mut self) -> RestoredState {
         self.sync_journal();
         let mut end = Position::START;
         let mut entries = self.entries().into_iter();
@@ -142,7 +142,7 @@ impl Disk {
         self.batches_synced = self.batches.len();
         let noops = self.metas.iter().filter(|meta| meta.kind == MetaKind::Noop);
         let row = |meta: &MetaEntry| (meta.term, meta.index);
-        Restored {
+        RestoredState {
             hard_state: self.hard_state,
             first_index: LogIndex(1),
             previous_term: Term::ZERO,

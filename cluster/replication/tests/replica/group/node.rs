@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use klamm_model::raft::{HardState, LogEntry, MetaEntry};
 use klamm_model::{LogIndex, Offset, Term};
 use klamm_replication::{
-    JournalTicket, Members, Replica, ReplicaId, ReplicaSettings, Restored, VisibleWhen,
+    JournalTicket, Members, Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
 };
 
 use super::disk::{Disk, membership};
@@ -68,7 +68,7 @@ impl Node {
 
     /// Starts a process with the data of the previous one.
     pub(super) fn start(&mut self, start: Start) {
-        let mut restored: Restored = self.disk.recover();
+        let mut restored: RestoredState = self.disk.recover();
         if start.forgets_members {
             restored.memberships.clear();
         }

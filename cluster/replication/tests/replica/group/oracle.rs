@@ -10,14 +10,14 @@ use klamm_model::{LogIndex, Offset, Term};
 #[derive(Default)]
 pub(super) struct Oracle {
     leaders: BTreeMap<u64, usize>,
-    committed: Vec<Known>,
-    visible: Vec<Known>,
+    committed: Vec<PermanentEntry>,
+    visible: Vec<PermanentEntry>,
 }
 
 /// An entry, and the first term in which it was known to be permanent. Leaders of later terms must
 /// have it.
 #[derive(Clone)]
-struct Known {
+struct PermanentEntry {
     fact: Fact,
     term: Term,
 }
@@ -72,8 +72,9 @@ impl Oracle {
 
     /// The remaining knowledge after a replica continues alone with this log.
     pub(super) fn as_far_as(&self, log: &[LogEntry]) -> Self {
-        let left = |known: &[Known]| {
-            let agrees = |(known, entry): &(&Known, &LogEntry)| known.fact == Fact::from(*entry);
+        let left = |known: &[PermanentEntry]| {
+            let agrees =
+                |(known, entry): &(&PermanentEntry, &LogEntry)| known.fact == Fact::from(*entry);
             let left = known.iter().zip(log).take_while(agrees);
             left.map(|(known, _)| known.clone()).collect()
         };
@@ -90,18 +91,18 @@ impl Oracle {
     }
 }
 
-fn learn(known: &mut Vec<Known>, term: Term, entries: &[LogEntry], what: &str) {
+fn learn(known: &mut Vec<PermanentEntry>, term: Term, entries: &[LogEntry], what: &str) {
     for entry in entries {
         let at = entry.index().0 as usize - 1;
         let fact = Fact::from(entry);
         match known.get(at) {
             Some(known) => assert_eq!(known.fact, fact, "{what} twice, at {at}"),
-            None => known.push(Known { fact, term }),
+            None => known.push(PermanentEntry { fact, term }),
         }
     }
 }
 
-fn holds_all(term: Term, log: &[LogEntry], known: &[Known], what: &str) {
+fn holds_all(term: Term, log: &[LogEntry], known: &[PermanentEntry], what: &str) {
     let all = known.iter().enumerate();
     for (at, known) in all.filter(|(_, known)| known.term < term) {
         let held = log.get(at).map(Fact::from);

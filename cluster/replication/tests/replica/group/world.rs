@@ -69,7 +69,7 @@ impl<'a> World<'a> {
 
     /// Runs a history: first this many steps with faults, then a period in which everything
     /// recovers.
-    pub(super) fn live(&mut self, steps: usize) {
+    pub(super) fn run(&mut self, steps: usize) {
         for node in 0..self.nodes.len() {
             self.start(node);
         }

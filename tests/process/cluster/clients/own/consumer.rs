@@ -63,7 +63,7 @@ impl<'a> Reader<'a> {
             return;
         };
         match fetch(leader, self.partition, epoch, self.next) {
-            Ok(Fetched {
+            Ok(FetchResult {
                 error: 0,
                 high_watermark,
                 records,
@@ -71,7 +71,7 @@ impl<'a> Reader<'a> {
                 self.told(high_watermark);
                 self.given(records);
             }
-            Ok(Fetched { error, .. }) => {
+            Ok(FetchResult { error, .. }) => {
                 if !LOOK_AGAIN.contains(&error) {
                     self.error(format!("error code {error} at {}", self.next));
                 }
@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
 }
 
 /// The result of a fetch.
-pub(crate) struct Fetched {
+pub(crate) struct FetchResult {
     pub(crate) error: i16,
     high_watermark: i64,
     records: Bytes,
@@ -146,7 +146,7 @@ pub(crate) fn fetch(
     partition: &Partition,
     epoch: i32,
     from: i64,
-) -> io::Result<Fetched> {
+) -> io::Result<FetchResult> {
     let wanted = FetchPartition::default()
         .with_partition(partition.index)
         .with_current_leader_epoch(epoch)
@@ -164,7 +164,7 @@ pub(crate) fn fetch(
     let topic = answer.responses.into_iter().next();
     let found = topic.and_then(|topic| topic.partitions.into_iter().next());
     let found = found.ok_or_else(|| io::Error::other("no partition in the answer"))?;
-    Ok(Fetched {
+    Ok(FetchResult {
         error: found.error_code,
         high_watermark: found.high_watermark,
         records: found.records.unwrap_or_default(),

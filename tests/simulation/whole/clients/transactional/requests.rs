@@ -20,7 +20,7 @@ use super::super::super::rules::DATA;
 use super::super::connection::repeat_late;
 use super::super::writing::is_final;
 use super::super::{CALL_TIMEOUT, error, offsets, text, topic_name};
-use super::{Failed, Gone, Transactional};
+use super::{ProducerLoss, StepFailure, TransactionalProducer};
 
 /// After this time, the coordinator aborts a transaction.
 const TIMEOUT_MS: i32 = 8_000;
@@ -32,7 +32,7 @@ const INPUTS: i32 = 0;
 /// In the older protocol, the next transaction has the same epoch. So a late commit of offsets or a late
 /// end would count for that one, in Kafka, too.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Late {
+enum LateDelivery {
     Never,
     Sometimes,
     WithNewEpochs,
@@ -45,7 +45,7 @@ fn producer(id: i64, epoch: i16) -> Producer {
     }
 }
 
-impl Transactional {
+impl TransactionalProducer {
     fn transactional_id(&self) -> TransactionalId {
         TransactionalId(text(self.id))
     }
@@ -65,13 +65,13 @@ impl Transactional {
     /// Sends a request to the coordinator of `topic`. `None` if it has to be repeated.
     async fn attempt<R: Request + Clone + 'static>(
         &mut self,
-        (topic, late): (&str, Late),
+        (topic, late): (&str, LateDelivery),
         (version, request): (i16, &R),
         code_of: &impl Fn(&R::Response) -> i16,
-    ) -> Option<Result<R::Response, Failed>> {
+    ) -> Option<Result<R::Response, StepFailure>> {
         let coordinator = self.client.coordinator(topic).await?;
-        if late == Late::Sometimes
-            || late == Late::WithNewEpochs && self.version == TransactionVersion::V2
+        if late == LateDelivery::Sometimes
+            || late == LateDelivery::WithNewEpochs && self.version == TransactionVersion::V2
         {
             repeat_late(&self.client.world, coordinator, version, request);
         }
@@ -88,7 +88,7 @@ impl Transactional {
             if error.is_none() {
                 Ok(response)
             } else {
-                Err(Failed)
+                Err(StepFailure)
             }
         })
     }
@@ -96,30 +96,30 @@ impl Transactional {
     /// Sends a request to the coordinator of the transaction, until it succeeds or is refused for good.
     async fn ask<R: Request + Clone + 'static>(
         &mut self,
-        late: Late,
+        late: LateDelivery,
         request: (i16, &R),
         code_of: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, Gone> {
+    ) -> Result<R::Response, ProducerLoss> {
         loop {
             match self
                 .attempt((TRANSACTIONS_TOPIC, late), request, &code_of)
                 .await
             {
-                Some(result) => return result.map_err(|Failed| Gone),
+                Some(result) => return result.map_err(|StepFailure| ProducerLoss),
                 None => self.client.back_off().await,
             }
         }
     }
 
     /// Requests an epoch. A producer that continues after an error claims to have the `last` one.
-    pub(super) async fn initialize(&mut self, last: Producer) -> Result<(), Gone> {
+    pub(super) async fn initialize(&mut self, last: Producer) -> Result<(), ProducerLoss> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(self.transactional_id()))
             .with_transaction_timeout_ms(TIMEOUT_MS)
             .with_producer_id(last.id.0.into())
             .with_producer_epoch(last.epoch.0);
         let response = self
-            .ask(Late::Never, (4, &request), |one| one.error_code)
+            .ask(LateDelivery::Never, (4, &request), |one| one.error_code)
             .await?;
         let (id, epoch) = (response.producer_id.0, response.producer_epoch);
         self.client.world.record(Event::Initialized {
@@ -166,7 +166,10 @@ impl Transactional {
     }
 
     /// Adds the partitions and the offsets to the transaction, which only older clients do.
-    pub(super) async fn add_partitions(&mut self, partitions: &[Partition]) -> Result<(), Gone> {
+    pub(super) async fn add_partitions(
+        &mut self,
+        partitions: &[Partition],
+    ) -> Result<(), ProducerLoss> {
         let Producer { id, epoch } = self.writer.producer;
         let topic = AddPartitionsToTxnTopic::default()
             .with_name(topic_name(DATA))
@@ -176,7 +179,7 @@ impl Transactional {
             .with_v3_and_below_producer_id(id.0.into())
             .with_v3_and_below_producer_epoch(epoch.0)
             .with_v3_and_below_topics(vec![topic]);
-        self.ask(Late::Sometimes, (3, &request), |one| {
+        self.ask(LateDelivery::Sometimes, (3, &request), |one| {
             one.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
         })
         .await?;
@@ -185,7 +188,7 @@ impl Transactional {
             .with_producer_id(id.0.into())
             .with_producer_epoch(epoch.0)
             .with_group_id(GroupId(text(&self.group())));
-        self.ask(Late::Sometimes, (3, &request), |one| one.error_code)
+        self.ask(LateDelivery::Sometimes, (3, &request), |one| one.error_code)
             .await?;
         Ok(())
     }
@@ -194,7 +197,7 @@ impl Transactional {
         &mut self,
         input: i64,
         deadline: Instant,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), StepFailure> {
         let partition = TxnOffsetCommitRequestPartition::default()
             .with_partition_index(INPUTS)
             .with_committed_offset(input);
@@ -208,7 +211,7 @@ impl Transactional {
             .with_producer_epoch(self.writer.producer.epoch.0)
             .with_topics(vec![topic]);
         let (to, request) = (
-            (OFFSETS_TOPIC, Late::WithNewEpochs),
+            (OFFSETS_TOPIC, LateDelivery::WithNewEpochs),
             (self.api_version(), &request),
         );
         while Instant::now() < deadline {
@@ -220,11 +223,11 @@ impl Transactional {
                 None => self.client.back_off().await,
             }
         }
-        Err(Failed)
+        Err(StepFailure)
     }
 
     /// Ends the transaction. With the current protocol, the result is the producer of the next one.
-    pub(super) async fn end(&mut self, commits: bool) -> Result<Producer, Gone> {
+    pub(super) async fn end(&mut self, commits: bool) -> Result<Producer, ProducerLoss> {
         let request = EndTxnRequest::default()
             .with_transactional_id(self.transactional_id())
             .with_producer_id(self.writer.producer.id.0.into())
@@ -232,7 +235,7 @@ impl Transactional {
             .with_committed(commits);
         let request = (self.api_version(), &request);
         let ended = self
-            .ask(Late::WithNewEpochs, request, |one| one.error_code)
+            .ask(LateDelivery::WithNewEpochs, request, |one| one.error_code)
             .await?;
         Ok(producer(ended.producer_id.0, ended.producer_epoch))
     }

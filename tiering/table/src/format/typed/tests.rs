@@ -33,7 +33,7 @@ const WIDER: &str = r#"{"name": "b", "type": "string"}, {"name": "a", "type": "l
 
 #[test]
 fn a_plan_keeps_its_columns_until_new_ones_are_agreed() {
-    let mut first = Typed::new(&ValueFormat::Avro, TableSchema::default());
+    let mut first = TypedDecoder::new(&ValueFormat::Avro, TableSchema::default());
     let value = framed(1, b"\x04");
     assert_eq!(first.wanted(&value), Some(SchemaId::Number(1)));
     first.learn(SchemaId::Number(1), Some(&avro(NUMBER)));
@@ -42,7 +42,7 @@ fn a_plan_keeps_its_columns_until_new_ones_are_agreed() {
     let schema = first.changed().unwrap().clone();
     assert_eq!(schema.version(), 1);
 
-    let mut second = Typed::new(&ValueFormat::Avro, schema);
+    let mut second = TypedDecoder::new(&ValueFormat::Avro, schema);
     second.learn(SchemaId::Number(1), Some(&avro(NUMBER)));
     assert_eq!(second.decode(&value), Ok(vec![Value::Int(2)]));
     let tombstone = Record {
@@ -55,7 +55,7 @@ fn a_plan_keeps_its_columns_until_new_ones_are_agreed() {
     second.decode(&framed(2, b"\x02x\x04")).unwrap();
     let schema = second.changed().unwrap().clone();
 
-    let mut third = Typed::new(&ValueFormat::Avro, schema);
+    let mut third = TypedDecoder::new(&ValueFormat::Avro, schema);
     third.learn(SchemaId::Number(1), Some(&avro(NUMBER)));
     third.learn(SchemaId::Number(2), Some(&avro(WIDER)));
     let old = third.decode(&value);
@@ -67,7 +67,7 @@ fn a_plan_keeps_its_columns_until_new_ones_are_agreed() {
 
 #[test]
 fn values_without_a_usable_schema_are_faults() {
-    let mut typed = Typed::new(&ValueFormat::Avro, TableSchema::default());
+    let mut typed = TypedDecoder::new(&ValueFormat::Avro, TableSchema::default());
     typed.learn(SchemaId::Number(1), None);
     typed.learn(SchemaId::Number(2), Some(&RegisteredSchema::default()));
     let mut check = |value: Record, expected: &str| {
@@ -84,8 +84,8 @@ fn values_without_a_usable_schema_are_faults() {
 fn one_schema_may_apply_to_all_values() {
     let schema = r#"{"properties": {"a": {"type": "integer"}}, "additionalProperties": false}"#;
     let format = ValueFormat::JsonSchema(Some(JsonSchema::parse(schema).unwrap()));
-    let typed = Typed::new(&format, TableSchema::default());
-    let mut typed = Typed::new(&format, typed.changed().unwrap().clone());
+    let typed = TypedDecoder::new(&format, TableSchema::default());
+    let mut typed = TypedDecoder::new(&format, typed.changed().unwrap().clone());
     let value = record(r#"{"a": 1}"#);
     assert_eq!(typed.wanted(&value), None);
     assert_eq!(typed.decode(&value), Ok(vec![Value::BigInt(1)]));
@@ -97,10 +97,10 @@ fn rows_keep_their_columns_if_the_format_changes() {
     let schema = JsonSchema::parse(schema).unwrap();
     let mut table = TableSchema::default().with_rules(RowRules::Strict(Edition::Level7));
     let mut check = |format: ValueFormat, value: &str, expected: &[Value]| {
-        if let Some(changed) = Typed::new(&format, table.clone()).changed() {
+        if let Some(changed) = TypedDecoder::new(&format, table.clone()).changed() {
             table = changed.clone();
         }
-        let found = Typed::new(&format, table.clone()).decode(&record(value.to_owned()));
+        let found = TypedDecoder::new(&format, table.clone()).decode(&record(value.to_owned()));
         assert_eq!(found, Ok(expected.to_vec()), "{format:?}");
     };
     let text = Value::Bytes(Bytes::from_static(b"{}"));
@@ -120,10 +120,10 @@ fn rows_keep_their_columns_if_the_format_changes() {
 }
 
 /// Returns a decoder with the columns that the record needs, after learning its schema.
-fn settled(format: &ValueFormat, rules: RowRules, schema: &str, record: &Record) -> Typed {
+fn settled(format: &ValueFormat, rules: RowRules, schema: &str, record: &Record) -> TypedDecoder {
     let mut needed = TableSchema::default().with_rules(rules);
     loop {
-        let mut typed = Typed::new(format, needed.clone());
+        let mut typed = TypedDecoder::new(format, needed.clone());
         while let Some(id) = typed.wanted(record) {
             let schema = RegisteredSchema {
                 schema: schema.to_owned(),
@@ -170,7 +170,7 @@ fn the_schema_id_may_be_in_a_header() {
         &value,
     );
     assert_eq!(typed.decode(&value), Ok(vec![Value::Int(2)]));
-    let old = Typed::new(&ValueFormat::Avro, TableSchema::default());
+    let old = TypedDecoder::new(&ValueFormat::Avro, TableSchema::default());
     assert_eq!(
         old.wanted(&value),
         None,
@@ -205,7 +205,7 @@ fn admit(table: &mut TableSchema, format: &ValueFormat, files: &[&str], value: &
         schema: (*schema).to_owned(),
         references: references.iter().map(reference).collect(),
     };
-    let mut typed = Typed::new(format, table.clone());
+    let mut typed = TypedDecoder::new(format, table.clone());
     typed.learn(SchemaId::Number(1), Some(&schema));
     typed.decode(&framed(1, value)).unwrap();
     *table = TableSchema::parse(&typed.needed.to_string()).unwrap();
@@ -304,10 +304,10 @@ fn composed_json_schemas_have_columns_unless_they_were_text() {
 
     // The column of the format `json` is not that of a schema.
     let table = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level7));
-    let table = Typed::new(&ValueFormat::Json, table)
+    let table = TypedDecoder::new(&ValueFormat::Json, table)
         .needed
         .with_rules(NEWEST);
-    let mut table = Typed::new(&ValueFormat::Json, table).needed;
+    let mut table = TypedDecoder::new(&ValueFormat::Json, table).needed;
     let columns = admit(&mut table, &format, &[other, schema], b"{}");
     assert_eq!(columns, "struct<value:string,id:bigint,name:string>");
 }
@@ -350,7 +350,7 @@ proptest! {
         };
         let check = |format: ValueFormat, schema: RegisteredSchema| {
             for rules in [RowRules::Original, NEWEST] {
-                let mut typed = Typed::new(&format, TableSchema::default().with_rules(rules));
+                let mut typed = TypedDecoder::new(&format, TableSchema::default().with_rules(rules));
                 typed.learn(SchemaId::Number(1), Some(&schema));
                 let _ = typed.decode(&framed(1, &value));
                 let _ = typed.decode(&framed(1, &[&[0], &value[..]].concat()));

@@ -7,7 +7,7 @@ use crate::history::History;
 use crate::history::event::{Entry, Event, Partition, Value};
 
 /// A record that was sent.
-pub(super) struct Sent<'a> {
+pub(super) struct SentRecord<'a> {
     pub(super) partition: &'a Partition,
     pub(super) end: Option<End>,
 }
@@ -42,7 +42,7 @@ impl Transaction<'_> {
 }
 
 /// A record as a consumer received it.
-pub(super) struct Sight<'a> {
+pub(super) struct ReceivedRecord<'a> {
     pub(super) at_us: u64,
     pub(super) consumer: &'a str,
     pub(super) offset: i64,
@@ -52,9 +52,9 @@ pub(super) struct Sight<'a> {
 
 #[derive(Default)]
 pub(super) struct Facts<'a> {
-    pub(super) sends: BTreeMap<Value, Sent<'a>>,
+    pub(super) sends: BTreeMap<Value, SentRecord<'a>>,
     /// The records read from each partition, in the order of the history.
-    pub(super) sights: BTreeMap<&'a Partition, Vec<Sight<'a>>>,
+    pub(super) sights: BTreeMap<&'a Partition, Vec<ReceivedRecord<'a>>>,
     /// The consumer that has read a partition from its start to its end.
     pub(super) drains: BTreeMap<&'a Partition, &'a str>,
     /// The same for committed records.
@@ -95,7 +95,7 @@ impl<'a> Facts<'a> {
                 self.unended.remove(client.as_str());
             }
             Event::Send { value, partition } => {
-                let sent = Sent {
+                let sent = SentRecord {
                     partition,
                     end: None,
                 };
@@ -114,7 +114,7 @@ impl<'a> Facts<'a> {
                 value,
                 leader_epoch,
             } => {
-                let sight = Sight {
+                let sight = ReceivedRecord {
                     at_us: entry.at_us,
                     consumer,
                     offset: *offset,
@@ -227,7 +227,10 @@ impl<'a> Facts<'a> {
     }
 
     /// The records that were sent in a transaction.
-    pub(super) fn sent_in(&self, transaction: u32) -> impl Iterator<Item = (&Value, &Sent<'a>)> {
+    pub(super) fn sent_in(
+        &self,
+        transaction: u32,
+    ) -> impl Iterator<Item = (&Value, &SentRecord<'a>)> {
         let value = |number| Value {
             producer: transaction,
             number,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::checker::facts::{End, Facts, Sight};
+use crate::history::checker::facts::{End, Facts, ReceivedRecord};
 use crate::history::checker::{Anomaly, Kind};
 use crate::history::event::Partition;
 
@@ -91,7 +91,7 @@ fn inconsistent_offsets(facts: &Facts<'_>) -> Vec<Anomaly> {
 
 /// Checks that all records that were read had been sent to this partition, and that their sends had
 /// not failed.
-fn unsent(facts: &Facts<'_>, partition: &Partition, sights: &[Sight<'_>]) -> Vec<Anomaly> {
+fn unsent(facts: &Facts<'_>, partition: &Partition, sights: &[ReceivedRecord<'_>]) -> Vec<Anomaly> {
     let seen: BTreeSet<_> = sights.iter().map(|s| (s.offset, s.value)).collect();
     let found = seen.into_iter().filter_map(|(offset, value)| {
         let place = format!("{offset} of {partition}");
@@ -111,7 +111,7 @@ fn unsent(facts: &Facts<'_>, partition: &Partition, sights: &[Sight<'_>]) -> Vec
 
 /// Checks that leader epochs never decrease along a log, and that the epoch of a record never
 /// changes.
-fn epochs(partition: &Partition, sights: &[Sight<'_>]) -> Vec<Anomaly> {
+fn epochs(partition: &Partition, sights: &[ReceivedRecord<'_>]) -> Vec<Anomaly> {
     let known = sights.iter();
     let known = known.filter_map(|sight| Some((sight.offset, sight.leader_epoch?)));
     let mut by_offset: BTreeMap<i64, (i32, i32)> = BTreeMap::new();

@@ -6,12 +6,14 @@ use crate::append::{Appends, Purpose};
 use crate::deadlines::{Deadlines, Timer, TimerKind};
 use crate::member_id::MemberIds;
 use crate::transactions::Producer;
-use crate::{AppendId, Config, Effect, GroupId, LogRecord, MemberId, Notice, Now, Reply, Token};
+use crate::{
+    AppendId, Config, CurrentTime, Effect, GroupId, LogRecord, MemberId, Notice, Reply, Token,
+};
 
 /// The current time, the settings, the shared state, and the list of effects.
 #[derive(Debug)]
-pub(crate) struct Turn<'a> {
-    pub(crate) now: Now,
+pub(crate) struct GroupContext<'a> {
+    pub(crate) now: CurrentTime,
     pub(crate) config: &'a Config,
     pub(crate) member_ids: &'a mut MemberIds,
     pub(crate) deadlines: &'a mut Deadlines,
@@ -19,7 +21,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) effects: &'a mut Vec<Effect>,
 }
 
-impl Turn<'_> {
+impl GroupContext<'_> {
     /// Sends a reply.
     pub(crate) fn reply(&mut self, token: Token, reply: Reply) {
         self.effects.push(Effect::Reply { token, reply });

@@ -22,7 +22,7 @@ use super::route::{Permission, Route};
 use super::routes::{Answer, text};
 use crate::access::{self, AuditedRequest, Auditor, Rights};
 use crate::broker::Broker;
-use crate::broker::questions::Questions;
+use crate::broker::data_plane_handle::DataPlaneHandle;
 
 /// How long the data plane may take to decide. Connections last longer, so that the client learns
 /// the reason.
@@ -38,9 +38,9 @@ pub(super) struct Client {
 }
 
 /// See the [module](self).
-pub(super) struct Entrance {
+pub(super) struct AccessCheck {
     /// Asks the data plane; `None` if there is no authorizer.
-    authorizer: Option<Questions>,
+    authorizer: Option<DataPlaneHandle>,
     has_open_metrics: bool,
 }
 
@@ -49,20 +49,20 @@ pub(super) struct Entrance {
 enum Refusal {
     /// The client could not log in.
     Login,
-    Denied(Denied),
+    Denied(PermissionDenial),
 }
 
 /// The client lacks a permission.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{principal} needs the permission {permission} for {request}")]
-pub(super) struct Denied {
+pub(super) struct PermissionDenial {
     principal: Principal,
     permission: Permission,
     request: &'static str,
 }
 
-impl Entrance {
-    pub(super) fn new(authorizer: Option<Questions>, has_open_metrics: bool) -> Self {
+impl AccessCheck {
+    pub(super) fn new(authorizer: Option<DataPlaneHandle>, has_open_metrics: bool) -> Self {
         Self {
             authorizer,
             has_open_metrics,
@@ -75,7 +75,7 @@ impl Entrance {
         peer: &Peer,
         route: Route<'_>,
         authorization: Option<&HeaderValue>,
-    ) -> Result<Client, Refused> {
+    ) -> Result<Client, AccessRefusal> {
         let (request, permission) = route.rule();
         let client = Client {
             principal: peer.principal.clone(),
@@ -83,7 +83,7 @@ impl Entrance {
             request,
         };
         let is_open = route == Route::Metrics && (peer.is_local || self.has_open_metrics);
-        let (Some(questions), Some(permission)) = (&self.authorizer, permission) else {
+        let (Some(data_plane), Some(permission)) = (&self.authorizer, permission) else {
             return Ok(client);
         };
         if is_open {
@@ -93,15 +93,15 @@ impl Entrance {
             .map(|header| login(peer, header))
             .transpose()?;
         let decision =
-            questions.ask_while_connected(move |broker| decide(broker, client, login, permission));
+            data_plane.ask_while_connected(move |broker| decide(broker, client, login, permission));
         match tokio::time::timeout(DECISION_LIMIT, decision).await {
             Ok(Some(Ok(client))) => Ok(client),
             Ok(Some(Err(Refusal::Denied(denied)))) => Err(denied.refused(peer, route)),
             Ok(Some(Err(Refusal::Login))) => {
                 let text = "the login was refused; the broker's log says why";
-                Err(Refused::new(StatusCode::UNAUTHORIZED, text))
+                Err(AccessRefusal::new(StatusCode::UNAUTHORIZED, text))
             }
-            Ok(None) | Err(_) => Err(Refused::new(
+            Ok(None) | Err(_) => Err(AccessRefusal::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "the broker cannot check permissions at the moment: it is starting, stopping or stuck",
             )),
@@ -110,17 +110,17 @@ impl Entrance {
 }
 
 /// Parses the `Authorization` header. It is refused where others could have read it.
-fn login(peer: &Peer, header: &HeaderValue) -> Result<HttpLogin, Refused> {
+fn login(peer: &Peer, header: &HeaderValue) -> Result<HttpLogin, AccessRefusal> {
     if !peer.can_log_in() {
         let text = format!(
             "the connection is not encrypted, so others may have read the password: change it. {NEEDS_TLS}"
         );
-        return Err(Refused::new(StatusCode::FORBIDDEN, text));
+        return Err(AccessRefusal::new(StatusCode::FORBIDDEN, text));
     }
     let login = HttpLogin::parse(header.as_bytes());
     login.ok_or_else(|| {
         let text = "the Authorization header must be Basic or Bearer";
-        Refused::new(StatusCode::UNAUTHORIZED, text)
+        AccessRefusal::new(StatusCode::UNAUTHORIZED, text)
     })
 }
 
@@ -145,11 +145,15 @@ async fn decide(
 
 impl Client {
     /// Checks a permission, on the data plane.
-    pub(super) fn check(&self, broker: &Broker, permission: Permission) -> Result<(), Denied> {
+    pub(super) fn check(
+        &self,
+        broker: &Broker,
+        permission: Permission,
+    ) -> Result<(), PermissionDenial> {
         let rights = self.rights(broker);
         match rights.allow(permission.operation(), permission.resource()) {
             true => Ok(()),
-            false => Err(Denied {
+            false => Err(PermissionDenial {
                 principal: self.principal.clone(),
                 permission,
                 request: self.request,
@@ -187,11 +191,11 @@ impl Client {
     }
 }
 
-impl Denied {
+impl PermissionDenial {
     /// Asks an anonymous client to log in, if it can.
-    fn refused(&self, peer: &Peer, route: Route<'_>) -> Refused {
+    fn refused(&self, peer: &Peer, route: Route<'_>) -> AccessRefusal {
         if self.principal != Principal::anonymous() {
-            return Refused::new(StatusCode::FORBIDDEN, self.to_string());
+            return AccessRefusal::new(StatusCode::FORBIDDEN, self.to_string());
         }
         let alternative = match route {
             Route::Metrics => "; klamm.admin.metrics=open needs no login for metrics",
@@ -201,17 +205,17 @@ impl Denied {
             true => (StatusCode::UNAUTHORIZED, "Log in with name and password"),
             false => (StatusCode::FORBIDDEN, NEEDS_TLS),
         };
-        Refused::new(status, format!("{self}. {advice}{alternative}"))
+        AccessRefusal::new(status, format!("{self}. {advice}{alternative}"))
     }
 }
 
 /// The response to a client that may not send a request.
-pub(super) struct Refused {
+pub(super) struct AccessRefusal {
     status: StatusCode,
     text: String,
 }
 
-impl Refused {
+impl AccessRefusal {
     fn new(status: StatusCode, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { status, text }

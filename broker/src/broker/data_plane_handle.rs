@@ -13,9 +13,9 @@ pub(crate) type Question = Box<dyn FnOnce(Rc<Broker>) + Send>;
 
 /// Sends questions to the data plane.
 #[derive(Clone)]
-pub(crate) struct Questions(mpsc::Sender<Question>);
+pub(crate) struct DataPlaneHandle(mpsc::Sender<Question>);
 
-impl Questions {
+impl DataPlaneHandle {
     /// Creates the sender, and the receiver for [`answer`].
     pub(crate) fn new() -> (Self, mpsc::Receiver<Question>) {
         let (sender, receiver) = mpsc::channel(1);

@@ -9,59 +9,43 @@ them: Kafka's console tools, librdkafka, DuckDB, Trino. `bed` contains the commo
 file for each check.
 """
 
-import argparse
-import concurrent.futures
+import ast
+import functools
 import importlib
-import multiprocessing
-import pathlib
 import sys
-import time
-import traceback
+from pathlib import Path
 
-from bed import install
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from runner import install, suite
+
+HERE = Path(__file__).parent
 
 
 def main():
-    checks = sorted(path.stem for path in pathlib.Path(__file__).parent.glob("checks/t*.py"))
-    names = {check.split("_")[0].replace("t0", "t").upper(): check for check in checks}
-    arguments = argparse.ArgumentParser(
-        prog="python3 tests/archive", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    arguments.add_argument("checks", nargs="*", metavar="CHECK", help=" ".join(names))
+    arguments = suite.parser(__doc__)
     arguments.add_argument("--full", action="store_true", help="run the checks in their full length and size")
-    arguments.add_argument("--jobs", type=int, default=1, metavar="N", help="run this many checks at a time")
     arguments.add_argument("--store", default="versitygw", choices=["versitygw", "minio"], help="the S3 server")
-    arguments.add_argument("--list", action="store_true", help="list the checks")
     arguments.add_argument("--write-release", metavar="NAME", help="write the data of this build to tests/released")
     given = arguments.parse_args()
-    wanted = [name.upper() for name in given.checks] or list(names)
-    if unknown := set(wanted) - set(names):
-        arguments.error(f"there is no check {', '.join(sorted(unknown))}; there are {', '.join(names)}")
-    install.python_packages()
+    install.enter_python(HERE / "requirements.txt")
     if given.write_release:
         write_release(given.write_release)
-    elif given.list:
-        for name in wanted:
-            print(f"{name:4} {title(names[name])}")
     else:
-        sys.exit(0 if all_pass({name: names[name] for name in wanted}, given) else 1)
+        suite.execute([as_test(file, given) for file in sorted(HERE.glob("checks/t*.py"))], given)
 
 
-def all_pass(modules, given):
-    """Runs checks, `given.jobs` at a time, and prints their results."""
-    # With the other start methods, a process cannot import functions of a program that is a folder.
-    fork = multiprocessing.get_context("fork")
-    with concurrent.futures.ProcessPoolExecutor(given.jobs, fork) as pool:
-        running = [pool.submit(passes, name, modules[name], given.store, given.full) for name in modules]
-        passed = sum(check.result() for check in running)
-    # The summary line of test runners, for programs that count tests.
-    print(f"{passed} passed, {len(modules) - passed} failed")
-    return passed == len(modules)
+def as_test(file, given):
+    """Does not import the check: some need seconds for that."""
+    name = f"T{int(file.name[1:3])}"
+    title = ast.get_docstring(ast.parse(file.read_text())).split("\n\n")[0].replace("\n", " ")
+    return suite.Test(name, functools.partial(check, name, file.stem, given), title)
 
 
-def title(module):
-    """The first sentence of a check's documentation."""
-    return importlib.import_module(f"checks.{module}").__doc__.strip().split("\n\n")[0].replace("\n", " ")
+def check(name, module, given):
+    from bed.world import World
+
+    with World(name, given.store, given.full) as world:
+        return importlib.import_module(f"checks.{module}").check(world)
 
 
 def write_release(name):
@@ -72,24 +56,4 @@ def write_release(name):
         release.write(world, name)
 
 
-def passes(name, module, store, is_full):
-    """Runs one check and prints its result."""
-    from bed.world import World
-
-    started = time.monotonic()
-    with World(name, store, is_full) as world:
-        try:
-            found = importlib.import_module(f"checks.{module}").check(world)
-            verdict = "PASS"
-        except Exception as error:
-            trace = traceback.extract_tb(error.__traceback__)
-            places = [f"{pathlib.Path(at.filename).name}:{at.lineno}" for at in trace]
-            found = f"{error or type(error).__name__} ({' '.join(places[1:])}); logs are in {world.directory}"
-            world.is_kept = True
-            verdict = "FAIL"
-    print(f"{verdict} {name}: {title(module)}\n     {found} ({time.monotonic() - started:.0f} s)", flush=True)
-    return verdict == "PASS"
-
-
-if __name__ == "__main__":
-    main()
+main()

@@ -2,8 +2,9 @@
 
 import json
 
+from runner.programs import eventually
+
 from . import records
-from .process import eventually
 
 
 def audit(world, cluster, store, topic, count, partitions=1, value=records.value):

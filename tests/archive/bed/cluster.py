@@ -1,21 +1,16 @@
 """Starts brokers and runs `klamm` commands against them."""
 
 import json
-import os
-import pathlib
 import re
 import shutil
-import subprocess
 import urllib.request
 
 from confluent_kafka.admin import AdminClient
 
-from .install import ROOT
-from .process import Process, eventually, free_port
-from .records import QUIET
+from runner.programs import attempt, binary, eventually
 
-# Removed from the environment, because brokers would interpret it as a setting.
-BINARY = pathlib.Path(os.environ.pop("KLAMM_BINARY", ROOT / "target/release/klamm"))
+from .process import Process, free_port
+from .records import QUIET
 
 # Short intervals, so that periodic work happens soon.
 SOON = {
@@ -43,8 +38,7 @@ class Broker:
         return f"127.0.0.1:{self.port}"
 
     def start(self):
-        assert BINARY.is_file(), "no broker to test: run `cargo build --release` first"
-        words = [BINARY, "serve"]
+        words = [binary(), "serve"]
         own = {
             "listeners": f"PLAINTEXT://{self.address}",
             "klamm.admin.listener": f"127.0.0.1:{self.admin_port}",
@@ -106,9 +100,7 @@ class Cluster:
 
     def try_klamm(self, *words):
         admin = ",".join(f"127.0.0.1:{broker.admin_port}" for broker in self.brokers)
-        environment = os.environ | {"KLAMM_BOOTSTRAP": self.addresses, "KLAMM_ADMIN": admin}
-        words = [str(word) for word in [BINARY, *words]]
-        return subprocess.run(words, check=False, capture_output=True, text=True, env=environment)
+        return attempt(binary(), *words, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
 
     def create(self, topic, partitions=1, **settings):
         """Creates an archived topic. `_` in the names of settings stands for `.`."""

@@ -4,7 +4,8 @@ import pathlib
 
 import duckdb
 
-from .process import eventually
+from runner.programs import eventually
+
 from .store import ACCESS_KEY, SECRET_KEY
 
 

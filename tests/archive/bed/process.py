@@ -6,7 +6,8 @@ import pathlib
 import signal
 import socket
 import subprocess
-import time
+
+from runner.programs import environment, eventually
 
 # The ports to choose from. They are below the range from which the kernel takes ports for outgoing connections.
 PORTS = range(20_000, 30_000)
@@ -14,15 +15,6 @@ PORTS = range(20_000, 30_000)
 # The UDP ports with the numbers of the TCP ports that this process has taken.
 _reservations = []
 _tried = itertools.count()
-
-
-def eventually(what, found, seconds=60):
-    """Calls `found` until it returns a true value, and returns this value."""
-    until = time.monotonic() + seconds
-    while not (there := found()):
-        assert time.monotonic() < until, f"not within {seconds} s: {what}"
-        time.sleep(0.2)
-    return there
 
 
 def free_port():
@@ -50,6 +42,7 @@ class Process:
 
     def __init__(self, words, log, **options):
         words = ["setpriv", "--pdeathsig", "KILL", "--", *map(str, words)]
+        options.setdefault("env", environment())
         self.log = log
         with pathlib.Path(log).open("ab") as output:
             self._child = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=output, stderr=output, **options)

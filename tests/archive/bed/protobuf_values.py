@@ -1,7 +1,6 @@
 """Generates `.proto` files and messages, and says how tables and searches have to show a message."""
 
 import importlib
-import subprocess
 import sys
 from datetime import UTC
 from decimal import Decimal
@@ -9,6 +8,8 @@ from decimal import Decimal
 import confluent_kafka.schema_registry
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 from google.protobuf.descriptor import FieldDescriptor
+
+from runner.programs import run
 
 from .avro_values import TEXTS, in_json, random_integer
 from .decoding import exact
@@ -92,7 +93,7 @@ def compile_order(directory, text):
         importlib.import_module(f"{module.replace('/', '.')}_pb2").DESCRIPTOR.CopyToProto(common.file.add())
     (directory / "common").write_bytes(common.SerializeToString())
     words = [f"--descriptor_set_in={directory}/common", f"-I{directory}", f"-o{directory}/all", "--include_imports"]
-    subprocess.run([sys.executable, "-m", "grpc_tools.protoc", *words, "order.proto"], check=True)
+    run(sys.executable, "-m", "grpc_tools.protoc", *words, "order.proto")
     pool = descriptor_pool.DescriptorPool()
     for file in descriptor_pb2.FileDescriptorSet.FromString((directory / "all").read_bytes()).file:
         pool.Add(file)

@@ -14,9 +14,9 @@ import fastavro
 from confluent_kafka import ConsumerGroupTopicPartitions, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, OffsetSpec
 
+from runner.programs import ROOT, eventually
+
 from . import records, registry, transactions
-from .install import ROOT
-from .process import eventually
 from .store import Directory
 
 FOLDER = ROOT / "tests/released"

@@ -2,11 +2,12 @@
 
 import contextlib
 import json
-import subprocess
 import threading
 import urllib.request
 
 import boto3
+
+from runner.programs import run
 
 from .install import go_program
 from .process import Process, free_port
@@ -94,7 +95,7 @@ class Tls:
         words = ["openssl", "req", "-x509", "-nodes", "-days", "2", "-newkey", "ec"]
         words += ["-pkeyopt", "ec_paramgen_curve:prime256v1", "-subj", "/CN=127.0.0.1"]
         words += ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE"]
-        subprocess.run([*words, "-keyout", self.key, "-out", self.certificate], check=True, capture_output=True)
+        run(*words, "-keyout", self.key, "-out", self.certificate)
 
 
 def client_at(url, service="s3"):

@@ -2,8 +2,9 @@
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from runner.programs import eventually
+
 from . import records
-from .process import eventually
 
 TOPIC = "transactions"
 GROUP = "transforming"

@@ -4,8 +4,10 @@ import json
 import time
 import urllib.request
 
+from runner.programs import eventually
+
 from .install import trino
-from .process import Process, eventually, free_port
+from .process import Process, free_port
 from .store import ACCESS_KEY, SECRET_KEY
 
 CONFIGURATION = """\

@@ -16,7 +16,6 @@ from .trino import Trino
 class World:
     def __init__(self, name, server, is_full):
         self.directory = Path(tempfile.mkdtemp(prefix=f"klamm-{name}-"))
-        self.is_kept = False
         self._server = server
         self._is_full = is_full
         self._running = []
@@ -24,10 +23,12 @@ class World:
     def __enter__(self):
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, _kind, error, _trace):
         for one in reversed(self._running):
             one.kill()
-        if not self.is_kept:
+        if isinstance(error, Exception):
+            error.add_note(f"logs are in {self.directory}")
+        else:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def either(self, small, full):

@@ -1,7 +1,7 @@
 """Three consumers read the same records from the archive: Kafka's, librdkafka and franz-go."""
 
 from bed import install, kafka, records
-from bed.process import eventually
+from runner.programs import eventually, run
 
 SEGMENT_BYTES = 1 << 20
 
@@ -57,4 +57,4 @@ def with_librdkafka(cluster, count):
 
 
 def with_franz_go(cluster, count):
-    return install.run(install.go_reader(), cluster.addresses, "orders", 0, count).splitlines()
+    return run(install.go_reader(), cluster.addresses, "orders", 0, count, limit=None).splitlines()

@@ -3,7 +3,7 @@
 import time
 
 from bed.load import Load, numbers
-from bed.process import eventually
+from runner.programs import eventually
 
 PARTITIONS = 6
 RATE = 2000

@@ -7,7 +7,7 @@ import time
 
 from bed import records
 from bed.audit import audit
-from bed.process import eventually
+from runner.programs import eventually
 
 # Number of records of one kilobyte. They must not fit into the socket buffers, which the kernel would still send for a
 # frozen process.

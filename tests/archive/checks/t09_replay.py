@@ -4,7 +4,7 @@ import datetime
 import json
 
 from bed import records
-from bed.process import eventually
+from runner.programs import eventually
 
 PARTITIONS = 3
 HOUR = 3_600_000

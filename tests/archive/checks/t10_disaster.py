@@ -7,7 +7,7 @@ import time
 from confluent_kafka import Consumer, TopicPartition
 
 from bed import records
-from bed.process import eventually
+from runner.programs import eventually
 
 BROKERS = 3
 # Longest period whose records may be lost: the archive interval, and half a minute for uploads in progress.

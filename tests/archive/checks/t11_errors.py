@@ -9,7 +9,7 @@ import time
 import fastavro
 
 from bed import records, registry
-from bed.process import eventually
+from runner.programs import eventually
 
 PARTITIONS = 3
 SCHEMA = {

@@ -2,7 +2,7 @@
 
 import re
 
-from bed import install
+from runner.programs import run
 
 TESTS = ["cargo", "test", "--workspace", "--test", "simulation", "cluster::archive", "--", "--nocapture"]
 
@@ -10,5 +10,5 @@ TESTS = ["cargo", "test", "--workspace", "--test", "simulation", "cluster::archi
 def check(world):
     """Runs simulations, because real elections would be far too few. They include KAFKA-15352, 16511 and 20732."""
     seeds = world.either({}, {"KLAMM_CLUSTER_SEEDS": 10_000})
-    printed = install.run(*TESTS, **seeds)
+    printed = run(*TESTS, limit=None, **seeds)
     return re.search("archived clusters: (.*)", printed)[1]

@@ -10,8 +10,7 @@ import urllib.request
 import jsonschema
 import openapi_spec_validator
 
-from bed.install import ROOT
-from bed.process import eventually
+from runner.programs import ROOT, eventually
 
 
 def check(world):

@@ -3,7 +3,7 @@
 import json
 
 from bed import release
-from bed.process import eventually
+from runner.programs import eventually
 
 FIRST_RELEASE, ITS_LEVEL = "1ce8539", 5
 

@@ -11,7 +11,8 @@ import jsonschema
 import schemathesis
 from schemathesis.specs.openapi import checks
 
-from bed.process import eventually, free_port
+from bed.process import free_port
+from runner.programs import eventually
 
 CHECKS = [
     checks.status_code_conformance,

@@ -4,7 +4,6 @@ has several URLs, a login and a certificate of its own."""
 import http.client
 import json
 import ssl
-import subprocess
 
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
@@ -12,6 +11,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 
 from bed.decoding import Decoding
 from bed.registry import frame
+from runner.programs import run
 
 
 def check(world):
@@ -98,7 +98,7 @@ def guarded(world):
     key, certificate = world.directory / "key.pem", world.directory / "certificate.pem"
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=registry"
     words = [*new.split(), "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate]
-    subprocess.run(words, check=True, capture_output=True)
+    run(*words)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(certificate, key)
     away, registry = world.registry(), world.registry(tls)

@@ -3,7 +3,7 @@
 import json
 
 from bed.decoding import Decoding
-from bed.process import eventually
+from runner.programs import eventually
 
 
 def check(world):

@@ -17,12 +17,12 @@ import time
 import traceback
 import urllib.request
 
-import install
 from fake.machine import TOOLS, Machine, kill, spawn
 from fake.scheduler import Service
 from fake.server import Server
 from fake.services import OPERATOR, PIPELINE, Cloud
 from fake.template import REGION
+from runner.programs import DEPLOY, binary, need
 
 CLUSTER = "orders"
 FIRST_VERSION = "1.0.0"
@@ -44,6 +44,8 @@ class World(contextlib.ExitStack):
     """Use it in a `with` statement. Its directory, with all logs, stays if the check fails."""
 
     def __enter__(self):
+        for program in ["curl", "jq", "flock"]:
+            need(program)
         super().__enter__()
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="klamm-deploy-"))
         self.push(self._remove_directory)
@@ -94,7 +96,7 @@ class World(contextlib.ExitStack):
             (self.tools / name).chmod(0o755)
         for name in TOOLS:
             (self.tools / name).symlink_to("tool")
-        (self.tools / "klamm").symlink_to(install.klamm())
+        (self.tools / "klamm").symlink_to(binary())
         words = [sys.executable, "-I", command_line, "serve", path]
         process = spawn(words, self.environment(OPERATOR), self.directory / "aws.log")
         self.callback(kill, process)
@@ -141,7 +143,7 @@ class World(contextlib.ExitStack):
     def script(self, name, *arguments, caller=PIPELINE, code=0):
         """Runs a script of `deploy`, checks its exit code, and returns what it has printed."""
         log = self.directory / f"{name}-{self.cloud.new_id('run')}.log"
-        process = spawn([install.DEPLOY / name, *arguments], self.environment(caller), log)
+        process = spawn([DEPLOY / name, *arguments], self.environment(caller), log)
         self.callback(kill, process)
         self.wait_until(f"deploy/{name} has ended", lambda: process.poll() is not None)
         assert process.returncode == code, f"deploy/{name} {arguments}: {process.returncode}\n{log.read_text()}"
@@ -181,7 +183,7 @@ class World(contextlib.ExitStack):
             "zone-c",
         ]:
             template, _, zone = name.partition("-")
-            text = (install.DEPLOY / f"{template}.yaml").read_text()
+            text = (DEPLOY / f"{template}.yaml").read_text()
             self.cloud.apply(self.cloud.evaluate(f"klamm-{CLUSTER}-{name}", text, given | {"Zone": zone}))
         self.publish(FIRST_VERSION)
 
@@ -243,7 +245,7 @@ class World(contextlib.ExitStack):
 
     def klamm(self, machine, *arguments, stdin=""):
         addresses = {"KLAMM_ADMIN": machine.admin, "KLAMM_BOOTSTRAP": f"{machine.address}:{self.client_port}"}
-        words = [install.klamm(), *map(str, arguments)]
+        words = [binary(), *map(str, arguments)]
         done = subprocess.run(
             words, env=addresses, input=stdin, text=True, capture_output=True, check=False, timeout=DEADLINE_SECONDS
         )

@@ -5,10 +5,11 @@ import operator
 import re
 
 import yaml
-from service import installed
-from tools import ROOT, promtool, run, scratch, wait_until
 
-DEPLOY = ROOT / "deploy"
+from runner.programs import DEPLOY, ROOT, eventually, need, run
+from runner.suite import scratch
+from service import installed
+
 SERIES = re.compile(r"\b(?:klamm|process)_\w+")
 # A single broker has no other brokers.
 ONLY_IN_CLUSTERS = {"klamm_peer_up", "klamm_peer_down_seconds"}
@@ -104,7 +105,7 @@ def test_a_real_broker_has_all_series_and_causes_no_alert():
         machine.run("/usr/bin/klamm", "produce", "orders", stdin="one\n")
         machine.run("/usr/bin/klamm", "consume", "orders", "--group", "billing", "--exit-at-end")
         machine.run("/usr/bin/klamm", "produce", "orders", stdin="two\n")
-        wait_until("the group's lag is measured", lambda: "\nklamm_group_lag_records{" in machine.get("/metrics"))
+        eventually("the group's lag is measured", lambda: "\nklamm_group_lag_records{" in machine.get("/metrics"))
         samples = re.findall(r"^(\w+)(?:\{(.*)\})? (\S+)$", machine.get("/metrics"), re.MULTILINE)
     used = series_of_rules() | series_of_cloudwatch()
     missing = used - ONLY_IN_CLUSTERS - {name for name, _, _ in samples}
@@ -137,6 +138,12 @@ def fires(name, minutes):
         values = {each["Id"]: minute.get(each["MetricStat"]["Metric"]["MetricName"]) for each in inputs}
         breaches += "x" if compare(eval(expression, functions | values), float(alarm["Threshold"])) else "."
     return "x" * int(alarm["EvaluationPeriods"]) in breaches
+
+
+def promtool():
+    """`cargo ci --install` unpacks it instead of installing it."""
+    unpacked = ROOT / "target/ci/promtool"
+    return unpacked if unpacked.exists() else need("promtool")
 
 
 def assert_same(left, right):

@@ -5,9 +5,12 @@ import functools
 import platform
 from pathlib import Path
 
-from tools import BINARY, INSTALL_LIMIT_SECONDS, ROOT, run, scratch
+from runner.programs import ROOT, binary, run
+from runner.suite import scratch
 
 BUILD = ROOT / "deploy/packages/build"
+# The first build compiles nfpm.
+BUILD_LIMIT_SECONDS = 900
 ARCH = platform.machine()
 DEB_ARCH = {"x86_64": "amd64", "aarch64": "arm64"}[ARCH]
 
@@ -32,7 +35,7 @@ class Packages:
 
 @functools.cache
 def current() -> Packages:
-    return build(BINARY, run(BINARY, "--version").split()[1])
+    return build(binary(), run(binary(), "--version").split()[1])
 
 
 @functools.cache
@@ -41,9 +44,9 @@ def following() -> Packages:
     return build(stand_in("999.0.0"), "999.0.0-rc1", "--version", "999.0.0-rc1")
 
 
-def build(binary: Path, version: str, *options: str) -> Packages:
+def build(program: Path, version: str, *options: str) -> Packages:
     folder = scratch()
-    run(BUILD, "--binary", binary, "--output", folder, "--no-image", *options, limit=INSTALL_LIMIT_SECONDS)
+    run(BUILD, "--binary", program, "--output", folder, "--no-image", *options, limit=BUILD_LIMIT_SECONDS)
     return Packages(version, folder)
 
 

@@ -7,8 +7,9 @@ import os
 import re
 import tarfile
 
-from built import ARCH, BUILD, DEB_ARCH, current, stand_in
-from tools import BINARY, INSTALL_LIMIT_SECONDS, ROOT, attempt, need, run, scratch
+from built import ARCH, BUILD, BUILD_LIMIT_SECONDS, DEB_ARCH, current, stand_in
+from runner.programs import ROOT, attempt, binary, need, run
+from runner.suite import scratch
 
 
 def test_checksums_cover_all_three_packages():
@@ -23,7 +24,7 @@ def test_the_tarball_has_a_working_stripped_binary_with_licence_and_completions(
     with tarfile.open(current().tarball) as archive:
         assert {(member.uid, member.gid) for member in archive} == {(0, 0)}
     folder = unpacked_tarball()
-    assert run(folder / "klamm", "--version") == run(BINARY, "--version")
+    assert run(folder / "klamm", "--version") == run(binary(), "--version")
     sections = run("readelf", "--section-headers", "--wide", folder / "klamm")
     assert " .text " in sections and not re.search(r" \.(symtab|debug_(?!gdb_scripts))", sections), sections
     assert filecmp.cmp(folder / "LICENSE", ROOT / "LICENSE", shallow=False)
@@ -63,9 +64,9 @@ def test_wrong_arguments_are_refused_before_anything_is_written():
     output = scratch() / "output"
     for arguments, message in [
         (["--binary", output / "none"], "not an executable file"),
-        (["--binary", BINARY, "--version", "one"], "not a version"),
+        (["--binary", binary(), "--version", "one"], "not a version"),
         (["--binary"], "--binary needs a value"),
-        (["--binary", BINARY, "--fast"], "unknown argument --fast"),
+        (["--binary", binary(), "--fast"], "unknown argument --fast"),
     ]:
         done = attempt(BUILD, "--no-image", "--output", output, *arguments)
         assert done.returncode == 2 and message in done.stderr, done
@@ -81,7 +82,7 @@ def test_the_image_is_built_from_a_static_binary_only():
 
     def build(*flags):
         path = f"{folder}:{os.environ['PATH']}"
-        run(BUILD, "--binary", stand_in("1.2.3", *flags), "--output", folder, PATH=path, limit=INSTALL_LIMIT_SECONDS)
+        run(BUILD, "--binary", stand_in("1.2.3", *flags), "--output", folder, PATH=path, limit=BUILD_LIMIT_SECONDS)
 
     build()
     assert not called.exists()

@@ -3,7 +3,8 @@
 import re
 import signal
 
-from tools import BINARY, ROOT, Skipped, attempt, run, scratch
+from runner.programs import ROOT, Skipped, attempt, binary, run
+from runner.suite import scratch
 
 # The static build takes half an hour, so a small program is built with its flags and its file for lookups.
 PROGRAM = f"""
@@ -40,8 +41,8 @@ def test_a_static_binary_loads_no_module_of_the_machine():
         assert (done.returncode, done.stdout) == (0, f'{found} Some("/nest")\n'), done
 
     # The pipeline tests the binary that it releases.
-    if "INTERP" not in run("readelf", "--program-headers", BINARY):
-        run("cp", BINARY, root / "klamm")
+    if "INTERP" not in run("readelf", "--program-headers", binary()):
+        run("cp", binary(), root / "klamm")
         for command in ["topic list -b unknown:1 --timeout 2s", "cluster status --admin unknown:1"]:
             done = inside(root, "/klamm", *command.split())
             assert done.returncode > 0 and "unknown:1" in done.stderr, done

@@ -7,7 +7,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from tools import LIMIT_SECONDS, Skipped, attempt, need, run, scratch, wait_until
+from runner.programs import LIMIT_SECONDS, Skipped, attempt, eventually, need, run
+from runner.suite import scratch
 
 NAMESPACES = ["--mount", "--pid", "--net", "--ipc", "--uts", "--cgroup"]
 
@@ -81,8 +82,7 @@ def wait_for_systemd(parent: subprocess.Popen[bytes], group: Path, console: Path
                     return machine if state.returncode == 0 else None
         return None
 
-    wait_until("systemd has started", running)
-    return running()
+    return eventually("systemd has started", running)
 
 
 @contextlib.contextmanager
@@ -95,6 +95,6 @@ def control_group(name: str) -> Iterator[Path]:
     try:
         yield group
     finally:
-        wait_until("the machine's processes have ended", lambda: "populated 0" in (group / "cgroup.events").read_text())
+        eventually("the machine's processes have ended", lambda: "populated 0" in (group / "cgroup.events").read_text())
         for folder, _, _ in os.walk(group, topdown=False):
             Path(folder).rmdir()

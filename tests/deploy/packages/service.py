@@ -5,7 +5,7 @@ import contextlib
 from built import current, following
 from contents import health_check
 from machine import booted
-from tools import wait_until
+from runner.programs import eventually
 
 SETTINGS = "/etc/klamm/server.properties"
 
@@ -87,14 +87,14 @@ def test_the_watchdog_is_fed_and_replaces_a_frozen_broker():
         machine.run("systemctl", "start", "klamm")
         pid = machine.service("MainPID")
         fed = machine.service("WatchdogTimestampMonotonic")
-        wait_until("the watchdog is fed", lambda: machine.service("WatchdogTimestampMonotonic") != fed)
+        eventually("the watchdog is fed", lambda: machine.service("WatchdogTimestampMonotonic") != fed)
         assert machine.service("MainPID") == pid
 
         override(machine, "WatchdogSec=3\nLimitCORE=0")
         machine.run("systemctl", "restart", "klamm")
         machine.run("systemctl", "kill", "--signal", "STOP", "klamm")
-        wait_until("the broker is restarted", lambda: machine.service("NRestarts") != "0")
-        wait_until("the broker is ready", lambda: machine.service("ActiveState") == "active")
+        eventually("the broker is restarted", lambda: machine.service("NRestarts") != "0")
+        eventually("the broker is ready", lambda: machine.service("ActiveState") == "active")
 
 
 def test_a_removed_broker_is_not_restarted():
@@ -112,12 +112,12 @@ def test_a_removed_broker_is_not_restarted():
         machine.run("systemd-run", "--service-type", "notify", *founder)
         machine.path("/etc/klamm/environment").write_text(f"KLAMM_NODE_ID=2\nKLAMM_SEED_BROKERS={seed}\n")
         machine.run("systemctl", "start", "klamm")
-        wait_until("the brokers are connected", lambda: 'klamm_peer_up{broker="1"} 1' in machine.get("/metrics"))
+        eventually("the brokers are connected", lambda: 'klamm_peer_up{broker="1"} 1' in machine.get("/metrics"))
 
         # The command is rejected until the new broker has reported to the controller.
         drain = ["/usr/bin/klamm", "cluster", "drain", "2", "--remove", "--admin", "127.0.0.1:9641"]
-        wait_until("the broker is removed", lambda: machine.attempt(*drain).returncode == 0)
-        wait_until("the broker has ended", lambda: machine.service("ActiveState") not in {"active", "deactivating"})
+        eventually("the broker is removed", lambda: machine.attempt(*drain).returncode == 0)
+        eventually("the broker has ended", lambda: machine.service("ActiveState") not in {"active", "deactivating"})
         state = [machine.service(name) for name in ["ExecMainStatus", "ActiveState", "NRestarts"]]
         assert state == ["78", "failed", "0"], state
 
@@ -126,7 +126,7 @@ def test_the_health_check_of_the_image_follows_the_broker():
     with installed() as machine:
         check = ["setpriv", "--reuid", "10001", "--regid", "10001", "--clear-groups", *health_check()]
         machine.run("systemctl", "start", "klamm")
-        wait_until("the health check passes", lambda: machine.attempt(*check).returncode == 0)
+        eventually("the health check passes", lambda: machine.attempt(*check).returncode == 0)
         machine.run("systemctl", "stop", "klamm")
         assert machine.attempt(*check).returncode != 0
 

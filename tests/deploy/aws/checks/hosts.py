@@ -6,7 +6,7 @@ import time
 from world import CLUSTER, World, broker_on, is_ready
 
 
-def three_hosts_that_start_apart_form_one_cluster():
+def test_three_hosts_that_start_apart_form_one_cluster():
     with World() as world:
         world.create_stacks()
         machines = []
@@ -38,7 +38,7 @@ def three_hosts_that_start_apart_form_one_cluster():
         world.check_cluster(*machines)
 
 
-def scaling_out_adds_a_broker_and_scaling_in_drains_one():
+def test_scaling_out_adds_a_broker_and_scaling_in_drains_one():
     with World() as world:
         a, b, c = world.start_cluster()
         new = world.scale_out("a")
@@ -57,7 +57,7 @@ def scaling_out_adds_a_broker_and_scaling_in_drains_one():
         world.check_cluster(new, b, c)
 
 
-def replacements_attach_the_volumes_and_take_turns():
+def test_replacements_attach_the_volumes_and_take_turns():
     with World() as world:
         old = world.start_cluster()
         volumes = [machine.volume() for machine in old]
@@ -75,7 +75,7 @@ def replacements_attach_the_volumes_and_take_turns():
         world.check_cluster(*new)
 
 
-def vanished_instances_come_back_one_by_one_while_a_zone_grows():
+def test_vanished_instances_come_back_one_by_one_while_a_zone_grows():
     with World() as world:
         old = world.start_cluster()
         volumes = [machine.volume() for machine in old]
@@ -94,7 +94,7 @@ def vanished_instances_come_back_one_by_one_while_a_zone_grows():
         world.check_cluster(*new)
 
 
-def two_groups_share_a_zone_and_keep_their_own_volumes():
+def test_two_groups_share_a_zone_and_keep_their_own_volumes():
     with World() as world:
         first, second = world.cloud.zones[:2]
         a, b, c = world.start_cluster(ZoneA=first, ZoneB=second, ZoneC=first)
@@ -107,7 +107,7 @@ def two_groups_share_a_zone_and_keep_their_own_volumes():
         world.check_cluster(a, b, new)
 
 
-def a_drain_that_cannot_finish_keeps_its_instance():
+def test_a_drain_that_cannot_finish_keeps_its_instance():
     with World() as world:
         a, b, c = world.start_cluster()
         volume, beats = a.volume(), a.heartbeats
@@ -129,7 +129,7 @@ def a_drain_that_cannot_finish_keeps_its_instance():
         world.check_cluster(new, b, c)
 
 
-def instances_that_cannot_answer_their_hooks_are_terminated():
+def test_instances_that_cannot_answer_their_hooks_are_terminated():
     with World() as world:
         hung, b, c = world.start_cluster()
         volume = hung.volume()
@@ -148,7 +148,7 @@ def instances_that_cannot_answer_their_hooks_are_terminated():
         world.check_cluster(new, b, c)
 
 
-def a_long_drain_abandons_its_hook_before_the_hook_ends():
+def test_a_long_drain_abandons_its_hook_before_the_hook_ends():
     with World() as world:
         a, _, _ = world.start_cluster()
         world.scale_in(a)
@@ -161,7 +161,7 @@ def a_long_drain_abandons_its_hook_before_the_hook_ends():
         assert "the drain has not ended" in a.log() and is_ready(a)
 
 
-def a_rejected_volume_is_kept_but_not_used_again():
+def test_a_rejected_volume_is_kept_but_not_used_again():
     with World() as world:
         a, b, c = world.start_cluster()
         removed = world.scale_out("a")

@@ -5,11 +5,13 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 import tempfile
 
 from cfn_guard_rs.cfn_guard_rs import run_checks_rs
+
 from fake.template import parse
-from install import DEPLOY, program
+from runner.programs import DEPLOY
 
 FILES = sorted(path for path in DEPLOY.rglob("*") if path.is_file())
 TEMPLATES = [path for path in FILES if path.suffix in {".yaml", ".yml"} and "\nResources:\n" in path.read_text()]
@@ -53,7 +55,7 @@ BROKEN_RULES = [
 ]
 
 
-def cfn_lint_accepts_the_templates():
+def test_cfn_lint_accepts_the_templates():
     assert {"access", "archive", "ecs", "network", "watch", "zone"} <= {path.stem for path in TEMPLATES}
     mistakes = {
         "E3002": _changed("zone.yaml", "HeartbeatTimeout: 600", "HeartBeatTimeout: 600"),
@@ -69,7 +71,7 @@ def cfn_lint_accepts_the_templates():
     assert {code for name, code, _ in found if name == code} == set(mistakes), found
 
 
-def the_guard_rules_accept_the_templates():
+def test_the_guard_rules_accept_the_templates():
     rules = [path.read_text() for path in DEPLOY.glob("rules/*.guard")]
 
     def failing(text):
@@ -84,7 +86,7 @@ def the_guard_rules_accept_the_templates():
     assert names == {rule for rule, *_ in BROKEN_RULES}, "each rule needs a planted mistake"
 
 
-def shellcheck_accepts_the_scripts():
+def test_shellcheck_accepts_the_scripts():
     scripts = [path for path in FILES if re.match(rb"#!.*\b(ba)?sh\n", path.read_bytes())]
     assert {"klamm-host", "roll", "cluster", "build"} <= {path.name for path in scripts}
     launch = parse((DEPLOY / "zone.yaml").read_text())["Resources"]["Template"]["Properties"]["LaunchTemplateData"]
@@ -96,7 +98,7 @@ def shellcheck_accepts_the_scripts():
         assert "SC2086" in _run("shellcheck", planted).stdout
 
 
-def zizmor_accepts_the_workflows():
+def test_zizmor_accepts_the_workflows():
     def findings(text):
         with tempfile.TemporaryDirectory() as folder:
             words = ["--offline", "--strict-collection", "--format", "json", _write(folder, "pipeline.yml", text)]
@@ -126,4 +128,5 @@ def _write(folder, name, text):
 def _run(name, *arguments):
     # cfn-lint imports an AWS SDK. It makes no calls, and without credentials it could not.
     environment = {"PATH": os.defpath, "LANG": "C.UTF-8", "AWS_EC2_METADATA_DISABLED": "true"}
-    return subprocess.run([program(name), *arguments], env=environment, check=False, capture_output=True, text=True)
+    program = pathlib.Path(sys.prefix, "bin", name)
+    return subprocess.run([program, *arguments], env=environment, check=False, capture_output=True, text=True)

@@ -7,7 +7,7 @@ OLD, NEW = FIRST_VERSION, "1.1.0"
 VERSION = f"/klamm/{CLUSTER}/version"
 
 
-def a_roll_updates_one_broker_at_a_time():
+def test_a_roll_updates_one_broker_at_a_time():
     with World() as world:
         machines = world.start_cluster()
         assert "nothing has changed" in world.script("roll", CLUSTER, NEW, code=1), "it is not published yet"
@@ -40,7 +40,7 @@ def a_roll_updates_one_broker_at_a_time():
         world.check_cluster(*machines)
 
 
-def a_failed_health_check_rolls_back_the_updated_brokers():
+def test_a_failed_health_check_rolls_back_the_updated_brokers():
     with World() as world:
         machines = world.start_cluster()
         world.publish(NEW)
@@ -59,7 +59,7 @@ def a_failed_health_check_rolls_back_the_updated_brokers():
         world.check_cluster(*machines)
 
 
-def ecs_rolls_one_task_at_a_time_and_rolls_back():
+def test_ecs_rolls_one_task_at_a_time_and_rolls_back():
     with World() as world:
         machines = world.start_cluster("ecs")
         # The template's percentage is for three brokers. With six it would stop two at once.
@@ -80,7 +80,7 @@ def ecs_rolls_one_task_at_a_time_and_rolls_back():
         world.check_cluster(*machines)
 
 
-def ecs_hosts_drain_and_pass_on_their_volumes():
+def test_ecs_hosts_drain_and_pass_on_their_volumes():
     with World() as world:
         a, b, c = world.start_cluster("ecs")
         new = world.scale_out("a")
@@ -96,7 +96,7 @@ def ecs_hosts_drain_and_pass_on_their_volumes():
         world.check_cluster(new, replacement, c)
 
 
-def a_change_of_the_stacks_keeps_parameters_and_the_rolled_version():
+def test_a_change_of_the_stacks_keeps_parameters_and_the_rolled_version():
     with World() as world:
         assert "bootstrap address: klamm-orders-network-bootstrap" in world.create_stacks("Runtime=ecs", "VolumeGiB=20")
         world.publish(NEW)

@@ -2,14 +2,14 @@
 
 from fake.services import FOREIGN, OPERATOR
 from fake.template import REGION
-from install import DEPLOY
+from runner.programs import DEPLOY
 from world import CLUSTER, FIRST_VERSION, World
 
 A, B, C, D = (REGION + letter for letter in "abcd")
 FOREIGN_HOSTS = ["InstanceType=foreign.large", "Ec2Image=/images/foreign"]
 
 
-def hosts_that_could_never_start_are_refused():
+def test_hosts_that_could_never_start_are_refused():
     with World() as world:
         world.cloud.parameters["/images/foreign"] = "ami-foreign"
         world.build(FIRST_VERSION)
@@ -27,7 +27,7 @@ def hosts_that_could_never_start_are_refused():
         assert not world.cloud.stacks
 
 
-def a_change_is_checked_together_with_the_current_values():
+def test_a_change_is_checked_together_with_the_current_values():
     with World() as world:
         world.cloud.parameters["/images/foreign"] = "ami-foreign"
         world.apply_stacks("ec2", VolumeIops="4000", VolumeMiBPerSecond="1000")
@@ -52,14 +52,14 @@ def a_change_is_checked_together_with_the_current_values():
         assert _zones(world) == [A, B, C]
 
 
-def zones_are_chosen_among_those_with_the_instance_type():
+def test_zones_are_chosen_among_those_with_the_instance_type():
     with World() as world:
         world.cloud.zones = [D, f"{REGION}-abc-1a", C, A]
         world.create_stacks()
         assert _zones(world) == [A, C, D]
 
 
-def a_region_with_two_zones_needs_consent():
+def test_a_region_with_two_zones_needs_consent():
     with World() as world:
         world.cloud.zones = [B, C]
         world.build(FIRST_VERSION)
@@ -73,7 +73,7 @@ def a_region_with_two_zones_needs_consent():
             assert [subnets[name]["AvailabilityZone"] for name in names] == [B, C]
 
 
-def brokers_may_connect_to_a_registry_and_an_identity_provider():
+def test_brokers_may_connect_to_a_registry_and_an_identity_provider():
     with World() as world:
 
         def rules(**parameters):

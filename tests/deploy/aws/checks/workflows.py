@@ -3,14 +3,15 @@
 import re
 
 import yaml
+
 from fake import iam
 from fake.template import Stack
-from install import DEPLOY, ROOT
+from runner.programs import DEPLOY, ROOT
 
 ISSUER = "token.actions.githubusercontent.com"
 
 
-def the_pipeline_tests_as_root_with_the_projects_rust():
+def test_the_pipeline_tests_as_root_with_the_projects_rust():
     rust = re.search(r'rust-version = "(.*)"', (ROOT / "Cargo.toml").read_text())[1]
     jobs = _jobs("pipeline.yml")
     assert "cargo ci --install" in [step.get("run") for step in jobs["test"]["steps"]]
@@ -21,14 +22,14 @@ def the_pipeline_tests_as_root_with_the_projects_rust():
     assert set(jobs["roll"]["needs"]) == {"test", "build"}
 
 
-def only_a_person_starts_the_finalization():
+def test_only_a_person_starts_the_finalization():
     assert "--finalize" not in (DEPLOY / "pipeline.yml").read_text()
     workflow = yaml.load((DEPLOY / "finalize.yml").read_text(), yaml.BaseLoader)
     assert list(workflow["on"]) == ["workflow_dispatch"]
     assert workflow["jobs"]["finalize"]["steps"][-1]["run"].endswith("--finalize")
 
 
-def the_role_trusts_both_forms_of_the_subject():
+def test_the_role_trusts_both_forms_of_the_subject():
     environments = [_jobs("pipeline.yml")["roll"]["environment"], _jobs("finalize.yml")["finalize"]["environment"]]
     for given, repository, expected in [
         ("example/klamm", "example/klamm", True),

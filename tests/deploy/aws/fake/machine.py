@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 
-import install
+from runner.programs import binary
 
 # The programs that need root or a real machine. The host script finds stand-ins for them in its PATH.
 TOOLS = [
@@ -192,7 +192,7 @@ class Machine:
 
     def spawn_broker(self, version, environment=None):
         self.versions.append(version)
-        words = [install.klamm(), "serve", "--config", self.root / "etc/klamm/server.properties"]
+        words = [binary(), "serve", "--config", self.root / "etc/klamm/server.properties"]
         group = "10001" if self.ecs_status else "klamm"
         may_read = all(self.owners[str(path)].endswith(f":{group}") for path in [self.data, self.root / "etc/klamm"])
         if self.world.crashes(self, version) or not may_read:

@@ -4,7 +4,7 @@ import math
 import subprocess
 import time
 
-import install
+from runner.programs import binary
 
 RESTART_SECONDS = 2
 HEALTH_CHECK_SECONDS = 0.5
@@ -90,7 +90,7 @@ class Service:
             self.deploy(self.cluster, self.name, last["taskDefinition"], self.configuration)
 
     def _is_healthy(self, machine):
-        words = [install.klamm(), *machine.task.health_check]
+        words = [binary(), *machine.task.health_check]
         environment = {"KLAMM_ADMIN": machine.admin}
         return (
             machine.task.poll() is None

@@ -1,0 +1,53 @@
+"""Installs Python packages and other tools once, into `target/test-tools`."""
+
+import fcntl
+import hashlib
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import IO
+
+from .programs import ROOT, run
+
+HOME = ROOT / "target/test-tools"
+
+
+def enter_python(*requirements: Path) -> None:
+    """Restarts this program in a Python environment with the packages of these files, unless it already runs there.
+
+    Each set of packages has its own environment, so that a short suite does not install those of a long one."""
+    packages = sorted({line for file in requirements for line in file.read_text().split()})
+
+    def create(folder: Path) -> None:
+        run("python3", "-m", "venv", "--clear", folder)
+        # Compiling all modules takes longer than installing them, and few are used.
+        run(folder / "bin/pip", "install", "-q", "--no-compile", "--only-binary", ":all:", *packages, limit=None)
+
+    folder = once(f"python-{digest(' '.join(packages))}", create)
+    if Path(sys.prefix) != folder:
+        os.execv(folder / "bin/python", [f"{folder}/bin/python", *sys.argv])
+
+
+def once(name: str, install: Callable[[Path], object]) -> Path:
+    """Returns the folder with this name. Calls `install` to fill it, unless that has succeeded before."""
+    folder = HOME / name
+    with lock(name):
+        if not (folder / "done").exists():
+            folder.mkdir(exist_ok=True)
+            install(folder)
+            (folder / "done").touch()
+    return folder
+
+
+def digest(text: str) -> str:
+    """Returns a part for a folder's name that changes with the text."""
+    return hashlib.sha256(text.encode()).hexdigest()[:12]
+
+
+def lock(name: str) -> IO[str]:
+    """Makes concurrent runs wait until the returned file is closed."""
+    HOME.mkdir(parents=True, exist_ok=True)
+    file = (HOME / f"{name}.lock").open("w")
+    fcntl.flock(file, fcntl.LOCK_EX)
+    return file

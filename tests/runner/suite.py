@@ -1,0 +1,117 @@
+"""The command line of a suite: selects tests, runs them, and prints the results in the form that `cargo ci` reads."""
+
+import argparse
+import collections
+import concurrent.futures
+import functools
+import importlib
+import multiprocessing
+import re
+import signal
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple, NoReturn
+
+from .install import enter_python
+from .programs import Skipped
+
+
+class Test(NamedTuple):
+    name: str
+    # Fails by raising an exception. May return a line about what it has found.
+    function: Callable[[], str | None]
+    title: str = ""
+
+
+def main(description: str, *folders: Path, jobs: int = 1) -> NoReturn:
+    """Runs the functions `test_*` of the files in these folders, with the packages of their `requirements.txt`."""
+    given = parser(description, jobs).parse_args()
+    if requirements := [file for folder in folders for file in folder.glob("requirements.txt")]:
+        enter_python(*requirements)
+    sys.path[:0] = map(str, folders)
+    execute([test for folder in folders for test in _discover(folder)], given)
+
+
+def parser(description: str, jobs: int = 1) -> argparse.ArgumentParser:
+    arguments = argparse.ArgumentParser(
+        prog=f"python3 {sys.argv[0]}", description=description, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    arguments.add_argument("names", nargs="*", metavar="NAME", help="the name of a test, or a part of several names")
+    arguments.add_argument("--list", action="store_true", help="list the tests")
+    arguments.add_argument("--jobs", type=int, default=jobs, metavar="N", help=f"run N tests at a time ({jobs})")
+    return arguments
+
+
+def execute(tests: list[Test], given: argparse.Namespace) -> NoReturn:
+    """Lists or runs the tests that the arguments of `parser` select, and exits."""
+    tests = _select(tests, given.names) if given.names else tests
+    if given.list:
+        print(*(f"{test.name:4} {test.title}".rstrip() for test in tests), sep="\n")
+        sys.exit(0)
+    if given.jobs < 1:
+        _refuse("--jobs has to be at least 1")
+    # Cleans up as after Ctrl-C.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # With the other start methods, a process cannot import functions of a program that is a folder.
+    fork = multiprocessing.get_context("fork")
+    with _scratch_root(), concurrent.futures.ProcessPoolExecutor(given.jobs, fork) as pool:
+        verdicts = collections.Counter(pool.map(_verdict, tests) if given.jobs > 1 else map(_verdict, tests))
+    skipped = f", {verdicts['SKIP']} skipped" if verdicts["SKIP"] else ""
+    print(f"{verdicts['PASS']} passed, {verdicts['FAIL']} failed{skipped}")
+    sys.exit(1 if verdicts["FAIL"] else 0)
+
+
+def scratch() -> Path:
+    """Returns a new directory, which is deleted when all tests have ended."""
+    return Path(tempfile.mkdtemp(prefix="klamm-", dir=_scratch_root().name))
+
+
+@functools.cache
+def _scratch_root() -> tempfile.TemporaryDirectory[str]:
+    return tempfile.TemporaryDirectory(prefix="klamm-")
+
+
+def _discover(folder: Path) -> list[Test]:
+    tests = []
+    for file in sorted(folder.rglob("*.py")):
+        if names := re.findall(r"^def test_(\w+)", file.read_text(), re.MULTILINE):
+            module = importlib.import_module(".".join(file.relative_to(folder).with_suffix("").parts))
+            tests += [Test(f"{file.stem}.{name}", getattr(module, f"test_{name}")) for name in names]
+    return tests
+
+
+def _select(tests: list[Test], words: list[str]) -> list[Test]:
+    """A whole name selects only its test, so that T2 does not select T22."""
+    selected: list[Test] = []
+    for word in words:
+        similar = [test for test in tests if word.lower() in test.name.lower()]
+        if not similar:
+            _refuse(f"no test has {word} in its name; --list shows all")
+        selected += [test for test in similar if len(test.name) == len(word)] or similar
+    return list(dict.fromkeys(selected))
+
+
+def _refuse(problem: str) -> NoReturn:
+    print(f"error: {problem}", file=sys.stderr)
+    sys.exit(2)
+
+
+def _verdict(test: Test) -> str:
+    """Runs one test and prints its result. Returns PASS, FAIL or SKIP."""
+    started = time.monotonic()
+    try:
+        verdict, details = "PASS", test.function()
+    except Skipped as reason:
+        print(f"{test.name} ... skipped ({reason})", flush=True)
+        return "SKIP"
+    except Exception as error:
+        # The summary of `cargo ci` quotes the first line of the details.
+        summary = str(error).partition("\n")[0] or repr(error)
+        verdict, details = "FAIL", f"{summary}\n{traceback.format_exc()}"
+    heading = f"{verdict} {test.name}{test.title and ': '}{test.title} ({time.monotonic() - started:.0f} s)"
+    print(f"{heading}\n     {details}" if details else heading, flush=True)
+    return verdict

@@ -122,6 +122,10 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
         .download("python3 tests/deploy/aws --list"),
+    step("tutorial-short", Short, Side, Tests("python3 tests/tutorial short"))
+        .what("the commands of the tutorial print what it shows, without Java and Go")
+        .after(BUILD)
+        .needs(&[PYTHON, PIP, UTIL_LINUX, IP]),
     // Whole suites.
     step("bucket", Full, Main, Target("bucket", ""))
         .what("an S3 bucket fulfils the contract of an object store")
@@ -168,6 +172,10 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
         .download("python3 tests/deploy/aws --list"),
+    step("tutorial", Full, Main, Tests("python3 tests/tutorial"))
+        .what("the commands of the tutorial print what it shows")
+        .after(BUILD)
+        .needs(&[PYTHON, PIP, UTIL_LINUX, IP, JAVA, MAVEN, GO]),
     step("cluster", Full, Alone, Target("process", "cluster --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")
         .after(&["clients"])

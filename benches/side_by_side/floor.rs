@@ -14,7 +14,9 @@ use std::fs::File;
 use std::io::{self, IoSlice, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use self::protocol::{Fetch, Request, Response};
 use crate::contestant::{Brokers, free_port};
@@ -115,7 +117,7 @@ fn connection(mut stream: TcpStream, port: u16, log: &Mutex<Log>) -> io::Result<
         }
         let mut answers = Vec::new();
         let mut taken = 0;
-        let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = log.lock();
         let mut appended: Vec<IoSlice<'_>> = Vec::new();
         while let Some(frame) = protocol::frame(&buffer[taken..filled]) {
             let (correlation_id, request) = protocol::decode(frame)?;

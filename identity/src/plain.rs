@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use aws_lc_rs::hmac;
 use klamm_model::{ScramCredential, ScramMechanism, Timestamp};
+use parking_lot::Mutex;
 
 use crate::refusal::{Refusal, check_authorization_id};
 
@@ -110,22 +110,20 @@ impl CheckedPasswords {
     }
 
     pub(crate) fn contains(&self, password: &PasswordHash, now: Timestamp) -> bool {
-        self.lock().get(password).is_some_and(|until| *until > now)
+        self.until
+            .lock()
+            .get(password)
+            .is_some_and(|until| *until > now)
     }
 
     pub(crate) fn insert(&self, password: PasswordHash, now: Timestamp) {
-        let mut until = self.lock();
+        let mut until = self.until.lock();
         if until.len() >= CHECKED_MAX {
             until.retain(|_, until| *until > now);
         }
         if until.len() < CHECKED_MAX {
             until.insert(password, now.plus_millis(CHECKED_MS));
         }
-    }
-
-    /// No panic can leave the map half changed.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PasswordHash, Timestamp>> {
-        self.until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -17,10 +17,11 @@ mod sync;
 use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use klamm_model::raft::{HardState, MetaEntry};
 use klamm_model::{LogIndex, Offset, PartitionIndex, TopicId};
+use parking_lot::Mutex;
 
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 pub(crate) use frame::PAYLOAD_BYTES_MAX;
@@ -228,22 +229,17 @@ impl Journal {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic while the lock was held left at worst an unwritten buffer behind.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The state of a group; empty for a new one.
     pub fn group(&self, group: GroupId) -> GroupState {
         // Copied after the lock is released, because it can be large.
-        let found = self.lock().groups.get(&group).cloned();
+        let found = self.state.lock().groups.get(&group).cloned();
         found.map(Arc::unwrap_or_clone).unwrap_or_default()
     }
 
     /// Whether the journal can forget a truncation or an installed copy once the log's recovery
     /// point is checkpointed.
     pub(crate) fn awaits_checkpoint(&self, group: GroupId, recovery_point: Offset) -> bool {
-        let journal = self.lock();
+        let journal = self.state.lock();
         let state = journal.groups.get(&group);
         state.is_some_and(|state| match state.cut_to {
             Some((end, _)) => recovery_point >= end,
@@ -253,17 +249,17 @@ impl Journal {
 
     /// Whether the journal has a record of the group.
     pub(crate) fn knows(&self, group: GroupId) -> bool {
-        self.lock().groups.contains_key(&group)
+        self.state.lock().groups.contains_key(&group)
     }
 
     /// The ids of all groups in the journal.
     pub fn groups(&self) -> Vec<GroupId> {
-        self.lock().groups.keys().copied().collect()
+        self.state.lock().groups.keys().copied().collect()
     }
 
     /// Length of the file in bytes.
     pub fn length_bytes(&self) -> u64 {
-        self.lock().length
+        self.state.lock().length
     }
 
     /// Records term and vote. Must be synced before any message that depends on them is sent.
@@ -355,7 +351,7 @@ impl Journal {
 
     /// The remaining steps of installing a copy, if the group's log is one.
     pub fn copy_state(&self, group: GroupId) -> Option<CopyState> {
-        let state = self.lock();
+        let state = self.state.lock();
         state
             .groups
             .get(&group)
@@ -376,7 +372,7 @@ impl Journal {
     }
 
     fn append(&self, record: Record) -> Result<(), JournalError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         if let Some(cause) = &state.offline {
             return Err(JournalError::Offline {

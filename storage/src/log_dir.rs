@@ -35,10 +35,11 @@ mod strays;
 mod unsynced;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use klamm_model::TopicPartition;
+use parking_lot::Mutex;
 
 use crate::copy::Turns;
 use crate::disk::{Disk, DiskError, DiskLock, Space};
@@ -210,7 +211,7 @@ impl LogDir {
 
     /// The state in which the previous process left the directory.
     pub fn boot(&self) -> Boot {
-        *self.boot.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.boot.lock()
     }
 
     /// Records that the losses of a lossy start are repaired. Blocks on the disk.
@@ -218,7 +219,7 @@ impl LogDir {
     /// # Errors
     /// If it cannot be recorded. The directory then still counts as recovering.
     pub fn recovery_finished(&self) -> Result<(), DiskError> {
-        let mut boot = self.boot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut boot = self.boot.lock();
         let recovered = Boot {
             recovering: false,
             ..*boot

@@ -23,7 +23,9 @@ mod tree;
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::disk::{
     DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, Memory, OpenMode, Space,
@@ -91,7 +93,7 @@ impl MemDisk {
     }
 
     fn world(&self) -> MutexGuard<'_, World> {
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+        self.world.lock()
     }
 
     /// An independent copy of the disk in its current state.

@@ -21,11 +21,11 @@ mod verdict;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use klamm_protocol::APIS;
 use klamm_simulation::Seeds;
+use parking_lot::Mutex;
 
 use self::sequences::{SEQUENCES, Sequence};
 use self::session::Session;
@@ -199,7 +199,7 @@ impl Sides {
     fn outcomes(&self, sequences: &[&'static Sequence]) -> Vec<Outcome> {
         let with_seed = |seed| sequences.iter().map(move |sequence| (*sequence, seed));
         let jobs = Mutex::new(SEEDS.asked().flat_map(with_seed));
-        let next = || jobs.lock().expect("taking a job cannot panic").next();
+        let next = || jobs.lock().next();
         let work = || {
             let jobs = std::iter::from_fn(next);
             let outcomes = jobs.flat_map(|(sequence, seed)| self.compare(sequence, seed));

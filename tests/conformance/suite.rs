@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::Mutex;
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::args::{Args, Target};
 use crate::broker::{Broker, Setup};
@@ -241,7 +242,7 @@ pub(crate) fn run(groups: &[&'static Group], args: &Args, places: &RunnerPaths) 
     let own = own(args).map(Job::Own);
     let jobs: VecDeque<_> = own.chain(groups.iter().copied().map(Job::Group)).collect();
     let jobs = Mutex::new(jobs);
-    let next = || jobs.lock().expect("taking a job cannot panic").pop_front();
+    let next = || jobs.lock().pop_front();
     let work = || {
         let mut report = Report::new();
         while let Some(job) = next() {

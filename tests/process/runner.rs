@@ -5,8 +5,9 @@
 
 use std::panic::catch_unwind;
 use std::process::ExitCode;
-use std::sync::Mutex;
 use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::needs;
 
@@ -103,7 +104,7 @@ fn run_all(tests: &[&Test], threads: usize) -> Vec<(&'static str, Verdict)> {
         }
     }));
     let queue = Mutex::new(tests.iter());
-    let next = || queue.lock().expect("taking a test does not panic").next();
+    let next = || queue.lock().next();
     let work = || Vec::from_iter(std::iter::from_fn(next).map(|test| (test.name(), run_one(test))));
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();

@@ -11,10 +11,11 @@ mod files;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -263,7 +264,7 @@ impl ChunkCache {
 
 impl Disk {
     fn kept(&self) -> MutexGuard<'_, Lru<ChunkId, CachedChunk>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 
     /// Reads a part of a chunk, if it is cached and its checksum matches.

@@ -15,10 +15,11 @@ mod requests;
 mod retention;
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use klamm_model::{LeaderEpoch, Offset, Timestamp};
 use klamm_storage::{EpochEntry, GroupId};
+use parking_lot::Mutex;
 
 use crate::archive_view::{ArchiveView, OffsetLocation};
 use crate::archived_object::{ArchivedObject, ObjectDetails};
@@ -135,14 +136,14 @@ impl PartitionArchive {
 
     /// The offsets that can be read from the archive.
     pub fn range(&self) -> Range<Offset> {
-        let view = self.view();
+        let view = self.view.lock();
         view.start..view.end
     }
 
     /// The known leader epochs of the records, each with its first offset. They are complete,
     /// unless objects were found with a listing and their indexes were not read yet.
     pub fn epochs(&self) -> Vec<EpochEntry> {
-        self.view().epochs()
+        self.view.lock().epochs()
     }
 
     /// Adds an object that the group has committed. `epochs` are those of its index.
@@ -150,7 +151,7 @@ impl PartitionArchive {
     /// # Errors
     /// The object does not start at the end of the archive. Nothing has changed in this case.
     pub fn add(&self, object: ArchivedObject, epochs: &[EpochEntry]) -> Result<(), SequenceError> {
-        let mut view = self.view();
+        let mut view = self.view.lock();
         let not_the_next = SequenceError {
             end: view.end,
             base: object.base(),
@@ -165,7 +166,7 @@ impl PartitionArchive {
     /// The object that contains `offset`, if it is known without a request to the store. `None` may
     /// also mean that the offset is archived.
     pub fn find_now(&self, offset: Offset) -> Option<ArchivedObject> {
-        match self.view().find(offset) {
+        match self.view.lock().find(offset) {
             OffsetLocation::Object(object) => Some(object),
             OffsetLocation::List(_) | OffsetLocation::Nowhere => None,
         }
@@ -176,14 +177,14 @@ impl PartitionArchive {
     /// # Errors
     /// The required list cannot be read, and a listing cannot replace it.
     pub async fn find(&self, offset: Offset) -> Result<Option<ArchivedObject>, ArchiveError> {
-        let named = match self.view().find(offset) {
+        let named = match self.view.lock().find(offset) {
             OffsetLocation::Object(object) => return Ok(Some(object)),
             OffsetLocation::Nowhere => return Ok(None),
             OffsetLocation::List(named) => named,
         };
         let list = list_of(&*self.store, &self.owner, &named).await?;
         let found = crate::archive_view::find_in(&list, offset).cloned();
-        self.view().keep(list);
+        self.view.lock().keep(list);
         Ok(found)
     }
 
@@ -240,7 +241,7 @@ impl PartitionArchive {
     /// The end of the list that contains this offset, if all its records are earlier than
     /// `timestamp`.
     fn end_of_older_list(&self, offset: Offset, timestamp: Timestamp) -> Option<Offset> {
-        let view = self.view();
+        let view = self.view.lock();
         let list = view.list_of(offset)?;
         let latest = list.max_timestamp?;
         (latest < timestamp).then_some(list.range.end)
@@ -256,7 +257,7 @@ impl PartitionArchive {
         }
         let index = self.index(object).await?;
         let details = ObjectDetails::of(&index, None);
-        let mut view = self.view();
+        let mut view = self.view.lock();
         view.set_details(&object.name, &details);
         view.note_epochs(index.epochs());
         Ok(details)
@@ -269,10 +270,6 @@ impl PartitionArchive {
     /// The index cannot be read.
     pub async fn index(&self, object: &ArchivedObject) -> Result<SegmentIndex, ArchiveError> {
         index_of(&*self.store, self.owner.group, &object.name).await
-    }
-
-    fn view(&self) -> MutexGuard<'_, ArchiveView> {
-        self.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn head_key(&self) -> ObjectKey {

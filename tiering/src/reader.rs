@@ -9,11 +9,12 @@ mod time;
 mod walk;
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{Offset, Timestamp};
 use klamm_storage::{GroupId, TimestampOffset};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::archived_object::ArchivedObject;
@@ -194,7 +195,7 @@ impl ArchiveReader {
         offsets: (Offset, Offset),
         bytes: Range<u64>,
     ) {
-        let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut readers = self.readers.lock();
         let ahead = readers.have_read(group, offsets, &bytes, object.bytes);
         drop(readers);
         if let Some(ahead) = ahead {

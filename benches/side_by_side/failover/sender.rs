@@ -1,11 +1,12 @@
 //! The load: an idempotent producer that sends at fixed times and records when each message was
 //! acknowledged.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rdkafka::ClientConfig;
 use rdkafka::client::ClientContext;
 use rdkafka::message::Message as _;
@@ -157,9 +158,7 @@ impl Notes {
     }
 
     fn acknowledged(&self) -> MutexGuard<'_, Vec<AcknowledgedMessage>> {
-        self.acknowledged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.acknowledged.lock()
     }
 }
 

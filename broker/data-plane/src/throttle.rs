@@ -1,10 +1,10 @@
 //! Limits the rate of bulk transfers that share a limit: copies of logs (KIP-73), and archive
 //! traffic.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use klamm_model::Instant;
+use parking_lot::Mutex;
 
 use crate::clock::Clock;
 
@@ -35,13 +35,9 @@ impl Throttle {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes the limit; `None` removes it.
     pub fn set_rate(&self, bytes_per_second: Option<u64>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.bytes_per_second != bytes_per_second {
             state.bytes_per_second = bytes_per_second;
             // Waiting time from a slower rate is dropped.
@@ -51,12 +47,12 @@ impl Throttle {
 
     /// The limit, if there is one.
     pub fn bytes_per_second(&self) -> Option<u64> {
-        self.state().bytes_per_second
+        self.state.lock().bytes_per_second
     }
 
     /// Counts transferred bytes, and returns how long to wait before the next transfer.
     pub fn count(&self, bytes: usize) -> Duration {
-        self.state().count(self.clock.now(), bytes)
+        self.state.lock().count(self.clock.now(), bytes)
     }
 }
 

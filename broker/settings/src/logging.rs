@@ -5,8 +5,9 @@ mod loggers;
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tracing_subscriber::Layer;
 use tracing_subscriber::Registry;
 use tracing_subscriber::filter::Targets;
@@ -72,10 +73,7 @@ pub fn prepare(config: &DiagnosticsConfig) -> (Box<dyn Layer<Registry> + Send + 
 impl LogControl {
     /// The current level, in the form of `klamm.log.level`.
     pub fn level(&self) -> String {
-        self.level
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.level.lock().clone()
     }
 
     /// All loggers with their levels, as Kafka names them.
@@ -110,10 +108,7 @@ impl LogControl {
             .parse()
             .map_err(|_| SettingsConflict::LogLevel(level.clone()))?;
         self.filter.reload(loggers::filter(filter))?;
-        self.level
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone_from(&level);
+        self.level.lock().clone_from(&level);
         tracing::info!("the log level is now {level}");
         Ok(level)
     }

@@ -1,8 +1,9 @@
 //! Remembers errors that librdkafka reports in the background, to explain why a command failed.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 
+use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::ConsumerContext;
@@ -22,12 +23,12 @@ pub(crate) struct Watch {
 impl Watch {
     /// The last error, in librdkafka's words, with address and reason.
     pub(crate) fn why(&self) -> Option<String> {
-        let why = self.why.lock().unwrap_or_else(PoisonError::into_inner);
+        let why = self.why.lock();
         why.clone()
     }
 
     fn note(&self, reason: &str) {
-        let mut why = self.why.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut why = self.why.lock();
         *why = Some(reason.to_owned());
     }
 

@@ -1,7 +1,8 @@
 //! Records the outcome of each message.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::bench::{AcknowledgedMessage, Observer};
 
@@ -15,24 +16,24 @@ pub(super) struct Deliveries {
 
 impl Observer for Deliveries {
     fn acknowledged(&self, message: AcknowledgedMessage) {
-        locked(&self.acknowledged).push(message);
+        self.acknowledged.lock().push(message);
     }
 
     fn received(&self, sequence: u64) {
-        *locked(&self.received).entry(sequence).or_default() += 1;
+        *self.received.lock().entry(sequence).or_default() += 1;
     }
 }
 
 impl Deliveries {
     /// The acknowledgements, in the order in which they arrived.
     pub(super) fn acknowledgements(&self) -> Vec<AcknowledgedMessage> {
-        locked(&self.acknowledged).clone()
+        self.acknowledged.lock().clone()
     }
 
     /// Number of messages that were acknowledged but never received.
     pub(super) fn lost(&self) -> u64 {
-        let received = locked(&self.received);
-        let acknowledged = locked(&self.acknowledged);
+        let received = self.received.lock();
+        let acknowledged = self.acknowledged.lock();
         let lost = acknowledged.iter().map(|message| message.sequence);
         lost.filter(|sequence| !received.contains_key(sequence))
             .count() as u64
@@ -40,18 +41,14 @@ impl Deliveries {
 
     /// Number of different messages that were received.
     pub(super) fn arrived(&self) -> u64 {
-        locked(&self.received).len() as u64
+        self.received.lock().len() as u64
     }
 
     /// Number of times a message was received again.
     pub(super) fn arrived_again(&self) -> u64 {
-        let received = locked(&self.received);
+        let received = self.received.lock();
         received.values().map(|times| u64::from(times - 1)).sum()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

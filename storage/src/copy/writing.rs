@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{Offset, TopicId, TopicPartition};
+use parking_lot::Mutex;
 
 use super::check::CopyChecker;
 use super::{CopyError, LogManifest, Part, disk_failed, sync_failed};
@@ -64,7 +65,7 @@ pub(crate) struct CopyGuard {
 impl Turns {
     /// Marks the partition as being copied; `None` if it already is.
     pub(crate) fn take(&self, topic_partition: &TopicPartition) -> Option<CopyGuard> {
-        let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = self.0.lock();
         taken.insert(topic_partition.clone()).then(|| CopyGuard {
             turns: self.clone(),
             topic_partition: topic_partition.clone(),
@@ -74,7 +75,7 @@ impl Turns {
 
 impl Drop for CopyGuard {
     fn drop(&mut self) {
-        let mut taken = self.turns.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = self.turns.0.lock();
         taken.remove(&self.topic_partition);
     }
 }

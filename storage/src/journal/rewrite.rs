@@ -77,7 +77,7 @@ fn encode(groups: &BTreeMap<GroupId, Arc<GroupState>>, durable: u64) -> Vec<u8> 
 impl Journal {
     /// Whether so much of the file is outdated that [`rewrite`](Self::rewrite) is worth it.
     pub fn wants_rewrite(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state.offline.is_none() && state.length > state.rewrite_at
     }
 
@@ -93,7 +93,7 @@ impl Journal {
             .and_then(|(file, length)| self.catch_up(file, length))
             .and_then(|synced| self.replace(synced));
         if let Err(error) = replaced {
-            self.lock().successor = None;
+            self.state.lock().successor = None;
             // It takes space that votes may need.
             if let JournalError::NoSpace { .. } = error {
                 let _ = self.disk.remove_file(&disk::temporary_name(&self.path));
@@ -105,7 +105,7 @@ impl Journal {
 
     /// Copies the state, and collects further records. `None` if another rewrite is under way.
     fn begin_rewrite(&self) -> Result<Option<BTreeMap<GroupId, Arc<GroupState>>>, JournalError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(cause) = &state.offline {
             return Err(JournalError::Offline {
                 cause: cause.clone(),
@@ -140,7 +140,7 @@ impl Journal {
     /// Returns how many of its bytes are durable.
     fn catch_up(&self, file: Arc<dyn DiskFile>, length: u64) -> Result<u64, JournalError> {
         let complete = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let Some(Successor::Behind(frames)) = state.successor.take() else {
                 unreachable!("only this rewrite changes it until the file is complete");
             };
@@ -158,7 +158,7 @@ impl Journal {
 
     /// Renames the new file and uses it from now on.
     fn replace(&self, synced: u64) -> Result<(), JournalError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let Some(Successor::Complete { file, length }) = state.successor.take() else {
             return Err(JournalError::NoSpace {
                 path: self.path.clone(),

@@ -18,7 +18,7 @@ impl Journal {
 
     /// A sync that can run on any thread; `None` if everything is durable.
     pub fn begin_sync(&self) -> Result<Option<JournalSyncTicket>, JournalError> {
-        let state = self.lock();
+        let state = self.state.lock();
         if let Some(cause) = &state.offline {
             return Err(JournalError::Offline {
                 cause: cause.clone(),
@@ -37,7 +37,7 @@ impl Journal {
 
     /// Processes the result of a sync. After a failure the journal is offline.
     pub fn sync_done(&self, done: JournalSyncDone) -> Result<(), JournalError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match done.result {
             Ok(()) => {
                 // After a sync of the previous file, these bytes are durable in both.

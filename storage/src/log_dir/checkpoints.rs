@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{MutexGuard, PoisonError};
 
 use klamm_model::{Offset, TopicPartition};
+use parking_lot::MutexGuard;
 
 use super::{LogDir, SMALL_FILE_BYTES_MAX};
 use crate::checkpoint::{self, Offsets};
@@ -31,9 +31,7 @@ pub struct LogCheckpoint {
 
 impl LogDir {
     pub(super) fn checkpoints(&self) -> MutexGuard<'_, Checkpoints> {
-        self.checkpoints
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.checkpoints.lock()
     }
 
     /// The checkpoints of a partition, as they were when the directory was opened or when they were

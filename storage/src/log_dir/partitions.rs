@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use klamm_model::{Offset, Timestamp, TopicId, TopicPartition};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{LogDir, LogDirError, moving};
 use crate::checkpoint;
@@ -152,7 +153,7 @@ impl Partitions {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, KnownDirectory>> {
-        self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_name.lock()
     }
 
     /// Adds a partition whose log this broker writes.
@@ -401,8 +402,7 @@ impl LogDir {
     /// Tickets that delete the remaining files of partitions whose deletion was interrupted by the
     /// end of the previous process. Returns each ticket once.
     pub fn leftovers(&self) -> Vec<DeleteLogTicket> {
-        let leftovers = self.partitions.leftovers.lock();
-        let leftovers = std::mem::take(&mut *leftovers.unwrap_or_else(PoisonError::into_inner));
+        let leftovers = std::mem::take(&mut *self.partitions.leftovers.lock());
         let ticket = |path| DeleteLogTicket::new(Arc::clone(&self.disk), Some(path));
         leftovers.into_iter().map(ticket).collect()
     }

@@ -15,10 +15,11 @@
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use klamm_model::{Offset, TopicPartition};
+use parking_lot::Mutex;
 
 use super::checkpoints::Checkpoints;
 use super::partitions::Partitions;
@@ -62,14 +63,8 @@ impl Mark {
     /// Opens the current boot file.
     pub(super) fn renew(&self) -> Result<(), DiskError> {
         let file = boot::open(&*self.disk, &self.root)?;
-        *self.boot_file() = Some(file);
+        *self.boot_file.lock() = Some(file);
         Ok(())
-    }
-
-    fn boot_file(&self) -> MutexGuard<'_, Option<Arc<dyn DiskFile>>> {
-        self.boot_file
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether an fsync has failed since the directory was opened.
@@ -109,7 +104,7 @@ impl Mark {
     fn try_to_leave(&self) -> Result<(), DiskError> {
         // Opened by name, because the file that is kept open may just have been replaced.
         let file = boot::open(&*self.disk, &self.root).or_else(|error| {
-            let held = self.boot_file().clone();
+            let held = self.boot_file.lock().clone();
             held.ok_or(error)
         })?;
         boot::mark_unsynced(&*file)

@@ -3,7 +3,8 @@
 //! are too many.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::disk::Mapping;
 
@@ -41,20 +42,16 @@ impl Mappings {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A key that was never used before.
     pub(crate) fn new_key(&self) -> MappingKey {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.next_key += 1;
         MappingKey(state.next_key)
     }
 
     /// The mapping with this key, if it is kept.
     pub(crate) fn get(&self, key: MappingKey) -> Option<Mapping> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         let (mapping, used) = state.by_key.get_mut(&key)?;
         state.clock += 1;
@@ -69,7 +66,7 @@ impl Mappings {
         // Unmapping is slow, so the old mapping is dropped after the lock is released.
         let _replaced = self.remove(key);
         let mut evicted = Vec::new();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.clock += 1;
         let clock = state.clock;
         state.by_key.insert(key, (mapping, clock));
@@ -85,7 +82,7 @@ impl Mappings {
 
     /// Removes a mapping.
     pub(crate) fn remove(&self, key: MappingKey) -> Option<Mapping> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let (mapping, used) = state.by_key.remove(&key)?;
         state.by_use.remove(&used);
         Some(mapping)

@@ -8,7 +8,6 @@ use std::io::Write;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -17,6 +16,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     CreateTopicsRequest, DescribeQuorumRequest, MetadataRequest, MetadataResponse, TopicName,
 };
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::Signal;
 
 use crate::broker::add_settings;
@@ -135,7 +135,7 @@ impl Bed {
     /// Like [`Bed::start`], for any cluster.
     pub(crate) fn set_up(setup: &Setup<'_>) -> Self {
         let disks = setup.disks;
-        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let turn = TURN.lock();
         network::require();
         if disks == Disks::Own {
             disks::require();

@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+
+use parking_lot::Mutex;
 
 /// Runs until the process ends.
 pub(crate) struct Registry {
@@ -28,7 +30,7 @@ impl Registry {
         std::thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
                 // Ignore clients that have closed their connection.
-                let schemas = known.lock().expect("nobody panics with it").clone();
+                let schemas = known.lock().clone();
                 let _ = answer(stream, &schemas, knows.load(Ordering::Relaxed));
             }
         });
@@ -40,7 +42,7 @@ impl Registry {
     }
 
     pub(crate) fn learn(&self, id: i32, schema: &'static str) {
-        let mut schemas = self.schemas.lock().expect("nobody panics with it");
+        let mut schemas = self.schemas.lock();
         schemas.insert(id, schema);
     }
 

@@ -1,7 +1,6 @@
 //! Counts allocations.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use stats_alloc::Region;
 
 use crate::ALLOCATOR;
@@ -24,7 +23,7 @@ pub(crate) fn per_turn<S, T>(
     turn: impl Fn(&mut S, T),
     after: impl Fn(&mut S),
 ) -> usize {
-    let _alone = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _alone = COUNTING.lock();
     let windows = (0..WINDOWS).map(|_| {
         let inputs: Vec<T> = (0..WINDOW).map(|_| input()).collect();
         let region = Region::new(ALLOCATOR);

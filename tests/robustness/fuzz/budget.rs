@@ -1,7 +1,6 @@
 //! The number of inputs to damage, and the memory that processing one allocates.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::{Mutex, MutexGuard};
 use stats_alloc::Region;
 
 use crate::ALLOCATOR;
@@ -11,7 +10,7 @@ static COUNTING: Mutex<()> = Mutex::new(());
 
 /// Prevents other tests from running while this one counts.
 pub(crate) fn alone() -> MutexGuard<'static, ()> {
-    COUNTING.lock().unwrap_or_else(PoisonError::into_inner)
+    COUNTING.lock()
 }
 
 /// Number of inputs to damage: `KLAMM_FUZZ_FRAMES`, or `default`.

@@ -3,9 +3,10 @@
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{LIMIT, needs};
@@ -84,8 +85,7 @@ impl Process {
                     state.lines.join("\n")
                 ));
             }
-            state = (self.log.grown.wait_timeout(state, left))
-                .map_or_else(|poisoned| poisoned.into_inner().0, |(state, _)| state);
+            self.log.grown.wait_for(&mut state, left);
         }
     }
 
@@ -117,8 +117,7 @@ impl Process {
                 "still running after {limit:?}:\n{}",
                 state.lines.join("\n")
             );
-            state = (self.log.grown.wait_timeout(state, left))
-                .map_or_else(|poisoned| poisoned.into_inner().0, |(state, _)| state);
+            self.log.grown.wait_for(&mut state, left);
         }
         drop(state);
         self.child.wait().expect("it is our child")
@@ -143,8 +142,8 @@ impl Drop for Process {
 }
 
 impl Log {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Lines> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Lines> {
+        self.state.lock()
     }
 
     fn push(&self, line: String) {

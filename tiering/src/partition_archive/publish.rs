@@ -149,7 +149,7 @@ impl PartitionArchive {
     }
 
     fn head(&self, leader_epoch: LeaderEpoch, sequence: u64) -> ManifestHead {
-        let view = self.view();
+        let view = self.view.lock();
         ManifestHead {
             owner: self.owner.clone(),
             leader_epoch,
@@ -198,7 +198,7 @@ impl PartitionArchive {
     async fn seal(&self) -> Result<(), PublishError> {
         loop {
             let objects = {
-                let view = self.view();
+                let view = self.view.lock();
                 let count = sealable(&view.recent);
                 view.recent[..count].to_vec()
             };
@@ -225,7 +225,7 @@ impl PartitionArchive {
                 Err(error) => return Err(error.into()),
             };
             if is_there {
-                self.view().seal(objects);
+                self.view.lock().seal(objects);
                 return Ok(true);
             }
         }

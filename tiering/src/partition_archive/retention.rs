@@ -87,7 +87,7 @@ impl PartitionArchive {
         removed.objects.extend(recent.map(|object| object.name));
         let lists = sealed.iter().map(|list| list.range.clone());
         removed.lists.extend(lists.filter(|range| goes(range.end)));
-        self.view().forget_below(start);
+        self.view.lock().forget_below(start);
         Ok(removed)
     }
 
@@ -175,7 +175,7 @@ impl PartitionArchive {
     }
 
     fn parts(&self) -> (Vec<SealedRange>, Vec<ArchivedObject>) {
-        let view = self.view();
+        let view = self.view.lock();
         (view.sealed.clone(), view.recent.clone())
     }
 }

@@ -1,8 +1,9 @@
 //! Caches the indexes of objects in memory.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use klamm_storage::GroupId;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::layout::{self, ObjectName};
@@ -52,7 +53,7 @@ impl Indexes {
         let (cache, key_in_cache) = (self.cache.clone(), key.clone());
         let keep = move |index: Arc<SegmentIndex>, _landing| async move {
             let size = index.memory_bytes() as u64;
-            lock(&cache).insert(key_in_cache, index, size);
+            cache.lock().insert(key_in_cache, index, size);
         };
         let flight = self.flights.join(&self.runtime, &key, work, keep);
         flight.outcome().await
@@ -60,9 +61,5 @@ impl Indexes {
 }
 
 fn cached(cache: &Mutex<IndexCache>, key: &ObjectKey) -> Option<Arc<SegmentIndex>> {
-    lock(cache).get(key).cloned()
-}
-
-fn lock(cache: &Mutex<IndexCache>) -> MutexGuard<'_, IndexCache> {
-    cache.lock().unwrap_or_else(PoisonError::into_inner)
+    cache.lock().get(key).cloned()
 }

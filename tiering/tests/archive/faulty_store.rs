@@ -1,14 +1,15 @@
 //! An object store that counts requests and fails on demand.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_tiering::{
     Completion, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectStore, ObjectTag, StoreError,
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// See the [module](self).
@@ -63,14 +64,14 @@ impl FaultyStore {
 
     /// The ranges that were read since the last call, from objects whose keys end with `ending`.
     pub(crate) fn take_reads(&self, ending: &str) -> Vec<Range<u64>> {
-        let reads = std::mem::take(&mut *self.reads.lock().unwrap());
+        let reads = std::mem::take(&mut *self.reads.lock());
         let reads = reads.into_iter();
         let reads = reads.filter(|(key, _)| key.as_str().ends_with(ending));
         reads.map(|(_, range)| range).collect()
     }
 
     pub(crate) fn flip(&self, key: &ObjectKey, position: u64, times: usize) {
-        *self.flipped.lock().unwrap() = Some(Flip {
+        *self.flipped.lock() = Some(Flip {
             key: key.clone(),
             position,
             times,
@@ -92,7 +93,7 @@ impl FaultyStore {
     }
 
     fn as_read(&self, key: &ObjectKey, range: &Range<u64>, bytes: Bytes) -> Bytes {
-        let mut flipped = self.flipped.lock().unwrap();
+        let mut flipped = self.flipped.lock();
         let Some(flip) = flipped.as_mut() else {
             return bytes;
         };
@@ -145,10 +146,7 @@ impl ObjectStore for FaultyStore {
 
     fn get_range<'a>(&'a self, key: &'a ObjectKey, range: Range<u64>) -> Completion<'a, Bytes> {
         Box::pin(async move {
-            self.reads
-                .lock()
-                .unwrap()
-                .push((key.clone(), range.clone()));
+            self.reads.lock().push((key.clone(), range.clone()));
             let mut open = self.open.subscribe();
             let _ = open.wait_for(|is_open| *is_open).await;
             self.fails()?;

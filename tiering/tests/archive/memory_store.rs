@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use klamm_tiering::{
     Completion, Crc64Nvme, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectStore, ObjectTag,
     StoreError,
 };
+use parking_lot::Mutex;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -43,7 +44,7 @@ impl MemoryStore {
         &'a self,
         work: impl FnOnce(&mut Objects) -> Result<T, StoreError> + Send + 'a,
     ) -> Completion<'a, T> {
-        Box::pin(async move { work(&mut self.objects.lock().unwrap()) })
+        Box::pin(async move { work(&mut self.objects.lock()) })
     }
 }
 

@@ -10,13 +10,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use klamm_model::Instant;
 use klamm_settings::RegistryConfig;
 use klamm_table::{Reference, RegisteredSchema, SchemaId};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
@@ -105,7 +106,7 @@ impl Registry {
         id: SchemaId,
         now: Instant,
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
-        let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.known.lock();
         let key = (subject.to_owned(), id);
         if let Some(known) = known().get(&key).filter(|known| known.is_recent(now)) {
             return Ok(known.schema.clone());
@@ -124,7 +125,7 @@ impl Registry {
 
     /// Drops cached answers for unknown ids, so that the registry is asked again.
     pub(super) fn forget_unknown(&self) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         known.retain(|_, known| known.is_complete());
     }
 
@@ -405,7 +406,7 @@ mod tests {
             };
             assert_eq!(schema.unwrap().unwrap().references, [gone]);
             registry.forget_unknown();
-            assert!(registry.known.lock().unwrap().is_empty());
+            assert!(registry.known.lock().is_empty());
         });
     }
 
@@ -413,7 +414,7 @@ mod tests {
     fn answers_are_kept_for_a_while() {
         with_registry(|registry| {
             let is_known = |id, now| {
-                let known = registry.known.lock().unwrap();
+                let known = registry.known.lock();
                 known
                     .get(&(SUBJECT.to_owned(), id))
                     .is_some_and(|known| known.is_recent(now))

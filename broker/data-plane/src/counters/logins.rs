@@ -1,9 +1,9 @@
 //! Counts logins by listener and mechanism.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use klamm_identity::sasl::Mechanism;
+use parking_lot::Mutex;
 
 /// Logins of clients. Both labels come from the settings, so clients cannot add any.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ pub struct LoginCounts {
 impl Logins {
     /// Counts the end of a login.
     pub fn ended(&self, listener: &str, mechanism: Mechanism, is_accepted: bool) {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         let key = (listener.to_owned(), mechanism.name());
         let counts = counts.entry(key).or_default();
         match is_accepted {
@@ -32,13 +32,9 @@ impl Logins {
 
     /// The counts by listener and mechanism, without those that nobody has used.
     pub fn read(&self) -> Vec<((String, &'static str), LoginCounts)> {
-        let counts = self.lock();
+        let counts = self.0.lock();
         let counts = counts.iter();
         counts.map(|(key, counts)| (key.clone(), *counts)).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, &'static str), LoginCounts>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

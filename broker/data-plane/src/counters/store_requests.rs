@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use klamm_model::TopicId;
+use parking_lot::Mutex;
 
 /// Kinds of requests to an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,16 +59,16 @@ impl Requests {
 
     /// Requests for the objects of a topic.
     pub fn of_topic(&self, topic: TopicId) -> Counts {
-        self.by_topic().get(&topic).copied().unwrap_or_default()
+        self.by_topic
+            .lock()
+            .get(&topic)
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Counts a request that the store refused or did not answer.
     pub fn note_failed(&self, verb: Verb) {
         self.failed[verb as usize].fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn by_topic(&self) -> MutexGuard<'_, BTreeMap<TopicId, Counts>> {
-        self.by_topic.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// All requests so far, by verb.
@@ -78,7 +78,7 @@ impl Requests {
 
     /// Requests so far, by topic and verb.
     pub fn of_topics(&self) -> BTreeMap<TopicId, Counts> {
-        self.by_topic().clone()
+        self.by_topic.lock().clone()
     }
 
     /// Counts `times` requests for the object or prefix `path`: in total, and for the topic whose
@@ -87,7 +87,7 @@ impl Requests {
         self.asked[verb as usize].fetch_add(times, Ordering::Relaxed);
         // Use the last match, because a topic name may look like a topic id.
         if let Some(topic) = path.rsplit('/').find_map(TopicId::parse) {
-            self.by_topic().entry(topic).or_default()[verb as usize] += times;
+            self.by_topic.lock().entry(topic).or_default()[verb as usize] += times;
         }
     }
 }

@@ -5,9 +5,10 @@
 //! topics would overload the monitoring.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use klamm_model::TopicName;
+use parking_lot::Mutex;
 
 use super::count::Count;
 
@@ -54,7 +55,7 @@ pub struct Traffic {
 impl Traffic {
     /// Returns the counters for a partition of this topic.
     pub fn of(&self, topic: &TopicName) -> Arc<TopicTraffic> {
-        let mut topics = self.lock();
+        let mut topics = self.topics.lock();
         if let Some(known) = topics.get(topic).and_then(Weak::upgrade) {
             return known;
         }
@@ -71,7 +72,7 @@ impl Traffic {
 
     /// Returns the counters of all topics by name, with one entry for those without their own.
     pub fn read(&self) -> Vec<(String, Arc<TopicTraffic>)> {
-        let topics = self.lock();
+        let topics = self.topics.lock();
         let own = topics.iter().filter_map(|(name, cells)| {
             let cells = cells.upgrade()?;
             Some((name.as_str().to_owned(), cells))
@@ -79,10 +80,6 @@ impl Traffic {
         let shared = (Arc::strong_count(&self.others) > 1)
             .then(|| (OTHER_TOPICS.to_owned(), self.others.clone()));
         own.chain(shared).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicName, Weak<TopicTraffic>>> {
-        self.topics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rdkafka::error::KafkaError;
 
 use crate::bench::latencies::Latencies;
@@ -167,9 +168,7 @@ impl Run {
     }
 
     pub(super) fn acknowledged(&self) -> MutexGuard<'_, MeasuredLatencies> {
-        self.acknowledged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.acknowledged.lock()
     }
 
     pub(super) fn observer(&self) -> Option<&dyn Observer> {
@@ -178,14 +177,14 @@ impl Run {
 
     pub(super) fn count_error(&self, error: &KafkaError) {
         let why = words(error);
-        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut errors = self.errors.lock();
         if errors.len() < ERRORS_MAX || errors.contains_key(&why) {
             *errors.entry(why).or_default() += 1;
         }
     }
 
     pub(super) fn errors(&self) -> BTreeMap<String, u64> {
-        let errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        let errors = self.errors.lock();
         errors.clone()
     }
 

@@ -4,10 +4,10 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -200,7 +200,6 @@ impl Target {
     /// A record was refused. The records after it must not be written either.
     fn check(&self) -> Result<(), CliError> {
         let refused = self.producer.context().refused.lock();
-        let refused = refused.unwrap_or_else(PoisonError::into_inner);
         refused.clone().map_or(Ok(()), |why| Err(stopped(why)))
     }
 }
@@ -277,9 +276,9 @@ impl ProducerContext for Deliveries {
             // The client gives up the records behind a refused one. That is not the reason.
             Err((error, _)) if error::code(error) == Some(RDKafkaErrorCode::PurgeQueue) => {}
             Err((error, _)) => {
-                if let Ok(mut refused) = self.refused.lock() {
-                    refused.get_or_insert_with(|| error::words(error));
-                }
+                self.refused
+                    .lock()
+                    .get_or_insert_with(|| error::words(error));
             }
         }
     }

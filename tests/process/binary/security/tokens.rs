@@ -3,13 +3,14 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64_URL;
 use kafka_protocol::messages::SaslAuthenticateRequest;
+use parking_lot::Mutex;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -87,7 +88,7 @@ impl Provider {
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 counted.fetch_add(1, Ordering::Relaxed);
-                let keys = served.lock().unwrap_or_else(PoisonError::into_inner);
+                let keys = served.lock();
                 // A broker that stops closes the connection, which matters to nobody.
                 let failed = failing.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                     left.checked_sub(1)
@@ -104,7 +105,7 @@ impl Provider {
     }
 
     fn change(&self, key: &Key) {
-        *self.keys.lock().unwrap_or_else(PoisonError::into_inner) = key.public();
+        *self.keys.lock() = key.public();
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_tiering::ObjectBody;
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
@@ -40,7 +41,7 @@ impl ObjectBody for StuckBody {
 
     fn read(&self, _: Range<u64>) -> io::Result<Bytes> {
         self.asked.notify_one();
-        let _ = self.over.lock().unwrap().recv();
+        let _ = self.over.lock().recv();
         Err(io::Error::other("it is over"))
     }
 }

@@ -2,8 +2,9 @@
 //! denial.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -69,11 +70,11 @@ impl Proxy {
     #[allow(dead_code, reason = "not every test needs it")]
     pub(crate) fn deny_next(&self, count: usize, texts: &[&str]) {
         self.set(count, 1, texts);
-        self.loss.lock().unwrap().instead = Some(DENIAL);
+        self.loss.lock().instead = Some(DENIAL);
     }
 
     fn set(&self, left: usize, every: usize, texts: &[&str]) {
-        *self.loss.lock().unwrap() = Loss {
+        *self.loss.lock() = Loss {
             texts: texts.iter().map(|&text| text.to_owned()).collect(),
             left,
             every,
@@ -83,7 +84,7 @@ impl Proxy {
 
     /// Number of lost responses since the last change.
     pub(crate) fn lost(&self) -> usize {
-        self.loss.lock().unwrap().lost
+        self.loss.lock().lost
     }
 }
 
@@ -102,9 +103,9 @@ async fn carry(client: TcpStream, server: SocketAddr, loss: &Mutex<Loss>) {
         while let Ok(length @ 1..) = from_server.read(&mut buffer).await {
             let piece = &buffer[..length];
             let is_answer = !piece.starts_with(b"HTTP/1.1 100");
-            if is_answer && std::mem::take(&mut *is_doomed.lock().unwrap()) {
+            if is_answer && std::mem::take(&mut *is_doomed.lock()) {
                 let instead = {
-                    let mut loss = loss.lock().unwrap();
+                    let mut loss = loss.lock();
                     loss.lost += 1;
                     loss.instead.unwrap_or_default()
                 };
@@ -138,8 +139,8 @@ async fn forward(
             .next()
             .unwrap_or_default();
         let line = String::from_utf8_lossy(line);
-        if line.contains(" HTTP/1.1") && loss.lock().unwrap().takes(&line) {
-            *is_doomed.lock().unwrap() = true;
+        if line.contains(" HTTP/1.1") && loss.lock().takes(&line) {
+            *is_doomed.lock() = true;
         }
         if to.write_all(piece).await.is_err() {
             return;

@@ -1,8 +1,9 @@
 //! A server that stores nothing: it records requests, and returns the given responses.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -49,7 +50,7 @@ impl Recorder {
 
     /// Removes and returns the recorded requests, in order.
     pub(crate) fn take(&self) -> Vec<Request> {
-        std::mem::take(&mut *self.requests.lock().unwrap())
+        std::mem::take(&mut *self.requests.lock())
     }
 
     /// The only request whose first line contains the text.
@@ -71,7 +72,7 @@ async fn serve(
 ) {
     while let Some(request) = read(&mut client).await {
         let (head, body) = answer(&request);
-        requests.lock().unwrap().push(request.clone());
+        requests.lock().push(request.clone());
         let is_head = request.line.starts_with("HEAD ");
         let length = body.len();
         let mut whole = format!("HTTP/1.1 {head}content-length: {length}\r\n\r\n");

@@ -7,7 +7,7 @@
 mod reader;
 mod writer;
 
-pub use reader::Reader;
+pub(crate) use reader::Reader;
 pub(crate) use writer::Writer;
 
 /// Memory that decoding a frame may allocate: this constant…

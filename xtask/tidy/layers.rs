@@ -115,7 +115,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-identity",
             "klamm-model",
             "klamm-properties",
-            "klamm-protocol",
             "klamm-storage",
             "klamm-view",
         ],

@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use bytes::Bytes;
+use bytes::Buf;
 use clap::Args;
 use klamm_identity::initial_users;
-use klamm_model::{ScramCredential, ScramMechanism};
-use klamm_protocol::wire::{Fault, Reader};
+use klamm_model::{ByteReader, ScramCredential, ScramMechanism};
 
 use crate::dump::Batches;
 
@@ -143,8 +142,8 @@ fn apply(path: &Path, from: i64, credentials: &mut Credentials) -> Result<(), Ka
         for record in records.map_err(|error| unreadable(error.to_string()))? {
             let record = record.map_err(|error| unreadable(error.to_string()))?;
             let value = record.value.unwrap_or_default();
-            let change = Change::decode(value)
-                .map_err(|_| unreadable(format!("unknown record at {}", record.offset)))?;
+            let change = Change::decode(&value)
+                .ok_or_else(|| unreadable(format!("unknown record at {}", record.offset)))?;
             if record.offset.get() >= from {
                 change.apply(credentials);
             }
@@ -165,28 +164,28 @@ enum Change {
 }
 
 impl Change {
-    fn decode(value: Bytes) -> Result<Self, Fault> {
-        let mut fields = Reader::new(value);
-        fields.set_flexible(true);
-        let frame_version = fields.unsigned()?;
-        let (kind, _version) = (fields.unsigned()?, fields.unsigned()?);
+    /// `None` if the record is malformed.
+    fn decode(mut value: &[u8]) -> Option<Self> {
+        let fields = &mut value;
+        let mut number = || fields.try_get_varint().ok();
+        let (frame_version, kind, _version) = (number()?, number()?, number()?);
         match (frame_version, kind) {
-            (1, 11) => Ok(Self::Set(
-                fields.text()?.to_string(),
-                mechanism(&mut fields)?,
+            (1, 11) => Some(Self::Set(
+                String::from_utf8(bytes(fields)?).ok()?,
+                mechanism(fields)?,
                 ScramCredential {
-                    salt: bytes(&mut fields)?,
-                    stored_key: bytes(&mut fields)?,
-                    server_key: bytes(&mut fields)?,
-                    iterations: fields.int32()?.cast_unsigned(),
+                    salt: bytes(fields)?,
+                    stored_key: bytes(fields)?,
+                    server_key: bytes(fields)?,
+                    iterations: fields.try_get_u32().ok()?,
                 },
             )),
-            (1, 22) => Ok(Self::Remove(
-                fields.text()?.to_string(),
-                mechanism(&mut fields)?,
+            (1, 22) => Some(Self::Remove(
+                String::from_utf8(bytes(fields)?).ok()?,
+                mechanism(fields)?,
             )),
-            (1, _) => Ok(Self::Other),
-            _ => Err(Fault::Value),
+            (1, _) => Some(Self::Other),
+            _ => None,
         }
     }
 
@@ -203,10 +202,12 @@ impl Change {
     }
 }
 
-fn bytes(fields: &mut Reader) -> Result<Vec<u8>, Fault> {
-    Ok(fields.nullable_blob()?.ok_or(Fault::Length)?.to_vec())
+/// Compact bytes, whose length is stored plus one.
+fn bytes(fields: &mut &[u8]) -> Option<Vec<u8>> {
+    let length = fields.try_get_varint().ok()?.checked_sub(1)?;
+    Some(fields.try_split(length as usize).ok()?.to_vec())
 }
 
-fn mechanism(fields: &mut Reader) -> Result<ScramMechanism, Fault> {
-    ScramMechanism::from_code(fields.int8()?).ok_or(Fault::Value)
+fn mechanism(fields: &mut &[u8]) -> Option<ScramMechanism> {
+    ScramMechanism::from_code(fields.try_get_i8().ok()?)
 }

@@ -12,6 +12,8 @@
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
+use bytes::Buf;
+use klamm_model::ByteReader;
 use pkcs8::der::{self, Reader as _, SliceReader, asn1::AnyRef, asn1::OctetStringRef};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use zeroize::Zeroizing;
@@ -79,9 +81,9 @@ enum Entry<'a> {
 
 /// Reads all entries. Like Java, it checks the store's hash only if there is a password.
 fn read<'a>(store: &'a [u8], password: Option<&Secret>) -> Result<Vec<Entry<'a>>, KeyStoreError> {
-    let mut input = Input(store);
+    let mut input = store;
     let entries = read_entries(&mut input).ok_or(DAMAGED)?;
-    let hash = input.0;
+    let hash = input;
     if let Some(password) = password {
         let content = &store[..store.len() - hash.len()];
         let expected = sha1(&[&utf16(password), b"Mighty Aphrodite", content]);
@@ -92,21 +94,21 @@ fn read<'a>(store: &'a [u8], password: Option<&Secret>) -> Result<Vec<Entry<'a>>
     Ok(entries)
 }
 
-fn read_entries<'a>(input: &mut Input<'a>) -> Option<Vec<Entry<'a>>> {
-    input.bytes(MAGIC.len())?;
-    let version = input.number()?;
-    let count = input.number()?;
+fn read_entries<'a>(input: &mut &'a [u8]) -> Option<Vec<Entry<'a>>> {
+    input.try_split(MAGIC.len()).ok()?;
+    let version = input.try_get_u32().ok()?;
+    let count = input.try_get_u32().ok()?;
     let mut entries = Vec::new();
     for _ in 0..count {
-        let kind = input.number()?;
-        let alias = String::from_utf8_lossy(input.text()?).into_owned();
-        let _date = input.bytes(8)?;
+        let kind = input.try_get_u32().ok()?;
+        let alias = String::from_utf8_lossy(input.try_split_u16().ok()?).into_owned();
+        let _date = input.try_split(8).ok()?;
         entries.push(match kind {
             1 => {
-                let locked = input.block()?;
+                let locked = input.try_split_u32().ok()?;
                 let mut chain = Vec::new();
-                for _ in 0..input.number()? {
-                    chain.push(input.certificate(version)?);
+                for _ in 0..input.try_get_u32().ok()? {
+                    chain.push(read_certificate(input, version)?);
                 }
                 Entry::Key {
                     alias,
@@ -114,45 +116,19 @@ fn read_entries<'a>(input: &mut Input<'a>) -> Option<Vec<Entry<'a>>> {
                     chain,
                 }
             }
-            2 => Entry::Trusted(input.certificate(version)?),
+            2 => Entry::Trusted(read_certificate(input, version)?),
             _ => return None,
         });
     }
     Some(entries)
 }
 
-/// The rest of the store. No length field leads to an allocation: each is checked against the rest.
-struct Input<'a>(&'a [u8]);
-
-impl<'a> Input<'a> {
-    fn bytes(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (bytes, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(bytes)
+fn read_certificate(input: &mut &[u8], version: u32) -> Option<CertificateDer<'static>> {
+    if version == 2 {
+        // The type, always `X.509`.
+        input.try_split_u16().ok()?;
     }
-
-    fn number(&mut self) -> Option<u32> {
-        let bytes = self.bytes(4)?.try_into().ok()?;
-        Some(u32::from_be_bytes(bytes))
-    }
-
-    fn block(&mut self) -> Option<&'a [u8]> {
-        let length = self.number()?;
-        self.bytes(length.try_into().ok()?)
-    }
-
-    fn text(&mut self) -> Option<&'a [u8]> {
-        let length = u16::from_be_bytes(self.bytes(2)?.try_into().ok()?);
-        self.bytes(length.into())
-    }
-
-    fn certificate(&mut self, version: u32) -> Option<CertificateDer<'static>> {
-        if version == 2 {
-            // The type, always `X.509`.
-            self.text()?;
-        }
-        Some(self.block()?.to_vec().into())
-    }
+    Some(input.try_split_u32().ok()?.to_vec().into())
 }
 
 /// Unwraps an `EncryptedPrivateKeyInfo`. Its algorithm is always Java's own.

@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 pub mod archive;
+mod byte_reader;
 pub mod compression;
 pub mod ids;
 pub mod offset;
@@ -17,6 +18,7 @@ pub mod record_batch;
 mod scram;
 pub mod time;
 
+pub use byte_reader::{ByteReader, VarintError};
 pub use ids::{
     BrokerId, InvalidTopicName, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
     TopicPartition,

@@ -1,8 +1,8 @@
 //! Reads primitive types from a frame.
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::StrBytes;
-use klamm_model::TopicId;
+use klamm_model::{ByteReader, TopicId, VarintError};
 
 use super::{DECODE_BYTES_PER_FRAME_BYTE, DECODE_SLACK_BYTES, Fault};
 
@@ -13,7 +13,7 @@ const FURTHER_TAG_BYTES: usize = 128;
 
 /// The unread part of a frame, and the remaining budget for allocations.
 #[derive(Clone, Debug)]
-pub struct Reader {
+pub(crate) struct Reader {
     bytes: Bytes,
     budget_bytes: usize,
     flexible: bool,
@@ -22,7 +22,7 @@ pub struct Reader {
 impl Reader {
     /// Reads a frame with a budget that depends on its length. Starts with the older, non-flexible
     /// types.
-    pub fn new(frame: Bytes) -> Self {
+    pub(crate) fn new(frame: Bytes) -> Self {
         let budget_bytes = DECODE_SLACK_BYTES + DECODE_BYTES_PER_FRAME_BYTE * frame.len();
         Self {
             bytes: frame,
@@ -33,7 +33,7 @@ impl Reader {
 
     /// Switches to compact strings, arrays and bytes, with tagged fields at the end of structs
     /// (KIP-482).
-    pub fn set_flexible(&mut self, flexible: bool) {
+    pub(crate) fn set_flexible(&mut self, flexible: bool) {
         self.flexible = flexible;
     }
 
@@ -49,8 +49,7 @@ impl Reader {
     }
 
     pub(crate) fn skip(&mut self, length: usize) -> Result<(), Fault> {
-        self.need(length)?;
-        self.bytes.advance(length);
+        self.bytes.try_split(length)?;
         Ok(())
     }
 
@@ -59,47 +58,32 @@ impl Reader {
     }
 
     /// A signed integer of 8 bits.
-    pub fn int8(&mut self) -> Result<i8, Fault> {
-        self.need(1)?;
-        Ok(self.bytes.get_i8())
+    pub(crate) fn int8(&mut self) -> Result<i8, Fault> {
+        Ok(self.bytes.try_get_i8()?)
     }
 
     pub(crate) fn int16(&mut self) -> Result<i16, Fault> {
-        self.need(2)?;
-        Ok(self.bytes.get_i16())
+        Ok(self.bytes.try_get_i16()?)
     }
 
     /// A signed integer of 32 bits.
-    pub fn int32(&mut self) -> Result<i32, Fault> {
-        self.need(4)?;
-        Ok(self.bytes.get_i32())
+    pub(crate) fn int32(&mut self) -> Result<i32, Fault> {
+        Ok(self.bytes.try_get_i32()?)
     }
 
     pub(crate) fn int64(&mut self) -> Result<i64, Fault> {
-        self.need(8)?;
-        Ok(self.bytes.get_i64())
+        Ok(self.bytes.try_get_i64()?)
     }
 
     pub(crate) fn topic_id(&mut self) -> Result<TopicId, Fault> {
-        self.need(16)?;
-        Ok(TopicId::from_bytes(self.bytes.get_u128().to_be_bytes()))
+        Ok(TopicId::from_bytes(
+            self.bytes.try_get_u128()?.to_be_bytes(),
+        ))
     }
 
     /// An unsigned variable-length integer of at most 32 bits.
-    pub fn unsigned(&mut self) -> Result<u32, Fault> {
-        let mut value = 0_u32;
-        for shift in (0..35).step_by(7) {
-            self.need(1)?;
-            let byte = self.bytes.get_u8();
-            if shift == 28 && byte > 0x0f {
-                return Err(Fault::Varint);
-            }
-            value |= u32::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(Fault::Varint)
+    pub(crate) fn unsigned(&mut self) -> Result<u32, Fault> {
+        Ok(self.bytes.try_get_varint()?)
     }
 
     /// A nullable string.
@@ -109,7 +93,7 @@ impl Reader {
     }
 
     /// A string.
-    pub fn text(&mut self) -> Result<StrBytes, Fault> {
+    pub(crate) fn text(&mut self) -> Result<StrBytes, Fault> {
         self.nullable_text()?.ok_or(Fault::Length)
     }
 
@@ -120,13 +104,10 @@ impl Reader {
     }
 
     /// Nullable bytes, shared with the frame.
-    pub fn nullable_blob(&mut self) -> Result<Option<Bytes>, Fault> {
+    pub(crate) fn nullable_blob(&mut self) -> Result<Option<Bytes>, Fault> {
         match self.count()? {
             None => Ok(None),
-            Some(length) => {
-                self.need(length)?;
-                Ok(Some(self.bytes.split_to(length)))
-            }
+            Some(length) => Ok(Some(self.bytes.try_split(length)?)),
         }
     }
 
@@ -202,9 +183,8 @@ impl Reader {
             self.charge(price)?;
             let tag = self.unsigned()?;
             let length = self.unsigned()? as usize;
-            self.need(length)?;
             let mut field = Self {
-                bytes: self.bytes.split_to(length),
+                bytes: self.bytes.try_split(length)?,
                 budget_bytes: self.budget_bytes,
                 flexible: true,
             };
@@ -225,17 +205,24 @@ impl Reader {
         let Some(length) = length else {
             return Ok(None);
         };
-        self.need(length)?;
-        StrBytes::from_utf8(self.bytes.split_to(length))
+        StrBytes::from_utf8(self.bytes.try_split(length)?)
             .map(Some)
             .map_err(|_| Fault::Text)
     }
+}
 
-    fn need(&self, length: usize) -> Result<(), Fault> {
-        if self.bytes.len() < length {
-            return Err(Fault::CutShort);
+impl From<TryGetError> for Fault {
+    fn from(_: TryGetError) -> Self {
+        Self::CutShort
+    }
+}
+
+impl From<VarintError> for Fault {
+    fn from(error: VarintError) -> Self {
+        match error {
+            VarintError::Truncated => Self::CutShort,
+            VarintError::TooLong => Self::Varint,
         }
-        Ok(())
     }
 }
 

@@ -16,7 +16,9 @@
 use bytes::{Buf, BufMut, Bytes};
 use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{HardState, MetaEntry, MetaKind};
-use klamm_model::{LeaderEpoch, LogIndex, Offset, PartitionIndex, Term, TopicId, TopicName};
+use klamm_model::{
+    ByteReader, LeaderEpoch, LogIndex, Offset, PartitionIndex, Term, TopicId, TopicName,
+};
 
 use super::{Anchor, CompactedPart, CopiedLog, GroupId};
 use crate::EpochEntry;
@@ -219,8 +221,7 @@ fn put_copied(bytes: &mut Vec<u8>, copied: &CopiedLog) {
 }
 
 fn take_copied(bytes: &mut &[u8]) -> Option<CopiedLog> {
-    let length = usize::from(bytes.try_get_u16().ok()?);
-    let topic = std::str::from_utf8(take_bytes(bytes, length)?).ok()?;
+    let topic = std::str::from_utf8(bytes.try_split_u16().ok()?).ok()?;
     Some(CopiedLog {
         topic: TopicName::new(topic).ok()?,
         end_offset: take_offset(bytes)?,
@@ -274,8 +275,7 @@ fn put_sized(bytes: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
 
 /// The reverse of [`put_sized`]; `None` unless `take` consumes all of the bytes.
 fn take_sized<T>(bytes: &mut &[u8], take: impl FnOnce(&mut &[u8]) -> Option<T>) -> Option<T> {
-    let length = bytes.try_get_u32().ok()? as usize;
-    let mut sized = take_bytes(bytes, length)?;
+    let mut sized = bytes.try_split_u32().ok()?;
     let taken = take(&mut sized)?;
     sized.is_empty().then_some(taken)
 }
@@ -287,12 +287,6 @@ pub(crate) fn take_all<T, C: FromIterator<T>>(
 ) -> Option<C> {
     let count = bytes.try_get_u32().ok()?;
     (0..count).map(|_| take(bytes)).collect()
-}
-
-fn take_bytes<'a>(bytes: &mut &'a [u8], length: usize) -> Option<&'a [u8]> {
-    let (taken, rest) = bytes.split_at_checked(length)?;
-    *bytes = rest;
-    Some(taken)
 }
 
 fn kind_of(anchor: &Anchor) -> u8 {

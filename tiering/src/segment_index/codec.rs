@@ -21,8 +21,8 @@
 //! Decoding does not trust the input: memory for a list is reserved only if the remaining bytes can
 //! contain it.
 
-use bytes::{Buf, BufMut, Bytes};
-use klamm_model::{LeaderEpoch, Offset, ProducerId, Timestamp};
+use bytes::{Buf, BufMut, Bytes, TryGetError};
+use klamm_model::{ByteReader, LeaderEpoch, Offset, ProducerId, Timestamp};
 use klamm_storage::{AbortedTransaction, EpochEntry};
 
 use super::{OpenTransaction, PositionEntry, SegmentFacts, SegmentIndex, TimeEntry};
@@ -206,8 +206,8 @@ fn take_facts(left: &mut &[u8]) -> Result<SegmentFacts, SegmentIndexError> {
     let facts = SegmentFacts {
         base: take_offset(left)?,
         end: take_offset(left)?,
-        bytes: left.try_get_u64().map_err(cut)?,
-        records: left.try_get_u64().map_err(cut)?,
+        bytes: left.try_get_u64()?,
+        records: left.try_get_u64()?,
         min_timestamp: take_timestamp(left)?,
         max_timestamp: take_timestamp(left)?,
     };
@@ -223,7 +223,7 @@ fn take_list<T>(
     entry_bytes: usize,
     take: impl Fn(&mut &[u8]) -> Result<T, SegmentIndexError>,
 ) -> Result<Vec<T>, SegmentIndexError> {
-    let count = left.try_get_u32().map_err(cut)? as usize;
+    let count = left.try_get_u32()? as usize;
     if count > left.len() / entry_bytes {
         return Err(Damaged("it ends too early"));
     }
@@ -233,7 +233,7 @@ fn take_list<T>(
 fn take_position(left: &mut &[u8]) -> Result<PositionEntry, SegmentIndexError> {
     Ok(PositionEntry {
         offset: take_offset(left)?,
-        position: left.try_get_u64().map_err(cut)?,
+        position: left.try_get_u64()?,
     })
 }
 
@@ -246,14 +246,14 @@ fn take_time(left: &mut &[u8]) -> Result<TimeEntry, SegmentIndexError> {
 
 fn take_epoch(left: &mut &[u8]) -> Result<EpochEntry, SegmentIndexError> {
     Ok(EpochEntry {
-        epoch: LeaderEpoch(left.try_get_i32().map_err(cut)?),
+        epoch: LeaderEpoch(left.try_get_i32()?),
         start_offset: take_offset(left)?,
     })
 }
 
 fn take_aborted(left: &mut &[u8]) -> Result<AbortedTransaction, SegmentIndexError> {
     Ok(AbortedTransaction {
-        producer_id: ProducerId(left.try_get_i64().map_err(cut)?),
+        producer_id: ProducerId(left.try_get_i64()?),
         first_offset: take_offset(left)?,
         last_offset: take_offset(left)?,
         last_stable_offset: take_offset(left)?,
@@ -262,30 +262,27 @@ fn take_aborted(left: &mut &[u8]) -> Result<AbortedTransaction, SegmentIndexErro
 
 fn take_open(left: &mut &[u8]) -> Result<OpenTransaction, SegmentIndexError> {
     Ok(OpenTransaction {
-        producer_id: ProducerId(left.try_get_i64().map_err(cut)?),
+        producer_id: ProducerId(left.try_get_i64()?),
         first_offset: take_offset(left)?,
     })
 }
 
 /// Copies the snapshot of producers, so that it does not keep all other bytes in memory.
 fn take_producers(left: &mut &[u8]) -> Result<Bytes, SegmentIndexError> {
-    let length = left.try_get_u32().map_err(cut)? as usize;
-    let (producers, rest) = left
-        .split_at_checked(length)
-        .ok_or(Damaged("it ends too early"))?;
-    *left = rest;
-    Ok(Bytes::copy_from_slice(producers))
+    Ok(Bytes::copy_from_slice(left.try_split_u32()?))
 }
 
 fn take_offset(left: &mut &[u8]) -> Result<Offset, SegmentIndexError> {
-    let offset = left.try_get_i64().map_err(cut)?;
+    let offset = left.try_get_i64()?;
     Offset::checked(offset).ok_or(Damaged("an offset is negative"))
 }
 
 fn take_timestamp(left: &mut &[u8]) -> Result<Timestamp, SegmentIndexError> {
-    Ok(Timestamp(left.try_get_i64().map_err(cut)?))
+    Ok(Timestamp(left.try_get_i64()?))
 }
 
-fn cut(_: bytes::TryGetError) -> SegmentIndexError {
-    Damaged("it ends too early")
+impl From<TryGetError> for SegmentIndexError {
+    fn from(_: TryGetError) -> Self {
+        Damaged("it ends too early")
+    }
 }

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use klamm_metadata::MetadataRecord;
-use klamm_model::{BrokerId, LogIndex, Offset, Term, TopicId};
+use klamm_model::{BrokerId, ByteReader, LogIndex, Offset, Term, TopicId};
 use klamm_partition::HoldingReport;
 use klamm_replication::{Configuration, EntryId, Members, ReplicaId};
 
@@ -13,7 +13,7 @@ pub use self::admin::{AdminRequest, AdminResponse};
 pub use self::transactions::{Enlist, Mark, SettleRequest};
 use super::wire::{
     Address, Group, Levels, WireError, end, put_address, put_broker, put_group, put_text,
-    take_address, take_broker, take_group, take_id, take_text, take_u8,
+    take_address, take_broker, take_group, take_id, take_text,
 };
 
 /// A request to another broker. Most requests are answered only by the controller.
@@ -289,7 +289,7 @@ impl Request {
     /// Decodes the body of a request frame.
     pub fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
         let bytes = &mut bytes;
-        let request = match take_u8(bytes)? {
+        let request = match bytes.try_get_u8()? {
             kind::ALLOW_FOUNDING => Self::AllowFounding {
                 incarnation: take_id(bytes)?,
             },
@@ -298,8 +298,7 @@ impl Request {
             },
             kind::REGISTER => {
                 let record = MetadataRecord::decode(&bytes.split_to(bytes.len()));
-                let record = record.map_err(|_| WireError::Truncated)?;
-                Self::Register(record)
+                Self::Register(record.map_err(|_| WireError::Truncated)?)
             }
             kind::PRODUCER_IDS => Self::ProducerIds,
             kind::CREATE_ON_FIRST_USE => Self::CreateOnFirstUse(take_texts(bytes)?),
@@ -308,13 +307,13 @@ impl Request {
                 to: take_broker(bytes)?.ok_or(WireError::Truncated)?,
             },
             kind::AWAIT_KNOWN => Self::AwaitKnown {
-                offset: bytes.try_get_i64().map_err(|_| WireError::Truncated)?,
+                offset: bytes.try_get_i64()?,
                 topics: take_texts(bytes)?,
             },
             kind::SET_LOG_START => Self::SetLogStart {
                 group: take_group(bytes)?,
                 offset: {
-                    let offset = bytes.try_get_i64().map_err(|_| WireError::Truncated)?;
+                    let offset = bytes.try_get_i64()?;
                     Offset::checked(offset).ok_or(WireError::Number("offset"))?
                 },
             },
@@ -322,8 +321,7 @@ impl Request {
                 let group = take_group(bytes)?;
                 let mut members = Vec::new();
                 while !bytes.is_empty() {
-                    let member = bytes.try_get_u64();
-                    members.push(member.map_err(|_| WireError::Truncated)?);
+                    members.push(bytes.try_get_u64()?);
                 }
                 Self::Reassigned { group, members }
             }
@@ -337,7 +335,7 @@ impl Request {
             kind::MARK => Self::Mark(Mark::take(bytes)?),
             kind::SETTLE => Self::Settle(SettleRequest::take(bytes)?),
             kind::REPORT => Self::Report,
-            kind::OPERATE => Self::Operate(take_document(bytes)?),
+            kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
             kind::READ_CLOCK => Self::ReadClock,
             kind::FIND_TOKEN => Self::FindToken(take_id(bytes)?),
@@ -412,8 +410,8 @@ impl Answer {
 
     pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
         let bytes = &mut bytes;
-        let number = |bytes: &mut Bytes| bytes.try_get_i64().map_err(|_| WireError::Truncated);
-        let answer = match take_u8(bytes)? {
+        let number = |bytes: &mut Bytes| bytes.try_get_i64();
+        let answer = match bytes.try_get_u8()? {
             kind::DONE => Self::Done,
             kind::NOT_CONTROLLER => Self::NotController {
                 controller: match take_broker(bytes)? {
@@ -422,7 +420,7 @@ impl Answer {
                 },
             },
             kind::REFUSED => Self::Refused {
-                code: bytes.try_get_i16().map_err(|_| WireError::Truncated)?,
+                code: bytes.try_get_i16()?,
                 reason: take_text(bytes)?,
             },
             kind::ADMITTED => Self::Admitted {
@@ -435,7 +433,7 @@ impl Answer {
                 end: number(bytes)?,
             },
             kind::LOG_REPORT => Self::LogReport(Box::new(take_holding(bytes)?)),
-            kind::DOCUMENT => Self::Document(take_document(bytes)?),
+            kind::DOCUMENT => Self::Document(bytes.try_split_u32()?),
             kind::ADMIN_RESPONSE => Self::Admin(AdminResponse::take(bytes)?),
             other => return Err(WireError::Kind(other)),
         };
@@ -459,14 +457,14 @@ fn put_holding(out: &mut BytesMut, held: &HoldingReport) {
 }
 
 fn take_holding(bytes: &mut Bytes) -> Result<HoldingReport, WireError> {
-    let number = |bytes: &mut Bytes| bytes.try_get_u64().map_err(|_| WireError::Truncated);
+    let number = |bytes: &mut Bytes| bytes.try_get_u64();
     let term = |bytes: &mut Bytes| {
         let term = number(bytes)?;
         let fits = i32::try_from(term).is_ok();
         fits.then(|| Term::new(term))
             .ok_or(WireError::Number("term"))
     };
-    let flag = |bytes: &mut Bytes| match take_u8(bytes)? {
+    let flag = |bytes: &mut Bytes| match bytes.try_get_u8()? {
         0 => Ok(false),
         1 => Ok(true),
         _ => Err(WireError::Number("flag")),
@@ -476,7 +474,7 @@ fn take_holding(bytes: &mut Bytes) -> Result<HoldingReport, WireError> {
         index: LogIndex(number(bytes)?),
         term: term(bytes)?,
     };
-    let end_offset = bytes.try_get_i64().map_err(|_| WireError::Truncated)?;
+    let end_offset = bytes.try_get_i64()?;
     Ok(HoldingReport {
         replica,
         last,
@@ -497,14 +495,6 @@ fn take_holding(bytes: &mut Bytes) -> Result<HoldingReport, WireError> {
 fn put_document(out: &mut BytesMut, document: &[u8]) {
     out.put_u32(u32::try_from(document.len()).expect("a document has a few megabytes at most"));
     out.put_slice(document);
-}
-
-fn take_document(bytes: &mut Bytes) -> Result<Bytes, WireError> {
-    let length = bytes.try_get_u32().map_err(|_| WireError::Truncated)? as usize;
-    match length <= bytes.len() {
-        true => Ok(bytes.split_to(length)),
-        false => Err(WireError::Truncated),
-    }
 }
 
 fn take_texts(bytes: &mut Bytes) -> Result<Vec<String>, WireError> {

@@ -31,7 +31,7 @@ mod client;
 mod greeting;
 mod pieces;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use klamm_model::{BrokerId, LeaderEpoch};
 
 use super::fitness::{UnfitReplicas, Unfitness};
@@ -42,7 +42,7 @@ pub use self::greeting::refusal;
 pub use self::greeting::{Greeting, GreetingAcceptance, GreetingRefusal, Levels, Purpose};
 pub use self::pieces::{
     LENGTH_BYTES, end, finished, frame, frame_length, put_group, put_length, put_text, take_group,
-    take_id, take_text, take_u8,
+    take_id, take_text,
 };
 pub(crate) use self::pieces::{put_address, put_broker, take_address, take_broker};
 
@@ -136,6 +136,12 @@ pub enum WireError {
     Trailing(usize),
 }
 
+impl From<TryGetError> for WireError {
+    fn from(_: TryGetError) -> Self {
+        Self::Truncated
+    }
+}
+
 impl Address {
     fn nowhere() -> Self {
         Self {
@@ -158,27 +164,27 @@ impl std::fmt::Display for Address {
 impl Frame {
     /// Decodes the payload of a frame, which does not include the length.
     pub fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
-        let kind = take_u8(&mut bytes)?;
+        let kind = bytes.try_get_u8()?;
         match kind {
             MESSAGE => Ok(Self::Message {
                 group: take_group(&mut bytes)?,
                 envelope: bytes,
             }),
             LEADERS => {
-                let count = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
+                let count = bytes.try_get_u32()?;
                 // Each entry takes bytes, so a wrong count alone cannot allocate memory.
-                let leaders = (0..count).map(|_| take_led(&mut bytes));
+                let leaders = (0..count).map(|_| take_announcement(&mut bytes));
                 let leaders = leaders.collect::<Result<_, _>>()?;
                 end(&bytes).map(|()| Self::Leaders(leaders))
             }
             UNFIT => {
-                let count = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
+                let count = bytes.try_get_u32()?;
                 let replicas = (0..count).map(|_| take_unfit(&mut bytes));
                 let replicas = replicas.collect::<Result<_, _>>()?;
                 end(&bytes).map(|()| Self::Unfit(replicas))
             }
             REQUEST | REPLY => {
-                let number = bytes.try_get_u64().map_err(|_| WireError::Truncated)?;
+                let number = bytes.try_get_u64()?;
                 Ok(match kind {
                     REQUEST => Self::Request {
                         number,
@@ -249,14 +255,11 @@ fn numbered(kind: u8, number: u64, body: &[u8]) -> Bytes {
     finished(out)
 }
 
-fn take_led(bytes: &mut Bytes) -> Result<LeaderAnnouncement, WireError> {
+fn take_announcement(bytes: &mut Bytes) -> Result<LeaderAnnouncement, WireError> {
     let group = take_group(bytes)?;
-    let epoch = bytes.try_get_i32().map_err(|_| WireError::Truncated)?;
-    let count = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
-    let in_sync = (0..count).map(|_| {
-        let broker = bytes.try_get_i32().map_err(|_| WireError::Truncated)?;
-        Ok(BrokerId(broker))
-    });
+    let epoch = bytes.try_get_i32()?;
+    let count = bytes.try_get_u32()?;
+    let in_sync = (0..count).map(|_| bytes.try_get_i32().map(BrokerId));
     Ok(LeaderAnnouncement {
         group,
         epoch: LeaderEpoch(epoch),
@@ -266,7 +269,7 @@ fn take_led(bytes: &mut Bytes) -> Result<LeaderAnnouncement, WireError> {
 
 fn take_unfit(bytes: &mut Bytes) -> Result<(Group, Unfitness), WireError> {
     let group = take_group(bytes)?;
-    let why = match take_u8(bytes)? {
+    let why = match bytes.try_get_u8()? {
         STEPS_DOWN => Unfitness::StepsDown,
         OFFLINE => Unfitness::Offline,
         other => return Err(WireError::Kind(other)),

@@ -17,7 +17,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use klamm_data_plane::peer::wire::{
     Group, WireError, end, finished, frame, put_group, put_length, put_text, take_group, take_id,
-    take_text, take_u8,
+    take_text,
 };
 use klamm_model::{LogIndex, Offset};
 use klamm_storage::{CopiedSegment, Part, WantedPart};
@@ -78,7 +78,7 @@ impl CopyRequest {
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<(Group, Self), WireError> {
         let bytes = &mut bytes;
-        let kind = take_u8(bytes)?;
+        let kind = bytes.try_get_u8()?;
         let group = take_group(bytes)?;
         let wanted = match kind {
             MANIFEST => Self::Manifest,
@@ -120,11 +120,11 @@ impl Reply {
     }
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
-        let kind = take_u8(&mut bytes)?;
+        let kind = bytes.try_get_u8()?;
         Ok(match kind {
             MANIFEST => Self::Manifest(bytes),
             PART => {
-                let checksum = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
+                let checksum = bytes.try_get_u32()?;
                 if crc32c::crc32c(&bytes) != checksum {
                     return Err(WireError::Checksum);
                 }
@@ -159,26 +159,26 @@ fn put_part(out: &mut BytesMut, wanted: &WantedPart) {
 
 fn take_part(bytes: &mut Bytes) -> Result<WantedPart, WireError> {
     let directory_id = take_id(bytes)?;
-    let offset = bytes.try_get_i64().map_err(|_| WireError::Truncated)?;
+    let offset = bytes.try_get_i64()?;
     let base_offset = Offset::checked(offset).ok_or(WireError::Number("offset"))?;
-    let base_index = Some(take_u64(bytes)?).filter(|index| *index > 0);
+    let base_index = Some(bytes.try_get_u64()?).filter(|index| *index > 0);
     let segment = CopiedSegment {
         base_offset,
         base_index: base_index.map(LogIndex),
-        generation: take_u64(bytes)?,
-        log_bytes: take_u64(bytes)?,
+        generation: bytes.try_get_u64()?,
+        log_bytes: bytes.try_get_u64()?,
         snapshot_bytes: {
-            let length = bytes.try_get_i64().map_err(|_| WireError::Truncated)?;
+            let length = bytes.try_get_i64()?;
             u64::try_from(length).ok()
         },
     };
-    let part = match take_u8(bytes)? {
+    let part = match bytes.try_get_u8()? {
         LOG => Part::Log,
         PRODUCER_SNAPSHOT => Part::ProducerSnapshot,
         _ => return Err(WireError::Number("part")),
     };
-    let position = take_u64(bytes)?;
-    let length_max = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
+    let position = bytes.try_get_u64()?;
+    let length_max = bytes.try_get_u32()?;
     if length_max > PART_BYTES {
         return Err(WireError::Number("bytes"));
     }
@@ -189,10 +189,6 @@ fn take_part(bytes: &mut Bytes) -> Result<WantedPart, WireError> {
         position,
         length_max,
     })
-}
-
-fn take_u64(bytes: &mut Bytes) -> Result<u64, WireError> {
-    bytes.try_get_u64().map_err(|_| WireError::Truncated)
 }
 
 #[cfg(test)]

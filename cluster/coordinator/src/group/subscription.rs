@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Buf;
+use klamm_model::ByteReader;
+
 use super::ClassicGroup;
 use super::commit::CONSUMER;
 
@@ -26,18 +29,14 @@ impl ClassicGroup {
 
 /// Parses the part of `ConsumerProtocolSubscription` that is the same in all versions: the version
 /// and the list of topics.
-fn parse_subscription(metadata: &[u8], topics: &mut BTreeSet<String>) -> Option<()> {
-    let (version, rest) = metadata.split_first_chunk()?;
-    if i16::from_be_bytes(*version) < 0 {
+fn parse_subscription(mut metadata: &[u8], topics: &mut BTreeSet<String>) -> Option<()> {
+    if metadata.try_get_i16().ok()? < 0 {
         return None;
     }
-    let (count, mut rest) = rest.split_first_chunk()?;
-    for _ in 0..u32::try_from(i32::from_be_bytes(*count)).ok()? {
-        let (length, after) = rest.split_first_chunk()?;
-        let length = usize::try_from(i16::from_be_bytes(*length)).ok()?;
-        let (topic, after) = after.split_at_checked(length)?;
+    for _ in 0..u32::try_from(metadata.try_get_i32().ok()?).ok()? {
+        let length = usize::try_from(metadata.try_get_i16().ok()?).ok()?;
+        let topic = metadata.try_split(length).ok()?;
         topics.insert(std::str::from_utf8(topic).ok()?.to_owned());
-        rest = after;
     }
     Some(())
 }

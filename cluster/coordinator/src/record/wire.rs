@@ -2,8 +2,8 @@
 //! preceded by their length (two or four bytes, or a varint of the length plus one in flexible
 //! versions).
 
-use bytes::{BufMut, Bytes, BytesMut};
-use klamm_model::TopicId;
+use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
+use klamm_model::{ByteReader, TopicId, VarintError};
 
 use super::RecordError;
 
@@ -22,19 +22,19 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn i8(&mut self) -> Result<i8, RecordError> {
-        Ok(i8::from_be_bytes(self.array()?))
+        Ok(self.rest.try_get_i8()?)
     }
 
     pub(super) fn i16(&mut self) -> Result<i16, RecordError> {
-        Ok(i16::from_be_bytes(self.array()?))
+        Ok(self.rest.try_get_i16()?)
     }
 
     pub(super) fn i32(&mut self) -> Result<i32, RecordError> {
-        Ok(i32::from_be_bytes(self.array()?))
+        Ok(self.rest.try_get_i32()?)
     }
 
     pub(super) fn i64(&mut self) -> Result<i64, RecordError> {
-        Ok(i64::from_be_bytes(self.array()?))
+        Ok(self.rest.try_get_i64()?)
     }
 
     /// Reads a text that must not be null.
@@ -73,7 +73,7 @@ impl<'a> Reader<'a> {
 
     /// Reads the length of a flexible array or text, which is stored plus one; `None` means null.
     pub(super) fn compact_length(&mut self) -> Result<Option<i64>, RecordError> {
-        Ok(i64::from(self.unsigned_varint()?)
+        Ok(i64::from(self.rest.try_get_varint()?)
             .checked_sub(1)
             .filter(|length| *length >= 0))
     }
@@ -84,24 +84,12 @@ impl<'a> Reader<'a> {
         &mut self,
         mut known: impl FnMut(u32, &[u8]) -> Result<(), RecordError>,
     ) -> Result<(), RecordError> {
-        for _ in 0..self.unsigned_varint()? {
-            let tag = self.unsigned_varint()?;
-            let size = self.unsigned_varint()?;
+        for _ in 0..self.rest.try_get_varint()? {
+            let tag = self.rest.try_get_varint()?;
+            let size = self.rest.try_get_varint()?;
             known(tag, self.take(size.into())?)?;
         }
         Ok(())
-    }
-
-    fn unsigned_varint(&mut self) -> Result<u32, RecordError> {
-        let mut value: u32 = 0;
-        for shift in (0..32).step_by(7) {
-            let [byte] = self.array()?;
-            value |= u32::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(RecordError::Malformed)
     }
 
     fn text(&mut self, length: i64) -> Result<String, RecordError> {
@@ -111,23 +99,24 @@ impl<'a> Reader<'a> {
             .map_err(|_| RecordError::Malformed)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], RecordError> {
-        let (array, rest) = self
-            .rest
-            .split_first_chunk()
-            .ok_or(RecordError::Truncated)?;
-        self.rest = rest;
-        Ok(*array)
-    }
-
     fn take(&mut self, length: i64) -> Result<&'a [u8], RecordError> {
         let length = usize::try_from(length).map_err(|_| RecordError::Malformed)?;
-        let (taken, rest) = self
-            .rest
-            .split_at_checked(length)
-            .ok_or(RecordError::Truncated)?;
-        self.rest = rest;
-        Ok(taken)
+        Ok(self.rest.try_split(length)?)
+    }
+}
+
+impl From<TryGetError> for RecordError {
+    fn from(_: TryGetError) -> Self {
+        Self::Truncated
+    }
+}
+
+impl From<VarintError> for RecordError {
+    fn from(error: VarintError) -> Self {
+        match error {
+            VarintError::Truncated => Self::Truncated,
+            VarintError::TooLong => Self::Malformed,
+        }
     }
 }
 

@@ -6,8 +6,8 @@ mod security;
 use std::net::IpAddr;
 
 use klamm_model::{
-    BrokerId, LeaderEpoch, LogIndex, Offset, PartitionIndex, Principal, ProducerId, Term, TopicId,
-    TopicName,
+    BrokerId, ByteReader, LeaderEpoch, LogIndex, Offset, PartitionIndex, Principal, ProducerId,
+    Term, TopicId, TopicName, VarintError,
 };
 
 use super::{ListenerAddress, MetadataRecord, PeerAddress, format};
@@ -48,7 +48,10 @@ impl MetadataRecord {
     /// # Errors
     /// The bytes are not the output of [`MetadataRecord::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, CorruptRecord> {
-        let mut input = Input { bytes, position: 0 };
+        let mut input = Input {
+            rest: bytes,
+            length: bytes.len(),
+        };
         match input.byte()? {
             format::VERSION => {}
             version => return Err(CorruptRecord::UnknownVersion(version)),
@@ -141,7 +144,7 @@ impl MetadataRecord {
             },
             kind => return Err(CorruptRecord::UnknownKind(kind)),
         };
-        match bytes.len() - input.position {
+        match input.rest.len() {
             0 => Ok(record),
             left => Err(CorruptRecord::Trailing(left)),
         }
@@ -149,31 +152,25 @@ impl MetadataRecord {
 }
 
 struct Input<'a> {
-    bytes: &'a [u8],
-    position: usize,
+    rest: &'a [u8],
+    /// The length of the whole record.
+    length: usize,
 }
 
 impl Input<'_> {
     fn take(&mut self, count: usize) -> Result<&[u8], CorruptRecord> {
-        let end = self.position.checked_add(count);
-        let taken = end.and_then(|end| self.bytes.get(self.position..end));
-        let taken = taken.ok_or(CorruptRecord::TooShort(self.bytes.len()))?;
-        self.position += count;
-        Ok(taken)
+        let taken = self.rest.try_split(count);
+        taken.map_err(|_| CorruptRecord::TooShort(self.length))
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], CorruptRecord> {
-        let bytes = self.take(N)?;
-        Ok(bytes
-            .try_into()
-            .expect("take returns as many bytes as asked for"))
+        let array = self.rest.try_get_array();
+        array.map_err(|_| CorruptRecord::TooShort(self.length))
     }
 
     fn invalid(&self, field: &'static str) -> CorruptRecord {
-        CorruptRecord::Invalid {
-            field,
-            position: self.position,
-        }
+        let position = self.length - self.rest.len();
+        CorruptRecord::Invalid { field, position }
     }
 
     fn byte(&mut self) -> Result<u8, CorruptRecord> {
@@ -181,22 +178,15 @@ impl Input<'_> {
     }
 
     fn count(&mut self) -> Result<usize, CorruptRecord> {
-        let mut number: u32 = 0;
-        for shift in (0..32).step_by(7) {
-            let byte = self.byte()?;
-            let part = u32::from(byte & 0x7f);
-            // Each number has only one valid encoding: no superfluous bytes, and no bits beyond the
-            // 32nd.
-            let fits = part << shift >> shift == part;
-            if !fits || (byte == 0 && shift > 0) {
-                return Err(self.invalid("count"));
-            }
-            number |= part << shift;
-            if byte & 0x80 == 0 {
-                return usize::try_from(number).map_err(|_| self.invalid("count"));
-            }
+        let before = self.rest;
+        let number = self.rest.try_get_varint();
+        // Each number has only one valid encoding, without superfluous bytes.
+        let is_padded = matches!(before[..before.len() - self.rest.len()], [_, .., 0]);
+        match number {
+            Ok(number) if !is_padded => Ok(number as usize),
+            Ok(_) | Err(VarintError::TooLong) => Err(self.invalid("count")),
+            Err(VarintError::Truncated) => Err(CorruptRecord::TooShort(self.length)),
         }
-        Err(self.invalid("count"))
     }
 
     fn utf8(&mut self, length: usize) -> Result<String, CorruptRecord> {

@@ -1,10 +1,10 @@
 //! Decodes messages. They come from other brokers, so every field is checked, and no memory is
 //! reserved based on a length or a count.
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, TryGetError};
 use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{DataEntry, LogEntry, MetaEntry, MetaKind, Placement};
-use klamm_model::{LogIndex, Offset, RecordBatch, Term};
+use klamm_model::{ByteReader, LogIndex, Offset, RecordBatch, Term};
 
 use super::{Format, FrameError, entry, flag, kind};
 use crate::envelope::{Configuration, EntryId, Envelope, PeerMessage};
@@ -13,13 +13,13 @@ use crate::{Members, ReplicaId};
 /// Decodes a whole message. The entries share its bytes.
 pub fn decode(frame: Bytes) -> Result<(Envelope, Vec<LogEntry>), FrameError> {
     let mut reader = Reader { bytes: frame };
-    let format = match reader.u8()? {
+    let format = match reader.bytes.try_get_u8()? {
         1 => Format::One,
         2 => Format::Two,
         3 => Format::Three,
         other => return Err(FrameError::Format(other)),
     };
-    let (kind, flags) = (reader.u8()?, reader.u8()?);
+    let (kind, flags) = (reader.bytes.try_get_u8()?, reader.bytes.try_get_u8()?);
     let from = reader.replica()?;
     let to = reader.replica()?;
     let term = reader.term()?;
@@ -51,29 +51,23 @@ pub fn decode(frame: Bytes) -> Result<(Envelope, Vec<LogEntry>), FrameError> {
     }
 }
 
+impl From<TryGetError> for FrameError {
+    fn from(_: TryGetError) -> Self {
+        Self::Truncated
+    }
+}
+
 struct Reader {
     bytes: Bytes,
 }
 
 impl Reader {
-    fn u8(&mut self) -> Result<u8, FrameError> {
-        self.bytes.try_get_u8().map_err(|_| FrameError::Truncated)
-    }
-
-    fn u32(&mut self) -> Result<u32, FrameError> {
-        self.bytes.try_get_u32().map_err(|_| FrameError::Truncated)
-    }
-
-    fn u64(&mut self) -> Result<u64, FrameError> {
-        self.bytes.try_get_u64().map_err(|_| FrameError::Truncated)
-    }
-
     fn replica(&mut self) -> Result<ReplicaId, FrameError> {
-        ReplicaId::new(self.u64()?).ok_or(FrameError::Number("replica"))
+        ReplicaId::new(self.bytes.try_get_u64()?).ok_or(FrameError::Number("replica"))
     }
 
     fn term(&mut self) -> Result<Term, FrameError> {
-        let term = self.u32()?;
+        let term = self.bytes.try_get_u32()?;
         let fits = i32::try_from(term).is_ok();
         fits.then(|| Term::new(term.into()))
             .ok_or(FrameError::Number("term"))
@@ -81,7 +75,7 @@ impl Reader {
 
     /// An index is at most as large as an offset can be, so that there is always a next one.
     fn index(&mut self) -> Result<LogIndex, FrameError> {
-        let index = self.u64()?;
+        let index = self.bytes.try_get_u64()?;
         let fits = i64::try_from(index).is_ok();
         fits.then_some(LogIndex(index))
             .ok_or(FrameError::Number("index"))
@@ -94,17 +88,9 @@ impl Reader {
         })
     }
 
-    fn sized(&mut self) -> Result<Bytes, FrameError> {
-        let length = self.u32()? as usize;
-        if length > self.bytes.len() {
-            return Err(FrameError::Truncated);
-        }
-        Ok(self.bytes.split_to(length))
-    }
-
     fn configuration(&mut self) -> Result<Configuration, FrameError> {
         let since = self.index()?;
-        let bytes = self.sized()?;
+        let bytes = self.bytes.try_split_u32()?;
         let members = match bytes.is_empty() {
             true => Members::default(),
             false => Members::decode(&bytes)?,
@@ -129,7 +115,7 @@ impl Reader {
             kind::APPEND => PeerMessage::Append {
                 previous: self.entry_id()?,
                 commit: self.index()?,
-                count: self.u32()?,
+                count: self.bytes.try_get_u32()?,
                 flush: is(flag::FLUSH),
             },
             kind::ACCEPTED => PeerMessage::Accepted {
@@ -156,13 +142,15 @@ impl Reader {
                 asleep: is(flag::SLEEP),
             },
             kind::TIMEOUT_NOW => PeerMessage::TimeoutNow,
-            kind::RECOVERING => PeerMessage::Recovering { life: self.u64()? },
+            kind::RECOVERING => PeerMessage::Recovering {
+                life: self.bytes.try_get_u64()?,
+            },
             kind::CATCH_UP_TO => PeerMessage::CatchUpTo {
-                life: self.u64()?,
+                life: self.bytes.try_get_u64()?,
                 through: self.index()?,
             },
             kind::HOLDS => PeerMessage::Holds {
-                life: self.u64()?,
+                life: self.bytes.try_get_u64()?,
                 last: self.entry_id()?,
                 commit: self.entry_id()?,
                 configuration: Box::new(self.configuration()?),
@@ -172,7 +160,7 @@ impl Reader {
     }
 
     fn entry(&mut self, index: LogIndex, format: Format) -> Result<LogEntry, FrameError> {
-        let kind = self.u8()?;
+        let kind = self.bytes.try_get_u8()?;
         if let Some(placement) = placement(kind, format) {
             let batch = RecordBatch::parse(&mut self.bytes)?;
             let term = batch.header().leader_epoch().term();
@@ -185,12 +173,14 @@ impl Reader {
             }));
         }
         let term = self.term()?;
-        let at_offset = self.u64()?;
+        let at_offset = self.bytes.try_get_u64()?;
         let at_offset = i64::try_from(at_offset).map_err(|_| FrameError::Number("offset"))?;
         let kind = match kind {
             entry::NOOP => MetaKind::Noop,
-            entry::MEMBERSHIP => MetaKind::Membership(self.sized()?),
-            entry::ARCHIVE => MetaKind::Archive(ArchiveState::decode(&self.sized()?)?),
+            entry::MEMBERSHIP => MetaKind::Membership(self.bytes.try_split_u32()?),
+            entry::ARCHIVE => {
+                MetaKind::Archive(ArchiveState::decode(&self.bytes.try_split_u32()?)?)
+            }
             unknown => return Err(FrameError::Kind(unknown)),
         };
         Ok(LogEntry::Meta(MetaEntry {

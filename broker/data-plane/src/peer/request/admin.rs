@@ -2,8 +2,9 @@
 //! brokers' own ports, because admin ports may be closed, or open only to their own machine.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use klamm_model::ByteReader;
 
-use super::{put_document, take_document};
+use super::put_document;
 use crate::peer::wire::{ForwardedClient, WireError, put_text, take_text};
 
 /// An HTTP request of a client that another broker has identified.
@@ -41,8 +42,9 @@ impl AdminRequest {
         Ok(Self {
             client: ForwardedClient::take(bytes)?,
             method: take_text(bytes)?,
-            target: String::from_utf8(take_document(bytes)?.into()).map_err(|_| WireError::Text)?,
-            body: take_document(bytes)?,
+            target: String::from_utf8(bytes.try_split_u32()?.into())
+                .map_err(|_| WireError::Text)?,
+            body: bytes.try_split_u32()?,
         })
     }
 }
@@ -55,8 +57,8 @@ impl AdminResponse {
 
     pub(super) fn take(bytes: &mut Bytes) -> Result<Self, WireError> {
         Ok(Self {
-            status: bytes.try_get_u16().map_err(|_| WireError::Truncated)?,
-            body: take_document(bytes)?,
+            status: bytes.try_get_u16()?,
+            body: bytes.try_split_u32()?,
         })
     }
 }

@@ -5,7 +5,7 @@ use klamm_model::record_batch::Marker;
 use klamm_model::{PartitionIndex, ProducerEpoch, ProducerId};
 use klamm_storage::MarkerEpoch;
 
-use super::super::wire::{Group, WireError, put_group, put_text, take_group, take_text, take_u8};
+use super::super::wire::{Group, WireError, put_group, put_text, take_group, take_text};
 
 /// A partition that becomes part of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,8 +62,8 @@ impl Enlist {
             transactional_id: take_text(bytes)?,
             producer: take_producer(bytes)?,
             topic: take_text(bytes)?,
-            partition: PartitionIndex(take_i32(bytes)?),
-            verify_only: take_u8(bytes)? != 0,
+            partition: PartitionIndex(bytes.try_get_i32()?),
+            verify_only: bytes.try_get_u8()? != 0,
         })
     }
 }
@@ -81,11 +81,11 @@ impl SettleRequest {
         Ok(Self {
             producer: take_producer(bytes)?,
             topic: take_text(bytes)?,
-            partition: PartitionIndex(take_i32(bytes)?),
+            partition: PartitionIndex(bytes.try_get_i32()?),
             coordinators: {
                 let mut indexes = Vec::new();
                 while !bytes.is_empty() {
-                    indexes.push(PartitionIndex(take_i32(bytes)?));
+                    indexes.push(PartitionIndex(bytes.try_get_i32()?));
                 }
                 indexes
             },
@@ -113,13 +113,13 @@ impl Mark {
     pub(super) fn take(bytes: &mut Bytes) -> Result<Self, WireError> {
         let group = take_group(bytes)?;
         let producer = take_producer(bytes)?;
-        let flags = take_u8(bytes)?;
+        let flags = bytes.try_get_u8()?;
         Ok(Self {
             group,
             producer,
             marker: Marker {
                 aborts: flags & ABORTS != 0,
-                coordinator_epoch: take_i32(bytes)?,
+                coordinator_epoch: bytes.try_get_i32()?,
             },
             epoch: match flags & INCREASED {
                 0 => MarkerEpoch::Kept,
@@ -135,11 +135,7 @@ fn put_producer(out: &mut BytesMut, (id, epoch): (ProducerId, ProducerEpoch)) {
 }
 
 fn take_producer(bytes: &mut Bytes) -> Result<(ProducerId, ProducerEpoch), WireError> {
-    let id = bytes.try_get_i64().map_err(|_| WireError::Truncated)?;
-    let epoch = bytes.try_get_i16().map_err(|_| WireError::Truncated)?;
+    let id = bytes.try_get_i64()?;
+    let epoch = bytes.try_get_i16()?;
     Ok((ProducerId(id), ProducerEpoch(epoch)))
-}
-
-fn take_i32(bytes: &mut Bytes) -> Result<i32, WireError> {
-    bytes.try_get_i32().map_err(|_| WireError::Truncated)
 }

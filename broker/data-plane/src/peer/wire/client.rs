@@ -3,9 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use klamm_model::Principal;
+use klamm_model::{ByteReader, Principal};
 
-use super::{WireError, take_u8};
+use super::WireError;
 
 /// Precedes each forwarded request, so that the controller can decide what the client may do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,25 +44,20 @@ impl ForwardedClient {
 
     /// Takes the client from the front of `bytes`, which leaves the request.
     pub fn take(bytes: &mut Bytes) -> Result<Self, WireError> {
-        let length = bytes.try_get_u32().map_err(|_| WireError::Truncated)?;
-        let length = usize::try_from(length).unwrap_or(usize::MAX);
-        if bytes.len() < length {
-            return Err(WireError::Truncated);
-        }
-        let principal = bytes.split_to(length);
+        let principal = bytes.try_split_u32()?;
         let principal = std::str::from_utf8(&principal).map_err(|_| WireError::Text)?;
         let principal = Principal::parse(principal).ok_or(WireError::Text)?;
-        let by_token = match take_u8(bytes)? {
+        let by_token = match bytes.try_get_u8()? {
             0 => false,
             1 => true,
             _ => return Err(WireError::Number("by token")),
         };
-        let ip = match take_u8(bytes)? {
+        let ip = match bytes.try_get_u8()? {
             IPV4 => IpAddr::from(take_octets::<4>(bytes)?),
             IPV6 => IpAddr::from(take_octets::<16>(bytes)?),
             other => return Err(WireError::Kind(other)),
         };
-        let port = bytes.try_get_u16().map_err(|_| WireError::Truncated)?;
+        let port = bytes.try_get_u16()?;
         Ok(Self {
             principal,
             by_token,
@@ -74,7 +69,7 @@ impl ForwardedClient {
 fn take_octets<const N: usize>(bytes: &mut Bytes) -> Result<[u8; N], WireError> {
     let mut octets = [0; N];
     let taken = bytes.try_copy_to_slice(&mut octets);
-    taken.map_err(|_| WireError::Truncated)?;
+    taken?;
     Ok(octets)
 }
 

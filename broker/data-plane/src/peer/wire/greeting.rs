@@ -9,7 +9,7 @@ use klamm_replication::frame::Format;
 
 use super::{
     Address, WireError, finished, frame, put_address, put_broker, put_text, take_address,
-    take_broker, take_id, take_text, take_u8,
+    take_broker, take_id, take_text,
 };
 
 /// Version of the format of greetings and their answers. It never changes, because greetings tell
@@ -217,20 +217,20 @@ impl Greeting {
             return Err(WireError::NotABroker);
         }
         bytes.advance(MAGIC.len());
-        match take_u8(bytes)? {
+        match bytes.try_get_u8()? {
             FORMAT => {}
             other => return Err(WireError::Format(other)),
         }
         let levels = Levels {
-            oldest: take_u8(bytes)?,
-            newest: take_u8(bytes)?,
+            oldest: bytes.try_get_u8()?,
+            newest: bytes.try_get_u8()?,
         };
         if Levels::OWN.common(levels).is_none() {
             return Err(WireError::Levels(levels));
         }
         let greeting = Self {
             levels,
-            purpose: match take_u8(bytes)? {
+            purpose: match bytes.try_get_u8()? {
                 0 => Purpose::Link,
                 1 => Purpose::Requests,
                 2 => Purpose::Forwarding,
@@ -285,20 +285,20 @@ impl GreetingAcceptance {
     /// Decodes the answer to a greeting, without its length. The inner error is a refusal.
     pub fn decode(mut bytes: Bytes) -> Result<Result<Self, GreetingRefusal>, WireError> {
         let bytes = &mut bytes;
-        match take_u8(bytes)? {
+        match bytes.try_get_u8()? {
             WELCOME => {}
             kind @ (REFUSAL | REMOVAL) => {
                 let reason = take_text(bytes)?;
                 let cause = match kind {
                     REMOVAL => Cause::Removal,
-                    _ if take_u8(bytes) == Ok(1) => Cause::Encryption,
+                    _ if bytes.try_get_u8() == Ok(1) => Cause::Encryption,
                     _ => Cause::State,
                 };
                 return Ok(Err(GreetingRefusal { reason, cause }));
             }
             other => return Err(WireError::Kind(other)),
         }
-        let level = take_u8(bytes)?;
+        let level = bytes.try_get_u8()?;
         let levels = Levels {
             oldest: level,
             newest: level,

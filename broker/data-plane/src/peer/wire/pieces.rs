@@ -1,7 +1,7 @@
 //! Encodes and decodes the parts of frames: numbers, texts, addresses.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use klamm_model::{BrokerId, PartitionIndex, TopicId};
+use klamm_model::{BrokerId, ByteReader, PartitionIndex, TopicId};
 
 use super::{Address, Group, WireError};
 
@@ -55,47 +55,35 @@ pub fn put_group(out: &mut BytesMut, group: Group) {
     out.put_i32(group.partition.0);
 }
 
-/// Takes one byte from the front of `bytes`.
-pub fn take_u8(bytes: &mut Bytes) -> Result<u8, WireError> {
-    bytes.try_get_u8().map_err(|_| WireError::Truncated)
-}
-
 /// Takes a text that [`put_text`] has written.
 pub fn take_text(bytes: &mut Bytes) -> Result<String, WireError> {
-    let length = bytes.try_get_u16().map_err(|_| WireError::Truncated)?;
-    let length = usize::from(length);
-    if bytes.len() < length {
-        return Err(WireError::Truncated);
-    }
-    let text = std::str::from_utf8(&bytes[..length]).map(str::to_owned);
-    bytes.advance(length);
-    text.map_err(|_| WireError::Text)
+    let text = bytes.try_split_u16()?;
+    std::str::from_utf8(&text)
+        .map(str::to_owned)
+        .map_err(|_| WireError::Text)
 }
 
 pub(crate) fn take_broker(bytes: &mut Bytes) -> Result<Option<BrokerId>, WireError> {
-    let number = bytes.try_get_i32().map_err(|_| WireError::Truncated)?;
+    let number = bytes.try_get_i32()?;
     Ok((number >= 0).then_some(BrokerId(number)))
 }
 
 /// Takes the 16 bytes of an ID.
 pub fn take_id(bytes: &mut Bytes) -> Result<TopicId, WireError> {
-    let mut id = [0; 16];
-    let taken = bytes.try_copy_to_slice(&mut id);
-    taken.map_err(|_| WireError::Truncated)?;
-    Ok(TopicId::from_bytes(id))
+    Ok(TopicId::from_bytes(bytes.try_get_array()?))
 }
 
 pub(crate) fn take_address(bytes: &mut Bytes) -> Result<Address, WireError> {
     Ok(Address {
         host: take_text(bytes)?,
-        port: bytes.try_get_u16().map_err(|_| WireError::Truncated)?,
+        port: bytes.try_get_u16()?,
     })
 }
 
 /// Takes a partition that [`put_group`] has written.
 pub fn take_group(bytes: &mut Bytes) -> Result<Group, WireError> {
     let topic_id = take_id(bytes)?;
-    let partition = bytes.try_get_i32().map_err(|_| WireError::Truncated)?;
+    let partition = bytes.try_get_i32()?;
     Ok(Group {
         topic_id,
         partition: PartitionIndex(partition),

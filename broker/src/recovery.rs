@@ -48,7 +48,7 @@ use klamm_archive::opening::{OpenError, described, open_store};
 use klamm_archive::{Archiver, OpenArchive};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::lost_cluster::{RecoveryGuard, has_begun};
-use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_data_plane::tasks;
 use klamm_metadata::Refusal;
 use klamm_model::{ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
@@ -250,8 +250,8 @@ async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<Value, Recove
     let archive = &recovery.archiver;
     let store = store(recovery).await?;
     let defaults = recovery.shard.config().topic_defaults.clone();
-    let looking = archive.runtime.spawn(survey(store.clone(), defaults));
-    let found = AbortOnDrop(looking).ended().await?;
+    let looking = tasks::run_on(&archive.runtime, survey(store.clone(), defaults));
+    let found = looking.await?;
     let with_users = |mut report: Value| {
         report["users"] = users::state(&recovery.shard, &found.settings).into();
         report
@@ -263,11 +263,11 @@ async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<Value, Recove
     let cluster_id = recovery.shard.cluster_id();
     let unfinished = UnfinishedFiles::of(&found.topics);
     let taken = store.clone();
-    let taking = archive.runtime.spawn(async move {
+    let taking = tasks::run_on(&archive.runtime, async move {
         take_over_archive(&*taken, &cluster_id).await?;
         unfinished.settle(&*taken).await
     });
-    AbortOnDrop(taking).ended().await?;
+    taking.await?;
     let restored = settings::restore(recovery, &found.settings).await;
     restored.map_err(RecoveryError::Metadata)?;
     restore::await_brokers(recovery, &found.topics).await;
@@ -320,7 +320,7 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<Value, RecoveryError> {
 async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
     let store = store(recovery).await?;
     let cluster_id = recovery.shard.cluster_id();
-    let undoing = recovery.archiver.runtime.spawn(async move {
+    let undoing = tasks::run_on(&recovery.archiver.runtime, async move {
         if check_archive(&*store, &cluster_id).await.is_err() {
             return Ok(BTreeMap::new());
         }
@@ -328,7 +328,7 @@ async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> 
         give_back_archive(&*store, &cluster_id).await?;
         Ok::<_, RecoveryError>(topics)
     });
-    let topics = AbortOnDrop(undoing).ended().await?;
+    let topics = undoing.await?;
     restore::remove_logs(recovery, &topics).await
 }
 

@@ -193,8 +193,8 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
     let (mut refusals, mut furthest) = (0, 0);
     let (state, reason) = loop {
         let launch = launch(&replays, &replay);
-        let copying = replays.runtime.spawn(process.run(launch));
-        let ended = AbortOnDrop(copying).ended().await;
+        let copying = tasks::run_on(&replays.runtime, process.run(launch));
+        let ended = copying.await;
         if process.position() > furthest {
             (refusals, furthest) = (0, process.position());
         }

@@ -76,8 +76,8 @@ const DATA_PLANE: &[Layer] = &[
         ("quota", "what clients have used of their quotas"),
         ("throttle", "rate limit of bulk transfers"),
     ],
+    &[("background", "threads that may wait for a disk")],
     &[
-        ("background", "threads that may wait for a disk"),
         ("clock", "the system's clocks"),
         ("entropy", "random numbers"),
         ("log_limit", "limits repeated log lines"),

@@ -46,7 +46,7 @@ use std::sync::Arc;
 use klamm_data_plane::background::Background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_data_plane::tasks;
 use klamm_data_plane::throttle::Throttle;
 use klamm_model::{Instant, Offset};
 use klamm_settings::{ArchiveConfig, ArchivePlace};
@@ -198,7 +198,7 @@ impl Archiver {
         &self,
         future: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        AbortOnDrop(self.runtime.spawn(future)).ended().await
+        tasks::run_on(&self.runtime, future).await
     }
 
     /// Sets how many bytes per second may be written to the archive and read from it.
@@ -251,8 +251,7 @@ impl OpenArchive {
         &self,
         future: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        let running = AbortOnDrop(self.runtime.spawn(future));
-        running.ended().await
+        tasks::run_on(&self.runtime, future).await
     }
 
     /// Exports records of the log for the archive. Their files are open, so the log may delete them

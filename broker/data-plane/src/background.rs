@@ -8,8 +8,10 @@ use std::task::Poll;
 use klamm_storage::{PopulateDone, PopulateTicket};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
 
 use crate::simulation;
+use crate::tasks::{self, BoxedResult};
 
 /// How often data is populated for one read. If the data is still cold after that, or cold again,
 /// the machine is short of memory, and the reader blocks on the disk.
@@ -124,7 +126,16 @@ impl Background {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let started = match simulation::machine() {
+        let mut task = self.start_boxed(Box::new(move || Box::new(work())));
+        async move { tasks::unbox(tasks::join(&mut task).await) }
+    }
+
+    /// Not generic, for the reason that [`tasks`] gives.
+    fn start_boxed(
+        &self,
+        work: Box<dyn FnOnce() -> BoxedResult + Send>,
+    ) -> JoinHandle<BoxedResult> {
+        match simulation::machine() {
             None => self.handle.spawn_blocking(work),
             Some(machine) => {
                 let time = machine.background_time(self.name);
@@ -132,15 +143,6 @@ impl Background {
                     tokio::time::sleep(time).await;
                     work()
                 })
-            }
-        };
-        async move {
-            match started.await {
-                Ok(result) => result,
-                Err(error) => match error.try_into_panic() {
-                    Ok(panic) => std::panic::resume_unwind(panic),
-                    Err(_) => std::future::pending().await, // the process is ending
-                },
             }
         }
     }

@@ -1,5 +1,13 @@
 //! Starts tasks on the data plane, and waits for work on other threads.
+//!
+//! Futures and their results are boxed before tokio gets them. Otherwise it would compile its whole
+//! task machinery again for each of them, and take minutes longer to build the broker. No task
+//! is started for an ordinary Produce or Fetch request.
 
+use std::any::Any;
+use std::pin::Pin;
+
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::simulation;
@@ -8,7 +16,48 @@ use crate::simulation;
 /// may be inconsistent, and acknowledged records are on the disk. (Panics of replicas are caught
 /// earlier.)
 pub fn spawn(future: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
+    spawn_boxed(Box::pin(future))
+}
+
+#[inline(never)]
+fn spawn_boxed(future: Pin<Box<dyn Future<Output = ()>>>) -> JoinHandle<()> {
     tokio::task::spawn_local(abort_on_panic(future))
+}
+
+/// The result of a task on another thread.
+pub(crate) type BoxedResult = Box<dyn Any + Send>;
+
+/// Runs a future on another runtime, and waits for it. The future is cancelled if the caller is,
+/// and a panic in it is passed on to the caller.
+pub async fn run_on<T: Send + 'static>(
+    runtime: &Handle,
+    future: impl Future<Output = T> + Send + 'static,
+) -> T {
+    let boxed = Box::pin(async move { Box::new(future.await) as BoxedResult });
+    unbox(spawn_boxed_on(runtime, boxed).ended().await)
+}
+
+#[inline(never)]
+fn spawn_boxed_on(
+    runtime: &Handle,
+    future: Pin<Box<dyn Future<Output = BoxedResult> + Send>>,
+) -> AbortOnDrop<BoxedResult> {
+    AbortOnDrop(runtime.spawn(future))
+}
+
+pub(crate) fn unbox<T: 'static>(result: BoxedResult) -> T {
+    *result.downcast().expect("the task has boxed this type")
+}
+
+/// Waits for a task. A panic in it is passed on to the caller.
+pub(crate) async fn join<T>(task: &mut JoinHandle<T>) -> T {
+    match task.await {
+        Ok(result) => result,
+        Err(error) => match error.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            Err(_) => std::future::pending().await, // the process is ending
+        },
+    }
 }
 
 /// Like [`spawn`], for a future that other code runs as a task: a panic in it ends the process.
@@ -39,13 +88,7 @@ pub struct AbortOnDrop<T>(pub JoinHandle<T>);
 impl<T> AbortOnDrop<T> {
     /// Waits for the task. A panic in it is passed on to the caller.
     pub async fn ended(mut self) -> T {
-        match (&mut self.0).await {
-            Ok(result) => result,
-            Err(error) => match error.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                Err(_) => std::future::pending().await, // the process is ending
-            },
-        }
+        join(&mut self.0).await
     }
 }
 

@@ -114,12 +114,15 @@ impl Provider {
                     .map_err(|error| error.to_string())?
             }
             None => {
-                let asking = self.runtime.spawn((self.http_client)(WebRequest {
-                    url: self.config.keys_url.clone(),
-                    user_info: None,
-                    tls: self.config.tls.clone(),
-                }));
-                let answer = AbortOnDrop(asking).ended().await?;
+                let asking = tasks::run_on(
+                    &self.runtime,
+                    (self.http_client)(WebRequest {
+                        url: self.config.keys_url.clone(),
+                        user_info: None,
+                        tls: self.config.tls.clone(),
+                    }),
+                );
+                let answer = asking.await?;
                 if answer.status != 200 {
                     return Err(format!("the answer has status {}", answer.status));
                 }

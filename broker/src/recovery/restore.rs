@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_data_plane::tasks;
 use klamm_metadata::NewTopic;
 use klamm_metadata::controller::{NewPartitions, Reassignment};
 use klamm_model::archive::ArchiveState;
@@ -135,9 +135,7 @@ async fn begin_logs(
         (group, found.clone())
     });
     let agreeing = archive_states(store.clone(), groups.collect());
-    let states = AbortOnDrop(recovery.archiver.runtime.spawn(agreeing))
-        .ended()
-        .await?;
+    let states = tasks::run_on(&recovery.archiver.runtime, agreeing).await?;
     let mut beginning = Vec::new();
     for ((topic, index, found), state) in partitions.into_iter().zip(states) {
         let partition = TopicPartition::new(topic.name.clone(), index);

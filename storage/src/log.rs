@@ -73,7 +73,38 @@ pub use types::{
 };
 pub use write::{AppendDone, AppendTicket};
 
-/// One partition on disk. See the [module](self).
+/// One partition on disk: a sequence of Raft entries, most of which are batches of records.
+///
+/// An entry has a *log index*, and a record has an *offset*. A batch takes one index and as many
+/// offsets as it has records. An entry without records, such as the no-op that begins a term, takes
+/// an index and no offset, so consumers never see it.
+///
+/// # Example
+///
+/// | index | term | entry | offsets | stored in |
+/// |---:|---:|---|---|---|
+/// | 1 | 1 | no-op | | journal |
+/// | 2 | 1 | batch | 0, 1, 2 | `00000000000000000000.log` |
+/// | 3 | 1 | batch | 3 | `00000000000000000000.log` |
+/// | 4 | 2 | no-op | | journal |
+/// | 5 | 2 | batch | 4, 5 | `00000000000000000004.log` |
+///
+/// Here [`end_offset`](Self::end_offset) is 6. A [`read`](Self::read) from offset 1 begins with the
+/// whole batch of index 2. If the last sync came after index 3,
+/// [`recovery_point`](Self::recovery_point) is 4, and a power failure may take the batch of index 5.
+/// If a leader of term 3 has other entries from index 4 on, [`truncate_from`](Self::truncate_from)
+/// removes the last two, and the next record gets offset 4 again.
+///
+/// # Invariants
+///
+/// - Appended entries continue the log: indexes and offsets have no gaps, and terms never decrease.
+///   Only compaction leaves gaps.
+/// - The leader epoch in a batch is its term, whose no-op was synced before the batch was written.
+/// - One append is in progress at a time. Until it is done, the log has its old end.
+/// - Records below the recovery point survive a power failure. Opening the log cuts a torn end only
+///   above it.
+/// - Indexes and the state of producers can be rebuilt from the batches and the journal.
+/// - After a failed fsync the log is offline, because memory and disk may differ.
 #[derive(Debug)]
 pub struct Log {
     place: LogLocation,

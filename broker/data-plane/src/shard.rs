@@ -67,7 +67,32 @@ use crate::peer::{LeaderAnnouncement, Peers, SUCCESSION_TIME};
 use crate::purgatory::Purgatory;
 use crate::tasks;
 
-/// The state of one data plane thread. See the [module](self).
+/// The partitions, connections and disks of one data plane thread.
+///
+/// # Example
+///
+/// Three requests arrive within one poll: two for the partition `a`, and one for `b`. This broker
+/// leads both, and a consumer waits at the end of `a`.
+///
+/// 1. The connections read their requests and stage the batches. That *touches* `a` and `b`.
+/// 2. [`turn`](Self::turn) makes one proposal for each partition, and sends both to each follower's
+///    broker with one write.
+/// 3. It writes to the logs, once for `a` and once for `b`, while the followers do the same.
+/// 4. A follower's answer raises both high watermarks. The consumer gets its records, then the
+///    producers get their responses.
+/// 5. When `flush.ms` has passed, a background thread syncs the logs. Nobody waits for that.
+///
+/// The more requests arrive during a turn, the more share each write in the next one.
+///
+/// # Invariants
+///
+/// - A shard and everything in it belong to one thread. It is `!Send`, and a borrow of its cells
+///   never lasts across an `await`.
+/// - A turn has no `await`, so no other task sees it half done.
+/// - Staging a batch touches its partition, and a touched partition gets a turn without a timer.
+/// - Metadata and settings are immutable snapshots. A change replaces them as a whole.
+/// - While the broker serves, partitions are opened, closed and replaced only under the lock of
+///   [`HostingState`].
 pub struct Shard {
     metadata: Rc<Partition>,
     /// The metadata below this offset was committed before its replica was started.

@@ -28,7 +28,33 @@ use crate::record::STRING_LENGTH_MAX;
 use crate::request::TxnOffsetCommit;
 use crate::{Config, CurrentTime, Effect, Event, GroupError, GroupId, Request, Token};
 
-/// Serves the groups of one partition of `__consumer_offsets`, after it was loaded.
+/// The groups and committed offsets of one partition of `__consumer_offsets`, after it was loaded.
+///
+/// # Example
+///
+/// The member `a` is alone in generation 1 of a group. Then `b` joins.
+///
+/// | event | effects | state of the group |
+/// |---|---|---|
+/// | JoinGroup of `b` | | `PreparingRebalance` |
+/// | Heartbeat of `a` | reply `REBALANCE_IN_PROGRESS` | |
+/// | JoinGroup of `a` | reply to both: generation 2, and `a` assigns | `CompletingRebalance` |
+/// | SyncGroup of `b` | | |
+/// | SyncGroup of `a`, with the assignment | append generation 2 | |
+/// | `Appended` | reply to both with their partitions | `Stable` |
+/// | OffsetCommit of `b` | append the offset | |
+/// | `Appended` | reply to `b`; OffsetFetch now returns the offset | |
+///
+/// The scripts in `testdata` have such exchanges as tests.
+///
+/// # Invariants
+///
+/// - Each request gets exactly one reply, also when the coordinator resigns.
+/// - Assignments and commits are confirmed only after their records were appended.
+/// - Offsets change only in the order of the log, by the same code that loads them. So a coordinator
+///   that loads the log has the same offsets as the one that wrote it.
+/// - Members are ahead of the log: only finished generations are written, and after a failover
+///   clients repeat an unfinished rebalance. [`crate::group`] has the invariants of a group.
 #[derive(Debug)]
 pub struct GroupCoordinator {
     groups: BTreeMap<GroupId, ClassicGroup>,

@@ -71,7 +71,33 @@ use promises::Promises;
 /// The topic of transactional ids and their transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// Serves the transactional ids of one partition of `__transaction_state`, after it was loaded.
+/// The transactional ids of one partition of `__transaction_state`, after it was loaded.
+///
+/// # Example
+///
+/// A producer commits a transaction in the partition `p`, with version 2 of the protocol.
+///
+/// | event | effects | state, producer id/epoch |
+/// |---|---|---|
+/// | InitProducerId | append | `Empty` 1000/0 |
+/// | `Appended` (synced) | reply 1000/0 | |
+/// | the leader of `p` enlists it | append | `Ongoing` 1000/0 |
+/// | `Appended` (visible) | reply, so that `p` accepts the batch | |
+/// | EndTxn, commit | append | `PrepareCommit` 1000/1 |
+/// | `Appended` (synced) | reply 1000/1, and `Mark` `p` | |
+/// | `Marked` | append | `CompleteCommit` 1000/1 |
+///
+/// A coordinator that loads `PrepareCommit` writes the markers again. The scripts in
+/// `testdata/transactions` have such exchanges as tests.
+///
+/// # Invariants
+///
+/// - No reply and no marker reveals a commit, an abort or a new epoch before its record is synced.
+///   So no later coordinator decides otherwise.
+/// - A partition accepts a transaction's records only after the record that adds it is visible.
+/// - A transaction is complete only when each of its partitions has a marker or no longer exists.
+/// - Each id has one current producer. A new epoch fences all earlier ones.
+/// - Each request gets exactly one reply, also when the coordinator resigns.
 #[derive(Debug)]
 pub struct TransactionCoordinator {
     config: Config,

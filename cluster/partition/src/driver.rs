@@ -20,16 +20,6 @@
 //!     for driver in those { driver.journal_synced(now, &result, outcomes) }
 //! }
 //! ```
-//!
-//! Invariants:
-//! - A batch is checked, and disk space reserved for it, before it is proposed to Raft, so that a
-//!   full disk only causes an error for the client. After that, a failed write takes the partition
-//!   offline. Entries from another leader have no space reserved: if the disk is full, they wait
-//!   until there is room.
-//! - The log knows only what is written. [`StagingArea`] and [`Writes`] know the entries that are still
-//!   to be written.
-//! - A staged batch is appended at the offsets that `stage` returned, or not at all.
-//! - A panic in the replica stops this partition and nothing else.
 
 mod appending;
 mod archive;
@@ -69,6 +59,32 @@ use writes::Writes;
 
 /// The replica and the log of one partition. The caller passes in events and the time, and collects
 /// [`Outcome`]s.
+///
+/// # Example
+///
+/// A partition with one replica ends at offset 10. Two producers send three and two records.
+///
+/// | call | result | end of the log |
+/// |---|---|---:|
+/// | [`stage`](Self::stage) the first batch | offsets 10 to 12 | 10 |
+/// | `stage` the second batch | offsets 13 and 14 | 10 |
+/// | `stage` a retry of the first, by an idempotent producer | offsets 10 to 12 again | 10 |
+/// | [`turn`](Self::turn) | one proposal with both batches | 10 |
+/// | [`begin_write`](Self::begin_write) | one ticket, which writes both | 10 |
+/// | [`write_finished`](Self::write_finished) | [`Outcome::HighWatermarkMoved`] to 15 | 15 |
+///
+/// With three replicas, the high watermark also waits until a follower has written the batches.
+///
+/// # Invariants
+///
+/// - A batch is checked, and disk space reserved for it, before it is proposed to Raft, so that a
+///   full disk only causes an error for the client. After that, a failed write takes the partition
+///   offline. Entries from another leader have no space reserved: if the disk is full, they wait
+///   until there is room.
+/// - The log knows only what is written. [`StagingArea`] and [`Writes`] know the entries that are
+///   still to be written.
+/// - A staged batch is appended at the offsets that `stage` returned, or not at all.
+/// - A panic in the replica stops this partition and nothing else.
 #[derive(Debug)]
 pub struct PartitionDriver {
     log: Log,

@@ -6,18 +6,7 @@
 //! [`Effect::Append`]. It keeps a table of terms and two watermarks. raft-rs sees only headers
 //! (index, term), and only the module `consensus` uses raft-rs.
 //!
-//! Invariants:
-//! - raft-rs learns that an entry is persisted only after an [`Event::Synced`] or
-//!   [`Event::JournalSynced`].
-//! - `commit` (fsynced by a majority) ≤ `visible` (written by a majority) ≤ last written.
-//! - The first entry of a term is its no-op; it is fsynced before a batch of the term is appended.
-//! - A configuration of the group is in force when it is committed. Only then can the next one be
-//!   proposed, by a leader that has committed an entry of its own term. The exception is the
-//!   configuration with which an unclean election begins, which is in force as soon as it is in the
-//!   log.
-//! - Memory per entry is freed once the entry is committed.
-//!
-//! Start with [`Replica`].
+//! Start with [`Replica`], which states the invariants.
 #![forbid(unsafe_code)]
 
 mod archives;

@@ -30,10 +30,45 @@ use crate::{
 };
 use peers::Peers;
 
-/// One replica of a partition.
+/// One replica of a partition: a Raft node that receives [`Event`]s and returns [`Effect`]s.
 ///
-/// It can panic if raft-rs detects an inconsistent state. The driver then catches the panic, drops
-/// the replica and takes the partition offline.
+/// It has two watermarks. `visible` is Kafka's high watermark: a majority has *written* the entries
+/// up to it. `commit` is Raft's commit index: a majority has *fsynced* them. Producers and consumers
+/// wait for the first, retention and the archive for the second.
+///
+/// # Example
+///
+/// Replica 1 of three leads, and its no-op (index 1) is committed. A producer sends a batch.
+///
+/// | event | effects | why |
+/// |---|---|---|
+/// | `Propose` | `Append` of index 2, `Send` to followers | all replicas write at the same time |
+/// | `Received`: 2 has written index 2 | | the leader cannot read the batch yet |
+/// | `Written` through index 2 | `Visible` | two of three have it: the producer gets its answer |
+/// | `Synced` through index 2 | | one disk is no majority |
+/// | `Received`: 2 has fsynced index 2 | `Commit` | the batch now survives any power failure |
+///
+/// `testdata/leader.txt` has this and longer exchanges as a test.
+///
+/// # Invariants
+///
+/// - `commit` ≤ `visible` ≤ the last written entry.
+/// - raft-rs learns that an entry is persisted only after [`Event::Synced`] or
+///   [`Event::JournalSynced`]. So Raft's proof holds for `commit`, whatever happens to `visible`.
+/// - A message is sent only when everything that it promises, such as a vote, is durable.
+/// - The first entry of a term is its no-op; it is fsynced before a batch of the term is appended.
+/// - A replica that may have lost written entries in a power failure does not vote until it has
+///   them again. So a visible entry is lost only if a majority loses it.
+/// - A configuration of the group is in force when it is committed. Only then can the next one be
+///   proposed, by a leader that has committed an entry of its own term. The exception is the
+///   configuration with which an unclean election begins, which is in force as soon as it is in the
+///   log.
+/// - Memory per entry is freed once the entry is committed.
+///
+/// # Panics
+///
+/// If raft-rs detects an inconsistent state. The driver then catches the panic, drops the replica and
+/// takes the partition offline.
 #[derive(Debug)]
 pub struct Replica {
     consensus: Consensus,

@@ -25,7 +25,7 @@ use tokio::sync::Semaphore;
 
 use self::provider::Provider;
 
-/// See the [module](self).
+/// All sources of credentials on this broker.
 pub(crate) struct Accounts {
     shard: Rc<Shard>,
     decoys: Decoys,

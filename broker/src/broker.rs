@@ -37,7 +37,7 @@ use crate::recovery::Recovery;
 use crate::relay::Relay;
 use crate::replays::Replays;
 
-/// See the [module](self).
+/// The shard together with all features, for entry points.
 pub(crate) struct Broker {
     pub(crate) shard: Rc<Shard>,
     pub(crate) accounts: Accounts,

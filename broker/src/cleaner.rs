@@ -29,7 +29,7 @@ use tokio::sync::Notify;
 use pace::{StopFlag, Throttle};
 use turns::Turns;
 
-/// See the [module](self).
+/// The scheduler of compactions, with its threads.
 pub(crate) struct Cleaner {
     shard: Rc<Shard>,
     threads: Background,

@@ -11,7 +11,7 @@ use klamm_data_plane::background::Background;
 /// because waiting files still count as open.
 const WAITING_MAX: usize = 256;
 
-/// See the [module](self).
+/// A handle to the thread that closes files.
 #[derive(Debug)]
 pub(crate) struct Closer {
     data_plane: ThreadId,

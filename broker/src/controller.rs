@@ -51,7 +51,7 @@ pub(crate) use self::load::visit_all;
 pub(crate) use self::producer_ids::PRODUCER_IDS_SKIPPED;
 pub(crate) use self::unclean::holding;
 
-/// See the [module](self).
+/// This broker's part in the metadata's group; it decides only while it leads.
 pub(crate) struct Controller {
     pub(crate) shard: Rc<Shard>,
     partition: Rc<Partition>,

@@ -36,7 +36,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 /// Pause after a failed copy before the partition can be copied again.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// The copies of logs that this broker receives.
 pub(crate) struct Copies {
     shard: Rc<Shard>,
     /// Partitions whose copies are in progress, with the bytes that have arrived.

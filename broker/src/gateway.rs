@@ -30,7 +30,7 @@ use crate::relay::Relay;
 
 const STOPPING: &str = "the broker with this console is stopping";
 
-/// See the [module](self).
+/// The broker's implementation of the gateway's `Host`.
 pub(crate) struct BrokerHost {
     pub(crate) own: BrokerId,
     pub(crate) data_plane: DataPlaneHandle,

@@ -60,7 +60,7 @@ enum NotMoved {
     TakeOver(#[from] TakeOverError),
 }
 
-/// See the [module](self).
+/// The moves between log directories that are requested or running.
 pub(crate) struct Mover {
     shard: Rc<Shard>,
     cleaner: Rc<Cleaner>,

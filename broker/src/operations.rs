@@ -32,7 +32,7 @@ use self::lag::GroupLags;
 use crate::controller::Controller;
 use crate::copies::Copies;
 
-/// See the [module](self).
+/// The supervisor of the cluster, and the reports that it works with.
 pub(crate) struct Operations {
     shard: Rc<Shard>,
     controller: Rc<Controller>,

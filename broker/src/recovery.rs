@@ -67,7 +67,7 @@ use crate::controller::requests::skip_used_producer_ids;
 use crate::controller::{Controller, PRODUCER_IDS_SKIPPED};
 use crate::coordinator::Coordinators;
 
-/// See the [module](self).
+/// The writer of recovery snapshots, and the recovery that is running, if any.
 pub(crate) struct Recovery {
     shard: Rc<Shard>,
     controller: Rc<Controller>,

@@ -10,7 +10,7 @@ const QUEUED_MAX: usize = 16;
 /// A request, and the place for its response.
 pub(crate) type RelayedRequest = (AdminRequest, oneshot::Sender<AdminResponse>);
 
-/// See the [module](self).
+/// A channel to the admin port's thread.
 #[derive(Clone, Debug)]
 pub(crate) struct Relay(mpsc::Sender<RelayedRequest>);
 

@@ -54,7 +54,7 @@ const REFUSALS_MAX: u32 = 4;
 /// Pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// See the [module](self).
+/// The supervisor of replay processes.
 pub(crate) struct Replays {
     shard: Rc<Shard>,
     controller: Rc<Controller>,

@@ -118,7 +118,7 @@ pub(crate) struct Plan {
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
-/// One compaction of one log. Can run on any thread. See the [module](self).
+/// One compaction of one log. Can run on any thread.
 #[derive(Debug)]
 pub struct Compaction {
     plan: Plan,

@@ -94,7 +94,7 @@ pub enum JournalError {
     },
 }
 
-/// See the [module](self).
+/// The file of Raft's state for all partitions of a log directory.
 #[derive(Debug)]
 pub struct Journal {
     disk: Arc<dyn Disk>,

@@ -77,7 +77,7 @@ const JOURNAL_FILE: &str = "klamm.journal";
 /// Largest small file that is read: a checkpoint of a hundred thousand partitions.
 const SMALL_FILE_BYTES_MAX: usize = 64 << 20;
 
-/// See the [module](self).
+/// An open and locked log directory.
 #[derive(Debug)]
 pub struct LogDir {
     disk: Arc<dyn Disk>,

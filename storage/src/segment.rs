@@ -54,7 +54,7 @@ pub(crate) struct Hole {
     pub(crate) next_offset: Offset,
 }
 
-/// See the [module](self).
+/// One file of batches, with its indexes.
 #[derive(Debug)]
 pub(crate) struct Segment {
     directory: Arc<Path>,

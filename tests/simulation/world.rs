@@ -32,7 +32,7 @@ pub(crate) enum PlantedFault {
     FailedSyncIsForgotten,
 }
 
-/// See the [module](self).
+/// One simulated broker with its disk and its clients.
 pub(crate) struct World {
     random: Random,
     trace: Trace,

@@ -21,7 +21,7 @@ const LISTS_MAX: usize = 4;
 /// The objects of a sealed list, shared by all users.
 pub(crate) type List = Arc<[ArchivedObject]>;
 
-/// See the [module](self).
+/// The objects of one partition's archive that are known in memory.
 #[derive(Clone, Debug)]
 pub(crate) struct ArchiveView {
     /// The first offset that can be read.

@@ -65,7 +65,7 @@ type ChunkId = (ObjectKey, u64);
 
 type ChunkResult = Result<Bytes, StoreError>;
 
-/// See the [module](self).
+/// A cache of chunks of archived objects, on the local disk.
 #[derive(Debug)]
 pub(crate) struct ChunkCache {
     store: Arc<dyn ObjectStore>,

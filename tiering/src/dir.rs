@@ -30,7 +30,7 @@ use place::{StoreRoot, listed, unavailable};
 mod listing;
 mod place;
 
-/// See the [module](self).
+/// A directory as an object store.
 #[derive(Clone, Debug)]
 pub struct DirStore {
     place: Arc<StoreRoot>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// See the [module](self).
+/// A map that removes the least recently used values when it is full.
 #[derive(Debug)]
 pub(crate) struct Lru<K, V> {
     bytes_max: u64,

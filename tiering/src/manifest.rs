@@ -38,7 +38,7 @@ pub struct ArchiveOwner {
     pub group: GroupId,
 }
 
-/// See the [module](self).
+/// The part of a manifest that changes: the recent objects, and the sealed lists of older ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManifestHead {
     /// The owner of the archive.

@@ -35,7 +35,7 @@ use requests::list_of;
 pub(crate) use requests::{create, index_of};
 pub use retention::{ExpiredObjects, RemovedObjects, RetentionLimits};
 
-/// See the [module](self).
+/// The archive of one partition.
 #[derive(Debug)]
 pub struct PartitionArchive {
     store: Arc<dyn ObjectStore>,

@@ -44,7 +44,7 @@ impl ArchiveReaderConfig {
     pub const INDEX_BYTES_MAX: u64 = 64 << 20;
 }
 
-/// Reads the archives of all partitions in a store. See the [module](self).
+/// Reads the archives of all partitions in a store.
 #[derive(Debug)]
 pub struct ArchiveReader {
     cache: ChunkCache,

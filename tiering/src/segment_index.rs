@@ -18,7 +18,7 @@ use klamm_storage::{AbortedTransaction, EpochEntry};
 pub use builder::{BatchOrderError, INTERVAL_BYTES, SegmentIndexBuilder};
 pub use codec::SegmentIndexError;
 
-/// See the [module](self).
+/// The offsets, times and transactions of one archived object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentIndex {
     facts: SegmentFacts,

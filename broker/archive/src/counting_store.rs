@@ -10,7 +10,7 @@ use klamm_tiering::{
     Completion, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectStore, ObjectTag, StoreError,
 };
 
-/// See the [module](self).
+/// A store that counts each request and passes it on.
 #[derive(Debug)]
 pub(super) struct CountingStore {
     store: Arc<dyn ObjectStore>,

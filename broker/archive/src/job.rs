@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Finished runs to remember.
 const RUNS_MAX: usize = 100;
 
-/// Runs of one kind of job, in the order in which they started. See the [module](self).
+/// Runs of one kind of job, in the order in which they started.
 #[derive(Debug, Default)]
 pub struct Job {
     runs: RefCell<VecDeque<Run>>,

@@ -73,7 +73,7 @@ const COPIES_MAX: usize = 4;
 /// plan and for their files.
 const TABLES_MAX: usize = 2;
 
-/// See the [module](self).
+/// The archive of this broker: its store, threads, caches and rate limits.
 pub struct Archiver {
     /// The shard whose partitions are archived.
     pub shard: Rc<Shard>,

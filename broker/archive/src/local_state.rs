@@ -19,7 +19,7 @@ use super::task_status::TaskStatus;
 use crate::table::counts::CountsCache;
 use crate::table::earlier::OwnPlan;
 
-/// See the [module](self).
+/// What only this broker knows about one partition's archive.
 #[derive(Debug, Default)]
 pub struct LocalState {
     /// Objects of the archive, loaded on first use, and the leader epoch in which they were loaded.

@@ -13,7 +13,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Longest pause between two attempts.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 
-/// See the [module](self).
+/// The progress and the last failure of one recurring task.
 #[derive(Debug, Default)]
 pub struct TaskStatus {
     /// Whether the task is running.

@@ -19,7 +19,7 @@ use self::logins::Logins;
 use self::store_requests::Requests;
 use self::traffic::{Flow, Traffic};
 
-/// See the [module](self).
+/// All counters and histograms of the broker.
 #[derive(Debug)]
 pub struct Counters {
     requests: Box<[Count]>,

@@ -33,7 +33,7 @@ const BALLAST_BYTES: u64 = 16 << 20;
 /// Maximum number of closed segments that stay mapped on each disk.
 pub const MAPPINGS_MAX: usize = 4096;
 
-/// See the [module](self).
+/// All log directories of this broker.
 #[derive(Debug)]
 pub struct LogDirs {
     dirs: Vec<Arc<LogDir>>,

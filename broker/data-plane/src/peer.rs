@@ -72,7 +72,7 @@ pub struct Introduction {
     pub address: Option<Address>,
 }
 
-/// The connections to the other brokers, and what these have reported. See the [module](self).
+/// The connections to the other brokers, and what these have reported.
 #[derive(Debug)]
 pub struct Peers {
     own: Introduction,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
-/// Statistics of this process. Values that cannot be read are `None`. See the [module](self).
+/// Statistics of this process. Values that cannot be read are `None`.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessStats {
     /// CPU time of all threads since the start.

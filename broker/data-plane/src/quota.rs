@@ -32,7 +32,7 @@ use self::usage::throttle_time;
 /// Converts seconds of the thread's time to the unit of `request_percentage`.
 const PERCENT: f64 = 100.0;
 
-/// See the [module](self). Kafka's `QuotaFactory.QuotaManagers`.
+/// The usage and the limits of all clients. Kafka's `QuotaFactory.QuotaManagers`.
 #[derive(Debug)]
 pub struct QuotaManager {
     window: Window,

@@ -39,7 +39,7 @@ const NAME_CHARS_MAX: usize = 255;
 /// Longer descriptions of changes are cut.
 const CHANGE_CHARS_MAX: usize = 4_096;
 
-/// See the [module](self).
+/// The writer of the audit log.
 pub(crate) struct AuditLog {
     clock: Clock,
     counters: Arc<Counters>,

@@ -16,7 +16,7 @@ use klamm_settings::IdentityProvider;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-/// See the [module](self).
+/// One identity provider, with its last known keys.
 pub(super) struct Provider {
     config: IdentityProvider,
     clock: Clock,

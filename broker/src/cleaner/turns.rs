@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use klamm_model::TopicPartition;
 
-/// See the [module](self).
+/// The order in which logs are compacted.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     /// Logs that had their turn since one of them failed, and wait for the others.

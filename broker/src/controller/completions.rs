@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 
 use super::{Controller, change};
 
-/// See the [module](self).
+/// Completed reassignments that wait to be recorded.
 #[derive(Default)]
 pub(super) struct Completions {
     /// The groups that the next change completes, with their members.

@@ -9,7 +9,7 @@ use klamm_metadata::controller::CreateReply;
 use klamm_metadata::topic_config::obsolete;
 use klamm_model::Instant;
 
-/// See the [module](self).
+/// The rate limits of warnings about requests for topics.
 pub(crate) struct Warnings {
     /// By topic.
     refusals: LogLimits,

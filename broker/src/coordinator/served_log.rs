@@ -34,7 +34,7 @@ use super::notices;
 /// Receives the reply to a request.
 pub(super) type Respond<R> = Box<dyn FnOnce(R)>;
 
-/// See the [module](self).
+/// The driver of one coordinator.
 pub(super) struct ServedLog<M: Machine> {
     us: Weak<Self>,
     shard: Weak<Shard>,

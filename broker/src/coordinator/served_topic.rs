@@ -21,7 +21,7 @@ pub(crate) fn place_of(shard: &Shard, topic: &str, key: &str) -> Option<(TopicId
     Some((topic.id, partition_for_group(key, count)))
 }
 
-/// See the [module](self).
+/// The served logs of one internal topic.
 pub(super) struct ServedTopic<M: Machine> {
     topic: &'static str,
     shard: Rc<Shard>,

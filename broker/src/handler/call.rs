@@ -31,7 +31,7 @@ impl Client {
     }
 }
 
-/// See the [module](self).
+/// A request with its client and the place for its response.
 pub(crate) struct Call {
     pub(crate) broker: Rc<Broker>,
     pub(crate) header: RequestHeader,

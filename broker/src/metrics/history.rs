@@ -11,7 +11,7 @@ use klamm_model::{BrokerId, Instant};
 /// Long enough for an alarm to see a loss, and short enough for the next one to raise it again.
 const RECENT: Duration = Duration::from_secs(15 * 60);
 
-/// See the [module](self).
+/// The state that is kept from one scrape to the next.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     /// The time of the last scrape.

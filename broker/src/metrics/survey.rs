@@ -23,7 +23,7 @@ use crate::broker::Broker;
 use crate::operations::CertificateState;
 use crate::operations::lag::{self, GroupLags};
 
-/// See the [module](self).
+/// The gauges of one scrape.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Survey {
     pub(crate) topics: u64,

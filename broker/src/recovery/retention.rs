@@ -9,7 +9,7 @@ use super::survey::FoundTopic;
 /// Retention stays as it is if the topic was restored within this share of it.
 const SHARE: u64 = 20;
 
-/// See the [module](self).
+/// Adds the time since the deletion to a topic's retention.
 pub(super) fn prolong(topic: &mut FoundTopic, defaults: &TopicConfig, now: Timestamp) {
     let deleted = topic.deleted.unwrap_or(now);
     let passed = u64::try_from(now.millis().saturating_sub(deleted.millis())).unwrap_or(0);

@@ -15,7 +15,7 @@ const THIS_PROGRAM: &str = "/proc/self/exe";
 /// Exit codes of the command line for refused and for invalid requests.
 const REFUSED: [i32; 2] = [1, 2];
 
-/// See the [module](self).
+/// One replay's child process, and its last reported progress.
 pub(super) struct Process {
     /// Heartbeats. The process ends when they stop.
     pub(super) heartbeat: watch::Receiver<()>,

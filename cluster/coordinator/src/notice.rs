@@ -7,7 +7,7 @@ use klamm_model::Instant;
 
 use crate::{GroupId, MemberId, TransactionalId};
 
-/// See the [module](self).
+/// An event for the operator's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// A transaction was aborted because it was open for too long.

@@ -10,7 +10,7 @@ use klamm_model::archive::ArchiveState;
 
 use crate::RestoredState;
 
-/// See the [module](self).
+/// The agreed archive state, and the proposed ones after it.
 #[derive(Debug)]
 pub(crate) struct Archives {
     /// The last state known to be committed; `None` if nothing was ever archived.

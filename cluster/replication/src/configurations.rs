@@ -26,7 +26,7 @@ use klamm_model::LogIndex;
 
 use crate::{Members, ReplicaId, RestoredState};
 
-/// See the [module](self).
+/// The configuration in force, and the proposed ones after it.
 #[derive(Debug)]
 pub(crate) struct Configurations {
     in_force: Members,

@@ -6,7 +6,7 @@ use klamm_model::{LogIndex, Term};
 use crate::envelope::{Configuration, EntryId};
 use crate::{Members, ReplicaId};
 
-/// See the [module](self).
+/// The progress of a replica that must not vote yet.
 #[derive(Debug)]
 pub(crate) struct Recovery {
     life: u64,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::ReplicaId;
 use crate::election::ELECTION_TICKS;
 
-/// See the [module](self).
+/// Whether a replica sleeps, and how close it is to sleeping.
 #[derive(Debug)]
 pub(crate) struct Sleep {
     seed: u64,

@@ -24,7 +24,7 @@ struct PartitionKey {
     partition: i32,
 }
 
-/// See the [module](self).
+/// One client's fetch session.
 #[derive(Debug)]
 pub(super) struct Session {
     /// Partitions by turn. Those that returned records move to the end.

@@ -36,7 +36,7 @@ const UNLIKELY_MISSES_MAX: usize = 4;
 /// The largest likely id. Registries count from 1, or from 100,001 in Confluent Cloud.
 const LIKELY_ID_MAX: i32 = 1 << 20;
 
-/// See the [module](self).
+/// One search's cache of schemas.
 pub(crate) struct Registry {
     schemas: Arc<dyn Schemas>,
     subject: String,

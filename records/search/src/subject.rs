@@ -8,7 +8,7 @@ use klamm_schema::RawJson;
 use crate::decoding::DecodeOutcome;
 use crate::keys::DecodedKey;
 
-/// See the [module](self).
+/// A record, with the forms of it that were decoded so far.
 pub(crate) struct Subject<'a> {
     pub(crate) partition: i32,
     pub(crate) record: &'a Record,

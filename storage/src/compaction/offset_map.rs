@@ -9,7 +9,7 @@ use std::hash::Hasher;
 use klamm_model::{Offset, RecordBatch};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-/// See the [module](self).
+/// A map from hashes of keys to offsets.
 #[derive(Debug)]
 pub(super) struct OffsetMap {
     hasher: SipHasher13,

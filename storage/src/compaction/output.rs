@@ -15,7 +15,7 @@ use crate::segment::{CleanedCopy, Segment};
 /// plane. The copy also ends there if it would soon fill the disk.
 const SYNC_BYTES: u64 = 8 << 20;
 
-/// See the [module](self).
+/// The writer of one compacted segment.
 #[derive(Debug)]
 pub(super) struct Output {
     place: LogLocation,

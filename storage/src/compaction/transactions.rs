@@ -9,7 +9,7 @@ use klamm_model::{Offset, ProducerId, RecordBatch};
 
 use crate::producer_state::AbortedTransaction;
 
-/// See the [module](self).
+/// The transactions that are open at the position of a compaction.
 #[derive(Debug)]
 pub(super) struct CleanedTransactions {
     /// Aborted transactions that begin further on in the log, in reverse order.

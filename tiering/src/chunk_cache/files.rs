@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 /// configured by mistake.
 const PREFIX: &str = "chunk-";
 
-/// See the [module](self).
+/// The directory with the cached chunks.
 #[derive(Debug)]
 pub(super) struct Files {
     directory: PathBuf,

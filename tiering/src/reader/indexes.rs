@@ -17,7 +17,7 @@ type IndexCache = Lru<ObjectKey, Arc<SegmentIndex>>;
 
 type IndexResult = Result<Arc<SegmentIndex>, ArchiveError>;
 
-/// See the [module](self).
+/// A cache of the indexes of objects.
 #[derive(Debug)]
 pub(super) struct Indexes {
     store: Arc<dyn ObjectStore>,

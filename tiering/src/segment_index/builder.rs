@@ -13,7 +13,7 @@ use super::{OpenTransaction, PositionEntry, SegmentFacts, SegmentIndex, TimeEntr
 /// megabyte of entries, and readers that fetch chunks of megabytes have little to search.
 pub const INTERVAL_BYTES: u64 = 32 << 10;
 
-/// See the [module](self).
+/// An index that grows batch by batch.
 #[derive(Debug)]
 pub struct SegmentIndexBuilder {
     index: SegmentIndex,

@@ -13,7 +13,7 @@ use parquet::record::{Field, Row};
 use crate::fault;
 use crate::lineage::Origin;
 
-/// See the [module](self).
+/// A record that could not become a row.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ErrorRow {
     pub(crate) record: Record,

@@ -12,7 +12,7 @@ use klamm_tiering::{
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// See the [module](self).
+/// A wrapper that injects faults into a store.
 #[derive(Debug)]
 pub(crate) struct FaultyStore {
     inner: Arc<dyn ObjectStore>,

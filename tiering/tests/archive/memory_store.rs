@@ -12,7 +12,7 @@ use klamm_tiering::{
 };
 use parking_lot::Mutex;
 
-/// See the [module](self).
+/// A map from keys to objects.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryStore {
     objects: Mutex<Objects>,

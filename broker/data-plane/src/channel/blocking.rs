@@ -8,7 +8,7 @@ use tokio::io::ReadBuf;
 
 use super::session::Session;
 
-/// Reads and writes wait, but not forever. See the [module](self).
+/// Reads and writes wait, but not forever.
 #[derive(Debug)]
 pub struct BlockingChannel {
     socket: TcpStream,

@@ -7,7 +7,7 @@ use rustls::Connection;
 use rustls::pki_types::CertificateDer;
 use tokio::io::ReadBuf;
 
-/// See the [module](self).
+/// The TLS state of one connection, with its buffers.
 #[derive(Debug)]
 pub(super) struct Session {
     tls: Connection,

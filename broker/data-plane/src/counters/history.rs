@@ -26,7 +26,7 @@ const SERIES: [(&str, Source); 5] = [
     ("fsync", |all| &all.fsync_times),
 ];
 
-/// See the [module](self). Clones share their samples.
+/// Samples of the latency histograms from the last hour. Clones share their samples.
 #[derive(Clone, Debug)]
 pub struct History {
     /// The totals before the first step.

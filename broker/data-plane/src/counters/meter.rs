@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use super::{Counters, RequestKind, Stage};
 use crate::clock::Clock;
 
-/// See the [module](self).
+/// The stopwatch of turns and requests.
 #[derive(Debug)]
 pub struct Meter {
     clock: Clock,

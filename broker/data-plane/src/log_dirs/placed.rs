@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use klamm_model::TopicPartition;
 
-/// See the [module](self).
+/// A map from partitions to their log directories.
 #[derive(Debug, Default)]
 pub(super) struct Placements {
     by_partition: BTreeMap<TopicPartition, usize>,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use klamm_metadata::ClientQuotas;
 use klamm_model::Instant;
 
-/// See the [module](self).
+/// The recent rate of new connections from each address.
 #[derive(Debug, Default)]
 pub struct AddressRates {
     quotas: RefCell<ClientQuotas>,

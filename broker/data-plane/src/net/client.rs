@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use crate::telemetry::ClientInstance;
 
-/// See the [module](self).
+/// A client's description of itself.
 #[derive(Debug, Default)]
 pub struct ClientInfo {
     /// Name and version of the client library from ApiVersions (KIP-511); empty if unknown.

@@ -10,7 +10,7 @@ use klamm_model::Instant;
 /// The age at which traffic has lost about two thirds of its weight.
 const WINDOW: Duration = Duration::from_secs(600);
 
-/// See the [module](self).
+/// The moving averages of one partition's traffic.
 #[derive(Debug)]
 pub struct Load {
     /// Bytes in and out, weighted by their age at the last reading.

@@ -31,7 +31,7 @@ use crate::channel::{Channel, Writer};
 use crate::clock::Clock;
 use crate::log_limit::LogLimit;
 
-/// The link to one broker. It lasts across lost connections. See the [module](self).
+/// The link to one broker. It lasts across lost connections.
 #[derive(Debug)]
 pub(crate) struct Link {
     broker: BrokerId,

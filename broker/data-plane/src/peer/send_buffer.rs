@@ -6,7 +6,7 @@ use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// The buffer of one connection. See the [module](self).
+/// The buffer of one connection.
 #[derive(Debug, Default)]
 pub(super) struct SendBuffer {
     pieces: VecDeque<Bytes>,

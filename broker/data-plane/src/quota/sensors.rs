@@ -42,7 +42,7 @@ struct Name {
     client_id: Box<str>,
 }
 
-/// See the [module](self).
+/// A bounded table of sensors.
 #[derive(Debug)]
 pub(super) struct Sensors {
     by_name: BTreeMap<Name, Rc<Sensor>>,

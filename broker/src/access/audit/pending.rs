@@ -14,7 +14,7 @@ const REFUSALS_MAX: usize = 1_000;
 /// delete 10,000 ACLs.
 const ENTRIES_MAX: usize = 20_000;
 
-/// See the [module](self).
+/// Unwritten entries, each with its number of occurrences.
 #[derive(Debug, Default)]
 pub(super) struct PendingEntries {
     entries: BTreeMap<Entry, Occurrences>,

@@ -29,7 +29,7 @@ pub(crate) type Resume = Box<dyn FnOnce(Result<(), TransactionError>)>;
 
 type Key = (TopicPartition, ProducerId);
 
-/// See the [module](self).
+/// Requests to coordinators, with the batches that wait for them.
 #[derive(Default)]
 pub(crate) struct Enlistments {
     waiting: RefCell<BTreeMap<Key, WaitingEnlistment>>,

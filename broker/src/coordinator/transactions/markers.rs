@@ -19,7 +19,7 @@ use super::enlisting::Enlistments;
 use crate::coordinator::served_log::ServedLog;
 use crate::coordinator::served_topic::ServedTopic;
 
-/// See the [module](self).
+/// The writer of transaction markers.
 pub(crate) struct Markers {
     pub(super) shard: Rc<Shard>,
     pub(super) enlisting: Rc<Enlistments>,

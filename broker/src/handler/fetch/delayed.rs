@@ -21,7 +21,7 @@ use super::read::{self, PlanReadResult};
 use crate::handler::call::Call;
 use crate::handler::succession;
 
-/// See the [module](self). A fetch may be woken and expire any number of times, but responds only
+/// A Fetch request that waits. A fetch may be woken and expire any number of times, but responds only
 /// once: whoever responds has to take `call` first.
 pub(super) struct DelayedFetch {
     plan: Plan,

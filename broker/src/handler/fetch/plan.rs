@@ -35,7 +35,7 @@ const READ_COMMITTED: i8 = 1;
 /// Errors for a client that asks the wrong broker, or knows an old leader.
 const MISLED: [ErrorCode; 2] = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch];
 
-/// See the [module](self).
+/// The partitions, offsets and limits of one Fetch request.
 pub(super) struct Plan {
     pub(super) partitions: Vec<PlannedPartition>,
     pub(super) bytes_min: usize,

@@ -21,7 +21,7 @@ const NULL_IS_ALL_FROM: i16 = 1;
 /// they always may.
 const CREATION_FLAG_FROM: i16 = 4;
 
-/// See the [module](self).
+/// The topics of a Metadata request, with the client's permissions for them.
 pub(super) struct MetadataQuery {
     /// Without duplicates, as Kafka returns them; `None` stands for all topics.
     pub(super) topics: Option<Vec<AskedTopic>>,

@@ -63,7 +63,7 @@ struct TopicParts {
     parts: usize,
 }
 
-/// See the [module](self). A *part* is one partition of the request. Parts are numbered across all
+/// A Produce request whose response is incomplete. A *part* is one partition of the request. Parts are numbered across all
 /// topics, in the order of the request.
 pub(super) struct PendingProduce {
     version: i16,

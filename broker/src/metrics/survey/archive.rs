@@ -8,7 +8,7 @@ use klamm_archive::{Archiver, table};
 use klamm_data_plane::partition::Partition;
 use klamm_model::{Timestamp, TopicName};
 
-/// See the [module](self).
+/// The gauges of the archive.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ArchiveSurvey {
     /// Bytes that are still to be archived.

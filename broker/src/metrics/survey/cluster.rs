@@ -14,7 +14,7 @@ use klamm_operations::MoveCounts;
 
 use crate::broker::Broker;
 
-/// See the [module](self). Counts of partitions are about those that this broker leads, except for
+/// The gauges of the cluster. Counts of partitions are about those that this broker leads, except for
 /// `leaderless`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterSurvey {

@@ -9,7 +9,7 @@ use klamm_model::Timestamp;
 
 use crate::broker::Broker;
 
-/// See the [module](self).
+/// The gauges of transactions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TransactionSurvey {
     /// Number of transactional ids in each state, in the order of [`TransactionState::ALL`].

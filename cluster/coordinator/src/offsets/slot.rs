@@ -61,7 +61,7 @@ struct LoggedOffset {
     logged_at: Offset,
 }
 
-/// See the [module](self).
+/// The committed and the pending offsets of one group for one partition.
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
     committed: Option<LoggedOffset>,

@@ -7,7 +7,7 @@ use klamm_storage::{MarkerCheck, ProducerCheck, ProducerRefusal, ProducerState, 
 use super::{AppendOrigin, StageError, StagedBatch};
 
 /// Batches that Raft is about to append. Their predicted positions are asserted once Raft has
-/// appended them. See the [module](self).
+/// appended them.
 #[derive(Debug)]
 pub(super) struct StagingArea {
     batches: Vec<RecordBatch>,

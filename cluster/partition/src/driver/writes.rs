@@ -10,7 +10,7 @@ use klamm_storage::{
 
 use super::steps::ROOM_RETRY;
 
-/// See the [module](self).
+/// The queue of entries to be written.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     waiting: Vec<DataEntry>,

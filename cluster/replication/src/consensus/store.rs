@@ -10,7 +10,7 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use crate::terms::Terms;
 use crate::{Members, ReplicaId};
 
-/// See the [module](self).
+/// An implementation of raft-rs's `Storage` without records.
 #[derive(Debug)]
 pub(super) struct Store {
     terms: Terms,

@@ -6,7 +6,7 @@ use klamm_model::{Instant, LogIndex};
 
 use crate::{Members, ReplicaId};
 
-/// See the [module](self).
+/// The progress of each follower.
 #[derive(Debug)]
 pub(super) struct Peers {
     own: ReplicaId,

@@ -22,7 +22,7 @@ pub const SUCCESSION_TICKS: usize = 300;
 /// One in this many messages is lost.
 const LOST_ONE_IN: u64 = 40;
 
-/// See the [module](self).
+/// The simulated connections and the messages in flight.
 #[derive(Debug)]
 pub struct Network<T> {
     nodes: Vec<Node>,

@@ -28,7 +28,7 @@ pub enum Step {
     Lull,
 }
 
-/// See the [module](self).
+/// The relative frequencies of events in one simulation.
 #[derive(Clone, Debug)]
 pub struct Pace {
     weights: [(Step, u64); 10],

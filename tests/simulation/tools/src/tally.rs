@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// See the [module](self).
+/// Counts of runs, faults and simulated time.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     runs: u64,

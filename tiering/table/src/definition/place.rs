@@ -7,7 +7,7 @@ use klamm_schema::Column;
 use super::projection::Projection;
 use crate::prefix::{Folder, FolderNames, KeyKind, Keys, Prefix};
 
-/// See the [module](self).
+/// One prefix with files of a table.
 #[derive(Clone, Debug)]
 pub(super) struct TableLocation {
     /// The path of the folders' parent, with a trailing slash.

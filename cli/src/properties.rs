@@ -1,7 +1,4 @@
-//! Reads properties files: `key=value`, `key: value` or `key value` on each line.
-//!
-//! They are parsed as in Java, except that a backslash is an ordinary character: librdkafka's files
-//! and JSON values contain them.
+//! Reads the properties files that commands take. A backslash in them is an ordinary character.
 
 use std::path::Path;
 
@@ -15,9 +12,18 @@ pub(crate) fn read(path: &Path) -> Result<Vec<(String, String)>, CliError> {
 
 /// The pairs of the text of a file.
 pub(crate) fn parse(text: &str, path: &Path) -> Result<Vec<(String, String)>, CliError> {
-    parse_lines(text).map_err(|(number, problem)| {
-        CliError::Usage(format!("{}:{number}: {problem}", path.display()))
-    })
+    match klamm_properties::parse_verbatim(text) {
+        Ok(lines) => Ok(lines
+            .into_iter()
+            .map(|(key, value, _)| (key, value))
+            .collect()),
+        Err(error) => {
+            let (path, line) = (path.display(), error.line());
+            Err(CliError::Usage(format!(
+                "{path}:{line}: expected KEY=VALUE"
+            )))
+        }
+    }
 }
 
 /// The pairs of an optional file, and `others`, which override them. Each name occurs once.
@@ -43,31 +49,6 @@ fn last_of_each(pairs: Vec<(String, String)>) -> Vec<(String, String)> {
     kept
 }
 
-/// The pairs of a text, or the number of the first invalid line and what is wrong with it.
-fn parse_lines(text: &str) -> Result<Vec<(String, String)>, (usize, &'static str)> {
-    let lines = text.lines().enumerate();
-    lines
-        .map(|(index, line)| (index + 1, line.trim()))
-        .filter(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!']))
-        .map(|(number, line)| pair(line).ok_or((number, "expected KEY=VALUE")))
-        .collect()
-}
-
-fn is_separator(one: char) -> bool {
-    one.is_whitespace() || matches!(one, '=' | ':')
-}
-
-/// What follows the separator.
-fn value(rest: &str) -> &str {
-    let rest = rest.trim_start();
-    rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start()
-}
-
-fn pair(line: &str) -> Option<(String, String)> {
-    let (key, rest) = line.split_at(line.find(is_separator).filter(|at| *at > 0)?);
-    Some((key.to_owned(), value(rest).to_owned()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -75,7 +56,7 @@ mod tests {
     #[test]
     fn a_file_has_a_property_per_line() {
         let text = "# a comment\n! another\n\n a.b = SASL_SSL\nc=a=b\nd: \\x:1\ne f\ng=\n";
-        let parsed = parse_lines(text).expect("valid");
+        let parse = |text| parse(text, Path::new("f")).map_err(|error| error.to_string());
         let expected = [
             ("a.b", "SASL_SSL"),
             ("c", "a=b"),
@@ -84,9 +65,9 @@ mod tests {
             ("g", ""),
         ];
         let expected = expected.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        assert_eq!(parsed, expected);
-        assert_eq!(parse_lines("a=b\nc"), Err((2, "expected KEY=VALUE")));
-        assert_eq!(parse_lines("=b"), Err((1, "expected KEY=VALUE")));
+        assert_eq!(parse(text), Ok(expected.to_vec()));
+        assert_eq!(parse("a=b\nc"), Err("f:2: expected KEY=VALUE".to_owned()));
+        assert_eq!(parse("=b"), Err("f:1: expected KEY=VALUE".to_owned()));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! `\r\n` or `\r`.
 //!
 //! Java reads every file as Latin-1. This parser also accepts UTF-8, and UTF-16 with a byte-order
-//! mark: see [`decode`].
+//! mark: see [`decode`]. [`parse_verbatim`] reads the dialect without escapes.
 #![forbid(unsafe_code)]
 
 use std::iter::Peekable;
@@ -28,6 +28,12 @@ pub enum PropertiesError {
         /// Line number, counted from 1.
         line: usize,
     },
+    /// A key without a separator. Java allows it, [`parse_verbatim`] does not.
+    #[error("expected KEY=VALUE line={line}")]
+    NoPair {
+        /// Line number, counted from 1.
+        line: usize,
+    },
     /// A NUL character, which never occurs in text.
     #[error(
         "the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8 line={line}"
@@ -36,6 +42,17 @@ pub enum PropertiesError {
         /// Line number, counted from 1.
         line: usize,
     },
+}
+
+impl PropertiesError {
+    /// The number of the invalid line, counted from 1.
+    pub fn line(&self) -> usize {
+        let (Self::Unicode { line }
+        | Self::NoKey { line }
+        | Self::NoPair { line }
+        | Self::NotText { line }) = self;
+        *line
+    }
 }
 
 /// Decodes a file as UTF-8 or UTF-16 if it has a byte-order mark. Otherwise decodes each line as
@@ -96,6 +113,26 @@ pub fn parse(text: &str) -> Result<Vec<(String, String, usize)>, PropertiesError
         pairs.push((key, value, line));
     }
     Ok(pairs)
+}
+
+/// Like [`parse`], for librdkafka's files and for JSON values, in which a backslash is an ordinary
+/// character. Spaces of any kind around keys and values are dropped.
+///
+/// # Errors
+/// [`PropertiesError::NoPair`] for the first line without a key or a separator.
+pub fn parse_verbatim(text: &str) -> Result<Vec<(String, String, usize)>, PropertiesError> {
+    let lines = (1..).zip(text.lines().map(str::trim));
+    lines
+        .filter(|(_, text)| !text.is_empty() && !text.starts_with(['#', '!']))
+        .map(|(line, text)| {
+            let end = text.find(|c: char| c.is_whitespace() || is_separator(c));
+            let end = end.filter(|end| *end > 0);
+            let (key, rest) = text.split_at(end.ok_or(PropertiesError::NoPair { line })?);
+            let rest = rest.trim_start();
+            let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start();
+            Ok((key.to_owned(), value.to_owned(), line))
+        })
+        .collect()
 }
 
 /// The lines that are neither blank nor comments, with their numbers. Continued lines are joined.

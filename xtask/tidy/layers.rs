@@ -141,7 +141,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-tiering",
         ],
     ),
-    ("klamm-xtask", &["klamm-broker", "klamm-settings"]),
+    (
+        "klamm-xtask",
+        &["klamm-broker", "klamm-protocol", "klamm-settings"],
+    ),
     ("klamm-test-attribute", &[]),
     ("klamm-test-support", &[]),
     (

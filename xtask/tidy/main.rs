@@ -9,6 +9,7 @@
     reason = "it reads the source tree and asks cargo about the workspace"
 )]
 
+mod apis;
 mod commands;
 mod compose;
 mod dashboard;

@@ -14,7 +14,7 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(100))
         .at_once()
-        .says("How long a record may wait in an open segment before it is archived. This is what the loss of all disks can cost. Each interval costs two requests for every partition with new records."),
+        .says("How long a record may wait in an open segment before it is archived. This is what the loss of all disks can cost. Each interval costs about five requests for every partition with new records."),
     long("klamm.archive.delete.delay.ms", "3600000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))

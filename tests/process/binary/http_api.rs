@@ -2,6 +2,7 @@
 
 mod changes;
 mod port;
+mod requests;
 mod searches;
 
 use std::io::{BufRead, BufReader, Write};

@@ -82,7 +82,7 @@ fn silent_connections_do_not_push_out_a_live_view() {
     broker.stop();
 }
 
-fn port_of(api: &Api) -> u16 {
+pub(super) fn port_of(api: &Api) -> u16 {
     let (_, port) = api.url.rsplit_once(':').expect("it ends with the port");
     port.parse().expect("a port")
 }

@@ -40,7 +40,7 @@ use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::Health;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
-use klamm_gateway::http::{self, AcceptedConnection, ConnectionError, Peer, Socket, WebGuard};
+use klamm_http::{AcceptedConnection, ConnectionError, Peer, Socket, WebGuard};
 use klamm_model::Timestamp;
 use klamm_settings::logging::LogControl;
 use tokio::net::TcpStream;
@@ -183,7 +183,7 @@ async fn serve_relayed(mut relayed: mpsc::Receiver<RelayedRequest>, port: Rc<Por
 
 impl Port {
     async fn serve(&self, stream: TcpStream) -> Result<(), ConnectionError> {
-        match http::accept(stream, self.tls.as_deref()).await? {
+        match klamm_http::accept(stream, self.tls.as_deref()).await? {
             AcceptedConnection::Ready(socket, peer) => {
                 let respond =
                     |request: Request<_>| self.routes.answer(request.map(Either::Left), &peer);

@@ -93,11 +93,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-view",
         ],
     ),
+    // Needs the data plane's certificates, and the address ranges of ACLs for trusted proxies.
+    (
+        "klamm-http",
+        &["klamm-data-plane", "klamm-metadata", "klamm-model"],
+    ),
     // Uses the data plane's sockets and frames, but never its state.
     (
         "klamm-gateway",
         &[
             "klamm-data-plane",
+            "klamm-http",
             "klamm-identity",
             "klamm-metadata",
             "klamm-model",
@@ -127,6 +133,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "klamm-coordinator",
             "klamm-data-plane",
             "klamm-gateway",
+            "klamm-http",
             "klamm-identity",
             "klamm-metadata",
             "klamm-model",
@@ -203,6 +210,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "klamm-broker",
             "klamm-data-plane",
             "klamm-gateway",
+            "klamm-http",
             "klamm-s3",
             "klamm-tiering",
             "klamm-tests",
@@ -220,9 +228,15 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("clap", &["klamm-broker", "klamm-cli", "klamm-benches"]),
-    ("hyper", &["klamm-broker", "klamm-gateway"]),
-    ("hyper-util", &["klamm-broker", "klamm-gateway"]),
-    ("http-body-util", &["klamm-broker", "klamm-gateway"]),
+    ("hyper", &["klamm-broker", "klamm-gateway", "klamm-http"]),
+    (
+        "hyper-util",
+        &["klamm-broker", "klamm-gateway", "klamm-http"],
+    ),
+    (
+        "http-body-util",
+        &["klamm-broker", "klamm-gateway", "klamm-http"],
+    ),
     ("prometheus-client", &["klamm-broker"]),
     ("rdkafka", &["klamm-cli", "klamm-tests", "klamm-benches"]),
     ("hdrhistogram", &["klamm-cli"]),

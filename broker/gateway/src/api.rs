@@ -19,6 +19,8 @@ use std::rc::Rc;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
+use klamm_http::response::{self, Response};
+use klamm_http::{Peer, proxy};
 use serde_json::Value;
 
 pub(crate) use self::route::no_such_path;
@@ -26,8 +28,6 @@ use self::route::{CallerRoute, JsonRoute, Route};
 use crate::caller::{Caller, Visitor};
 use crate::error::ApiError;
 use crate::gateway::Gateway;
-use crate::http::response::{self, Response};
-use crate::http::{Peer, proxy};
 use crate::input::{Fields, Parameters};
 use crate::search;
 

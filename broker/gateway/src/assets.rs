@@ -10,8 +10,7 @@ use hyper::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, ETAG, HeaderValue, IF_NONE_MATCH, VARY,
 };
 use hyper::{HeaderMap, StatusCode};
-
-use crate::http::response::{self, Response};
+use klamm_http::response::{self, Response};
 
 /// The name, content type and content of each file in `console/`.
 const FILES: &[(&str, &str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/files.rs"));

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_http::{Peer, proxy};
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::{Authorizer, Operation, Resource};
 use klamm_model::{BrokerId, Principal};
@@ -20,7 +21,6 @@ use crate::acl_names::AclTerm;
 use crate::error::ApiError;
 use crate::gateway::{Gateway, not_serving};
 use crate::host::{ClusterState, LoginError};
-use crate::http::{Peer, proxy};
 use crate::kafka::Kafka;
 use crate::sessions::{Anonymous, Session, Token};
 

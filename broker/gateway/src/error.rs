@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
+use klamm_http::response::{self, Response};
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::StrBytes;
@@ -9,7 +10,6 @@ use klamm_search::FilterError;
 use serde_json::{Value, json};
 
 use crate::host::DISCONNECTED;
-use crate::http::response::{self, Response};
 
 /// See the [module](self).
 #[derive(Debug, thiserror::Error)]

@@ -23,7 +23,6 @@ pub mod acl_names;
 mod error;
 mod gateway;
 mod host;
-pub mod http;
 mod input;
 mod pool;
 

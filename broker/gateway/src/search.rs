@@ -17,6 +17,7 @@ mod slice;
 
 use std::rc::Rc;
 
+use klamm_http::response::{self, Response};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_search::{Matcher, Presentation, Query};
 use klamm_view::time::{self, Window};
@@ -28,7 +29,6 @@ use self::scan::{Limits, Scan};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::http::response::{self, Response};
 use crate::input::{Parameters, malformed};
 use crate::kafka::{Isolation, Position, Topic};
 

@@ -22,6 +22,10 @@ use klamm_data_plane::background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_http::response::{self, Response};
+use klamm_http::{
+    AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard, proxy,
+};
 use klamm_metadata::acl;
 use klamm_search::Schemas;
 use socket2::SockRef;
@@ -32,11 +36,6 @@ use tokio::task::LocalSet;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::host::Host;
-use crate::http::response::{self, Response};
-use crate::http::{
-    self, AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard,
-    proxy,
-};
 use crate::pool::Pool;
 use crate::sessions::Anonymous;
 use crate::{api, assets, search};
@@ -180,7 +179,7 @@ impl Server {
     async fn serve(&self, stream: TcpStream, has_user: &Cell<bool>) -> Result<(), ConnectionError> {
         let tcp = stream.as_fd().try_clone_to_owned()?;
         let tcp = SockRef::from(&tcp);
-        let accepting = http::accept(stream, self.tls.as_deref());
+        let accepting = klamm_http::accept(stream, self.tls.as_deref());
         let accepted = tokio::time::timeout(HANDSHAKE_TIME, accepting).await;
         match accepted.map_err(io::Error::from)?? {
             AcceptedConnection::Ready(socket, peer) => {
@@ -212,7 +211,7 @@ impl Server {
     ) -> Response {
         let peer = &match proxy::client(peer, request.headers(), &self.trusted_proxies) {
             Ok(client) => client,
-            Err(error) => return error.response(),
+            Err(error) => return ApiError::Malformed(error.to_string()).response(),
         };
         // Browsers also reach ports that are not on loopback, such as that of a container. With TLS,
         // the certificate decides which names are ours.

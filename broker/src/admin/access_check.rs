@@ -12,7 +12,7 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::peer::wire::ForwardedClient;
-use klamm_gateway::http::Peer;
+use klamm_http::Peer;
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_model::Principal;

@@ -10,7 +10,7 @@ use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use klamm_data_plane::health::HealthProblem;
 use klamm_data_plane::process::ProcessStats;
-use klamm_gateway::http::{NEEDS_HTTPS, Peer, WebGuard};
+use klamm_http::{NEEDS_HTTPS, Peer, WebGuard};
 
 use super::access_check::{AccessCheck, Client};
 use super::route::{NoRoute, Route};

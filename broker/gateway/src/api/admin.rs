@@ -6,13 +6,13 @@ use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
+use klamm_http::response::{self, Response};
 use klamm_model::BrokerId;
 use serde_json::{Value, json};
 
 use super::route::AdminRoute;
 use crate::caller::Caller;
 use crate::error::{ApiError, UnreachableBroker};
-use crate::http::response::{self, Response};
 use crate::input::{BODY_BYTES_MAX, read_body};
 use crate::kafka::{CALL_TIME, PART_TIME, within};
 

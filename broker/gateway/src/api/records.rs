@@ -3,6 +3,7 @@
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
 use klamm_data_plane::entropy;
+use klamm_http::response::{self, Response};
 use klamm_model::Timestamp;
 use klamm_model::record_batch::{BatchBuilder, RecordBatch};
 use klamm_protocol::client::produce_request::{
@@ -16,7 +17,6 @@ use super::route::RecordPart;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::http::response::{self, Response};
 use crate::input::{BODY_BYTES_MAX, malformed, read_body};
 use crate::kafka::{CHANGE_MS, Isolation, Partition, Topic, topic_name};
 

@@ -4,6 +4,8 @@ use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, SET_COOKIE};
 use hyper::{HeaderMap, StatusCode};
 use klamm_data_plane::entropy;
+use klamm_http::proxy;
+use klamm_http::response::{self, Response};
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::Resource;
 use serde_json::json;
@@ -11,8 +13,6 @@ use serde_json::json;
 use super::route::SessionAction;
 use crate::caller::{Caller, Cookie, Visitor};
 use crate::error::ApiError;
-use crate::http::proxy;
-use crate::http::response::{self, Response};
 use crate::input::{Fields, read_body};
 
 /// The largest login. Strangers can send one.

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use klamm_http::response::Part;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-
-use crate::http::response::Part;
 
 /// The time between two events about the progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);

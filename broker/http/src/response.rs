@@ -11,24 +11,28 @@ use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-pub(crate) type Response = hyper::Response<Either<Full<Bytes>, Stream>>;
+/// A response that is whole or a stream.
+pub type Response = hyper::Response<Either<Full<Bytes>, Stream>>;
 
-pub(crate) const JSON: &str = "application/json";
+/// The content type of JSON.
+pub const JSON: &str = "application/json";
 
 /// A body that is sent while it is written. It is complete only after [`Part::End`]: if its writer
 /// just disappears, the client sees a broken connection.
-pub(crate) struct Stream(mpsc::Receiver<Part>);
+pub struct Stream(mpsc::Receiver<Part>);
 
 /// The next part of a [`Stream`].
-pub(crate) enum Part {
+pub enum Part {
+    /// Bytes of the body.
     Data(Bytes),
+    /// The body is complete.
     End,
 }
 
 /// The writer of a stream has given up.
 #[derive(Debug, thiserror::Error)]
 #[error("the response is incomplete")]
-pub(crate) struct IncompleteStream;
+pub struct IncompleteStream;
 
 impl Body for Stream {
     type Data = Bytes;
@@ -46,21 +50,19 @@ impl Body for Stream {
     }
 }
 
-pub(crate) fn whole(
-    status: StatusCode,
-    content_type: &'static str,
-    body: impl Into<Bytes>,
-) -> Response {
+/// A response whose body is known.
+pub fn whole(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
     with_body(status, content_type, Either::Left(Full::new(body.into())))
 }
 
-pub(crate) fn json(status: StatusCode, body: &Value) -> Response {
+/// A response with one line of JSON.
+pub fn json(status: StatusCode, body: &Value) -> Response {
     whole(status, JSON, format!("{body}\n"))
 }
 
 /// A response with lines of JSON, and the sender of its parts. The sender waits while the client
 /// does not read.
-pub(crate) fn lines() -> (Response, mpsc::Sender<Part>) {
+pub fn lines() -> (Response, mpsc::Sender<Part>) {
     let (sender, parts) = mpsc::channel(1);
     let body = Either::Right(Stream(parts));
     let mut response = with_body(StatusCode::OK, "application/x-ndjson", body);
@@ -71,7 +73,7 @@ pub(crate) fn lines() -> (Response, mpsc::Sender<Part>) {
 }
 
 /// Makes browsers save a response instead of showing it.
-pub(crate) fn offer_as_file(response: &mut Response, name: &str) {
+pub fn offer_as_file(response: &mut Response, name: &str) {
     let is_plain = |letter: &char| letter.is_ascii_alphanumeric() || "._-".contains(*letter);
     let name: String = name.chars().filter(is_plain).collect();
     let value = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));

@@ -8,15 +8,18 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Version};
 use klamm_metadata::acl::Host;
 
-use super::Peer;
-use crate::error::ApiError;
-use crate::input::malformed;
+use crate::Peer;
 
 const FOR: &str = "x-forwarded-for";
 const PROTOCOL: &str = "x-forwarded-proto";
 
+/// A trusted proxy has named its client by something other than an address.
+#[derive(Debug, thiserror::Error)]
+#[error("X-Forwarded-For must list IP addresses")]
+pub struct ProxyError;
+
 /// The client of a request. Only `trusted` proxies can speak for another one.
-pub(crate) fn client(peer: &Peer, headers: &HeaderMap, trusted: &[Host]) -> Result<Peer, ApiError> {
+pub fn client(peer: &Peer, headers: &HeaderMap, trusted: &[Host]) -> Result<Peer, ProxyError> {
     let is_trusted = |client: &Peer| trusted.iter().any(|one| one.matches(client.address.ip()));
     let mut client = peer.clone();
     if !is_trusted(peer) {
@@ -32,7 +35,7 @@ pub(crate) fn client(peer: &Peer, headers: &HeaderMap, trusted: &[Host]) -> Resu
     {
         let with_port = || Some(text.parse::<SocketAddr>().ok()?.ip());
         let address = text.parse::<IpAddr>().ok().or_else(with_port);
-        let address = address.ok_or_else(|| malformed("X-Forwarded-For must list IP addresses"))?;
+        let address = address.ok_or(ProxyError)?;
         client.address.set_ip(address.to_canonical());
         client.is_local &= client.address.ip().is_loopback();
     }
@@ -48,14 +51,14 @@ fn last_first<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'
 
 /// Whether a request seems to have passed a proxy. nginx adds no header by default, but uses
 /// HTTP/1.0.
-pub(crate) fn is_proxied(head: &Parts) -> bool {
+pub fn is_proxied(head: &Parts) -> bool {
     let has = |name| head.headers.contains_key(name);
     head.version == Version::HTTP_10 || has(FOR) || has(VIA.as_str())
 }
 
 /// Whether a request seems to come from a browser. They send the first header only with TLS or to
 /// their own machine, and the second for all that a page requests.
-pub(crate) fn is_browser(headers: &HeaderMap) -> bool {
+pub fn is_browser(headers: &HeaderMap) -> bool {
     headers.contains_key("sec-fetch-site") || headers.contains_key(REFERER)
 }
 

@@ -13,6 +13,7 @@
 mod access_check;
 mod acls;
 mod archive;
+mod call;
 mod cluster;
 mod forwarding;
 mod latency;
@@ -22,7 +23,6 @@ mod route;
 mod routes;
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
@@ -30,17 +30,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Either, Full};
-use hyper::Request;
-use hyper::body::Incoming;
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper::{Request, StatusCode};
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::Health;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
-use klamm_http::{AcceptedConnection, ConnectionError, Peer, Socket, WebGuard};
+use klamm_http::{AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, WebGuard};
 use klamm_model::Timestamp;
 use klamm_settings::logging::LogControl;
 use tokio::net::TcpStream;
@@ -48,7 +45,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet};
 
 use self::access_check::AccessCheck;
-use self::routes::{Answer, Routes};
+use self::routes::Routes;
 use crate::broker::data_plane_handle::DataPlaneHandle;
 use crate::relay::RelayedRequest;
 
@@ -183,14 +180,17 @@ async fn serve_relayed(mut relayed: mpsc::Receiver<RelayedRequest>, port: Rc<Por
 
 impl Port {
     async fn serve(&self, stream: TcpStream) -> Result<(), ConnectionError> {
+        let mut limits = http1::Builder::new();
+        limits.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
         match klamm_http::accept(stream, self.tls.as_deref()).await? {
             AcceptedConnection::Ready(socket, peer) => {
                 let respond =
                     |request: Request<_>| self.routes.answer(request.map(Either::Left), &peer);
-                answer(socket, respond).await
+                klamm_http::serve(&limits, socket, respond).await
             }
             AcceptedConnection::WithoutTls(socket) => {
-                answer(socket, async |_| routes::needs_tls()).await
+                let refuse = async |_| call::text(StatusCode::BAD_REQUEST, NEEDS_HTTPS);
+                klamm_http::serve(&limits, socket, refuse).await
             }
         }
     }
@@ -209,28 +209,11 @@ impl Port {
             .uri(relayed.target);
         let request = request.body(Either::Right(Full::new(relayed.body))).ok()?;
         let (head, body) = self.routes.answer(request, &peer).await.into_parts();
-        let Ok(body) = body.collect().await;
         Some(AdminResponse {
             status: head.status.as_u16(),
-            body: body.to_bytes(),
+            body: body.collect().await.ok()?.to_bytes(),
         })
     }
-}
-
-/// Passes the request to `respond`, and sends its response.
-async fn answer<F: Future<Output = Answer>>(
-    stream: impl Socket,
-    respond: impl Fn(Request<Incoming>) -> F,
-) -> Result<(), ConnectionError> {
-    let service = service_fn(|request| {
-        let response = respond(request);
-        async move { Ok::<_, Infallible>(response.await) }
-    });
-    let served = http1::Builder::new()
-        .keep_alive(false)
-        .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(stream), service);
-    Ok(served.await?)
 }
 
 #[cfg(test)]

@@ -20,15 +20,14 @@ use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use klamm_http::response::{self, Response};
-use klamm_http::{Peer, proxy};
-use serde_json::Value;
+use klamm_http::{Parameters, Peer, proxy};
 
+use self::route::Service;
 pub(crate) use self::route::no_such_path;
-use self::route::{CallerRoute, JsonRoute, Route};
-use crate::caller::{Caller, Visitor};
+pub use self::route::patterns;
+use crate::caller::Visitor;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
-use crate::input::{Fields, Parameters};
 use crate::search;
 
 /// The beginning of all paths.
@@ -43,70 +42,36 @@ pub(crate) async fn respond(
 ) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
     check_site(&head)?;
-    let mut parameters = Parameters::of(head.uri.query().unwrap_or_default())?;
-    let route = Route::find(&head.method, head.uri.path(), &mut parameters)?;
+    let mut parameters = Parameters::decoded(head.uri.query().unwrap_or_default()).unique()?;
+    let (service, target) = route::find(&head.method, head.uri.path(), &mut parameters)?;
     let visitor = Visitor {
         gateway: gateway.clone(),
         peer: peer.clone(),
         cluster: gateway.cluster().await?,
     };
-    let route = match route {
-        Route::Session(action) => {
-            parameters.end()?;
-            return session::serve(visitor, action, &head.headers, body).await;
-        }
-        Route::Caller(route) => route,
-    };
+    if let Service::Session(action) = service {
+        parameters.end()?;
+        return session::serve(visitor, action, &head.headers, body).await;
+    }
     let caller = Rc::new(visitor.identify(&head.headers).await?);
     has_user.set(true);
-    let response = match route {
-        CallerRoute::Search(topic) => {
-            search::start(&caller, &topic, parameters, proxy::is_proxied(&head)).await
+    let response = match service {
+        Service::Session(_) => unreachable!("it was served above"),
+        Service::Search => {
+            search::start(&caller, &target.name, parameters, proxy::is_proxied(&head)).await
         }
-        CallerRoute::Download(part) => match parameters.end() {
-            Ok(()) => records::download(&caller, part).await,
-            Err(error) => Err(error),
-        },
-        CallerRoute::Admin(route) => admin::relay(&caller, route, &head, body).await,
-        CallerRoute::Json(route) => {
-            let body = serve(&caller, route, parameters, body).await;
+        Service::Download { is_key } => {
+            parameters.end()?;
+            records::download(&caller, &target, is_key).await
+        }
+        Service::Admin(route) => admin::relay(&caller, route, &head, body).await,
+        Service::Json(handler) | Service::OfTopic(handler) | Service::WithPreview(handler) => {
+            parameters.end()?;
+            let body = handler(&caller, &target, body).await;
             body.map(|body| response::json(StatusCode::OK, &body))
         }
     };
     response.map_err(|error| caller.explain(error))
-}
-
-async fn serve(
-    caller: &Caller,
-    route: JsonRoute,
-    parameters: Parameters,
-    body: Incoming,
-) -> Result<Value, ApiError> {
-    use JsonRoute as R;
-    parameters.end()?;
-    match route {
-        R::Topics => topics::list(caller).await,
-        R::Topic(name) => topics::describe(caller, &name).await,
-        R::CreateTopic => topics::create(caller, Fields::read(body).await?).await,
-        R::DeleteTopic(name) => topics::delete(caller, &name).await,
-        R::Empty(name) => topics::empty(caller, &name).await,
-        R::Grow(name) => topics::grow(caller, &name, Fields::read(body).await?).await,
-        R::Configure { topic, is_preview } => {
-            topics::configure(caller, &topic, is_preview, Fields::read(body).await?).await
-        }
-        R::Produce(topic) => records::produce(caller, &topic, body).await,
-        R::Groups { topic } => groups::list(caller, topic.as_deref()).await,
-        R::Group(name) => groups::describe(caller, &name).await,
-        R::Reset(name) => groups::reset(caller, &name, Fields::read(body).await?).await,
-        R::DeleteGroup(name) => groups::delete(caller, &name).await,
-        R::Transactions { topic } => transactions::list(caller, topic.as_deref()).await,
-        R::Users => users::list(caller).await,
-        R::SetPassword(name) => users::set(caller, &name, Fields::read(body).await?).await,
-        R::DeleteUser(name) => users::delete(caller, &name).await,
-        R::Acls => acls::list(caller).await,
-        R::AddAcls => acls::add(caller, Fields::read(body).await?).await,
-        R::RemoveAcls => acls::remove(caller, Fields::read(body).await?).await,
-    }
 }
 
 /// Refuses what pages of other sites can send without an `Origin`: images and links, which could

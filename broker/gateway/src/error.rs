@@ -1,7 +1,7 @@
 //! Why a request has failed, and the response that says so.
 
 use hyper::StatusCode;
-use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
+use klamm_http::ParameterError;
 use klamm_http::response::{self, Response};
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
@@ -17,6 +17,8 @@ pub(crate) enum ApiError {
     #[error("{0}")]
     Malformed(String),
     #[error(transparent)]
+    Parameter(#[from] ParameterError),
+    #[error(transparent)]
     Filter(#[from] FilterError),
     #[error("{0}")]
     NeedsLogin(String),
@@ -29,7 +31,7 @@ pub(crate) enum ApiError {
     #[error("{0}")]
     NotFound(String),
     #[error("this path supports only {0}")]
-    Method(&'static str),
+    Method(String),
     #[error("{0}")]
     Refused(String),
     #[error("{0}")]
@@ -98,7 +100,7 @@ impl ApiError {
 
     fn status(&self) -> StatusCode {
         match self {
-            Self::Malformed(_) | Self::Filter(_) => StatusCode::BAD_REQUEST,
+            Self::Malformed(_) | Self::Parameter(_) | Self::Filter(_) => StatusCode::BAD_REQUEST,
             Self::NeedsLogin(_) => StatusCode::UNAUTHORIZED,
             Self::Denied(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
             Self::NotFound(_) => StatusCode::NOT_FOUND,
@@ -117,13 +119,13 @@ impl ApiError {
             body["length"] = error.length.into();
         }
         let mut response = response::json(self.status(), &body);
-        let header = match self {
-            Self::Method(methods) => (ALLOW, *methods),
-            Self::Busy(_) | Self::Unavailable(_) | Self::Unreachable(_) => (RETRY_AFTER, "2"),
-            _ => return response,
-        };
-        let headers = response.headers_mut();
-        headers.insert(header.0, HeaderValue::from_static(header.1));
+        match self {
+            Self::Method(methods) => response::allow(&mut response, methods),
+            Self::Busy(_) | Self::Unavailable(_) | Self::Unreachable(_) => {
+                response::ask_to_retry(&mut response);
+            }
+            _ => {}
+        }
         response
     }
 }

@@ -1,13 +1,13 @@
-//! Reads the parameters and bodies of requests. What is left unread is an error, so that a typing
+//! Reads the bodies of requests. A field that is left unread is an error, so that a typing
 //! error cannot silently change the meaning of a request.
 
-use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body, Incoming};
+use klamm_http::number;
 use serde_json::{Map, Value};
 
 use crate::error::ApiError;
@@ -18,53 +18,6 @@ pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
 const BODY_TIME: Duration = Duration::from_secs(60);
 /// The longest name or setting: Kafka's limit for strings.
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
-
-/// The parameters of a query that have not been read yet.
-#[derive(Debug)]
-pub(crate) struct Parameters(BTreeMap<String, String>);
-
-impl Parameters {
-    pub(crate) fn of(query: &str) -> Result<Self, ApiError> {
-        let mut all = BTreeMap::new();
-        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            if all.insert(name.to_string(), value.into_owned()).is_some() {
-                return Err(malformed(format!("the parameter {name:?} is given twice")));
-            }
-        }
-        Ok(Self(all))
-    }
-
-    pub(crate) fn text(&mut self, name: &str) -> Option<String> {
-        self.0.remove(name)
-    }
-
-    pub(crate) fn flag(&mut self, name: &str) -> Result<bool, ApiError> {
-        match self.text(name).as_deref() {
-            None | Some("false") => Ok(false),
-            Some("true") => Ok(true),
-            Some(_) => Err(malformed(format!("{name} must be true or false"))),
-        }
-    }
-
-    /// A whole number that is not negative.
-    pub(crate) fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, ApiError> {
-        let number = self.text(name).map(|text| number(name, &text));
-        number.transpose()
-    }
-
-    pub(crate) fn end(self) -> Result<(), ApiError> {
-        match self.0.keys().next() {
-            Some(name) => Err(malformed(format!("unknown parameter {name:?}"))),
-            None => Ok(()),
-        }
-    }
-}
-
-/// Parses a whole number that is not negative.
-pub(crate) fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ApiError> {
-    let number = text.parse().ok().filter(|_| !text.starts_with('-'));
-    number.ok_or_else(|| malformed(format!("{name} must be a number from 0, not {text:?}")))
-}
 
 /// The fields of a JSON object that have not been read yet. `null` counts as absent.
 #[derive(Debug)]
@@ -102,7 +55,7 @@ impl Fields {
 
     pub(crate) fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, ApiError> {
         let number = self.text(name)?.map(|text| number(name, &text));
-        number.transpose()
+        Ok(number.transpose()?)
     }
 
     pub(crate) fn flag(&mut self, name: &str) -> Result<bool, ApiError> {

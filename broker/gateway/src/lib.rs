@@ -26,6 +26,7 @@ mod host;
 mod input;
 mod pool;
 
+pub use api::patterns;
 pub use host::{ClusterState, DISCONNECTED, Host, HostFuture, Login, LoginError};
 pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};
 pub use server::{Config, start};

@@ -17,6 +17,7 @@ mod slice;
 
 use std::rc::Rc;
 
+use klamm_http::Parameters;
 use klamm_http::response::{self, Response};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_search::{Matcher, Presentation, Query};
@@ -29,7 +30,7 @@ use self::scan::{Limits, Scan};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::input::{Parameters, malformed};
+use crate::input::malformed;
 use crate::kafka::{Isolation, Position, Topic};
 
 /// Searches and live views at a time. They take turns on the gateway's two background threads.

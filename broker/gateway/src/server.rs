@@ -3,7 +3,6 @@
 //! Invariant: the number of connections is bounded, and strangers cannot push out those of users.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::io;
 use std::net::TcpListener;
 use std::os::fd::AsFd;
@@ -11,13 +10,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use hyper::body::Incoming;
-use hyper::header::{CACHE_CONTROL, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, StatusCode, Version};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioTimer;
 use klamm_data_plane::background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::net::handshakes::TlsListener;
@@ -225,15 +224,14 @@ impl Server {
             // Some programs send their password only when asked for it. A browser would open a
             // dialog of its own, and then add the password to all requests for this port.
             if response.status() == StatusCode::UNAUTHORIZED && !is_browser {
-                let challenge = HeaderValue::from_static("Basic realm=\"klamm\"");
-                response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+                response::ask_for_login(&mut response);
             }
             return response;
         }
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         match assets::serve(request.uri().path(), request.headers()) {
             Some(file) if is_read => file,
-            Some(_) => ApiError::Method("GET, HEAD").response(),
+            Some(_) => ApiError::Method("GET, HEAD".to_owned()).response(),
             None => api::no_such_path().response(),
         }
     }
@@ -244,16 +242,12 @@ async fn serve_requests<F: Future<Output = Response>>(
     socket: impl Socket,
     respond: impl Fn(Request<Incoming>) -> F,
 ) -> Result<(), ConnectionError> {
-    let service = service_fn(|request| {
-        let response = respond(request);
-        async move { Ok::<_, Infallible>(protect(response.await)) }
-    });
-    let served = http1::Builder::new()
+    let mut limits = http1::Builder::new();
+    limits
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIME)
-        .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(socket), service);
-    Ok(served.await?)
+        .max_buf_size(HEAD_BYTES_MAX);
+    klamm_http::serve(&limits, socket, |request| respond(request).map(protect)).await
 }
 
 fn explain(rejection: Rejection) -> String {

@@ -1,13 +1,21 @@
-//! Prepares a new connection for HTTP: the TLS handshake, and who is at the other end.
+//! A connection: its TLS handshake, who is at the other end, and its requests.
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_model::Principal;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+
+use crate::response::Response;
 
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -86,4 +94,19 @@ pub async fn accept(
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     peer.principal = tls.identify(chain).map_err(ConnectionError::Unidentified)?;
     Ok(AcceptedConnection::Ready(Box::new(stream), peer))
+}
+
+/// Passes each request to `respond`, and sends its response.
+pub async fn serve<F: Future<Output = Response>>(
+    limits: &http1::Builder,
+    socket: impl Socket,
+    respond: impl Fn(Request<Incoming>) -> F,
+) -> Result<(), ConnectionError> {
+    let service = service_fn(|request| {
+        let response = respond(request);
+        async move { Ok::<_, Infallible>(response.await) }
+    });
+    Ok(limits
+        .serve_connection(TokioIo::new(socket), service)
+        .await?)
 }

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use http_body_util::{Either, Full};
 use hyper::StatusCode;
 use hyper::body::{Body, Frame};
-use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
+use hyper::header::{
+    ALLOW, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
+};
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -79,6 +81,23 @@ pub fn offer_as_file(response: &mut Response, name: &str) {
     let value = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));
     let value = value.expect("only plain characters are left");
     response.headers_mut().insert(CONTENT_DISPOSITION, value);
+}
+
+/// Names the methods of [`NoRoute::Method`](crate::NoRoute::Method).
+pub fn allow(response: &mut Response, methods: &str) {
+    let methods = HeaderValue::from_str(methods).expect("methods are plain text");
+    response.headers_mut().insert(ALLOW, methods);
+}
+
+/// Asks the client to repeat its request with name and password.
+pub fn ask_for_login(response: &mut Response) {
+    let challenge = HeaderValue::from_static("Basic realm=\"klamm\"");
+    response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+}
+
+/// Asks the client to repeat its request in two seconds.
+pub fn ask_to_retry(response: &mut Response) {
+    response.headers_mut().insert(RETRY_AFTER, 2.into());
 }
 
 fn with_body(

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::HeaderValue;
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_http::Peer;
@@ -18,8 +18,8 @@ use klamm_metadata::acl::{Operation, Resource};
 use klamm_model::Principal;
 use klamm_settings::ADMIN_LISTENER;
 
-use super::route::{Permission, Route};
-use super::routes::{Answer, text};
+use super::call::Failure;
+use super::route::{Permission, Route, Service};
 use crate::access::{self, AuditedRequest, Auditor, Rights};
 use crate::broker::Broker;
 use crate::broker::data_plane_handle::DataPlaneHandle;
@@ -37,7 +37,7 @@ pub(super) struct Client {
     request: &'static str,
 }
 
-/// See the [module](self).
+/// Admits or refuses the clients of the port.
 pub(super) struct AccessCheck {
     /// Asks the data plane; `None` if there is no authorizer.
     authorizer: Option<DataPlaneHandle>,
@@ -69,26 +69,25 @@ impl AccessCheck {
         }
     }
 
-    /// Returns the client if it may send this request.
+    /// Returns the client if it may send this request. `name` is from its path.
     pub(super) async fn admit(
         &self,
         peer: &Peer,
-        route: Route<'_>,
+        route: &'static Route,
+        name: &str,
         authorization: Option<&HeaderValue>,
-    ) -> Result<Client, AccessRefusal> {
-        let (request, permission) = route.rule();
+    ) -> Result<Client, Failure> {
         let client = Client {
             principal: peer.principal.clone(),
             address: peer.address,
-            request,
+            request: &route.name,
         };
-        let is_open = route == Route::Metrics && (peer.is_local || self.has_open_metrics);
+        let is_metrics = matches!(route.service, Service::Metrics);
+        let is_open = is_metrics && (peer.is_local || self.has_open_metrics);
+        let permission = route.permission(name).filter(|_| !is_open);
         let (Some(data_plane), Some(permission)) = (&self.authorizer, permission) else {
             return Ok(client);
         };
-        if is_open {
-            return Ok(client);
-        }
         let login = authorization
             .map(|header| login(peer, header))
             .transpose()?;
@@ -96,12 +95,12 @@ impl AccessCheck {
             data_plane.ask_while_connected(move |broker| decide(broker, client, login, permission));
         match tokio::time::timeout(DECISION_LIMIT, decision).await {
             Ok(Some(Ok(client))) => Ok(client),
-            Ok(Some(Err(Refusal::Denied(denied)))) => Err(denied.refused(peer, route)),
+            Ok(Some(Err(Refusal::Denied(denied)))) => Err(denied.refused(peer, is_metrics)),
             Ok(Some(Err(Refusal::Login))) => {
                 let text = "the login was refused; the broker's log says why";
-                Err(AccessRefusal::new(StatusCode::UNAUTHORIZED, text))
+                Err(Failure::new(StatusCode::UNAUTHORIZED, text))
             }
-            Ok(None) | Err(_) => Err(AccessRefusal::new(
+            Ok(None) | Err(_) => Err(Failure::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "the broker cannot check permissions at the moment: it is starting, stopping or stuck",
             )),
@@ -110,17 +109,17 @@ impl AccessCheck {
 }
 
 /// Parses the `Authorization` header. It is refused where others could have read it.
-fn login(peer: &Peer, header: &HeaderValue) -> Result<HttpLogin, AccessRefusal> {
+fn login(peer: &Peer, header: &HeaderValue) -> Result<HttpLogin, Failure> {
     if !peer.can_log_in() {
         let text = format!(
             "the connection is not encrypted, so others may have read the password: change it. {NEEDS_TLS}"
         );
-        return Err(AccessRefusal::new(StatusCode::FORBIDDEN, text));
+        return Err(Failure::new(StatusCode::FORBIDDEN, text));
     }
     let login = HttpLogin::parse(header.as_bytes());
     login.ok_or_else(|| {
         let text = "the Authorization header must be Basic or Bearer";
-        AccessRefusal::new(StatusCode::UNAUTHORIZED, text)
+        Failure::new(StatusCode::UNAUTHORIZED, text)
     })
 }
 
@@ -151,14 +150,14 @@ impl Client {
         permission: Permission,
     ) -> Result<(), PermissionDenial> {
         let rights = self.rights(broker);
-        match rights.allow(permission.operation(), permission.resource()) {
-            true => Ok(()),
-            false => Err(PermissionDenial {
-                principal: self.principal.clone(),
-                permission,
-                request: self.request,
-            }),
+        if rights.allow(permission.operation(), permission.resource()) {
+            return Ok(());
         }
+        Err(PermissionDenial {
+            principal: self.principal.clone(),
+            permission,
+            request: self.request,
+        })
     }
 
     /// The client, as another broker gets to know it.
@@ -193,40 +192,20 @@ impl Client {
 
 impl PermissionDenial {
     /// Asks an anonymous client to log in, if it can.
-    fn refused(&self, peer: &Peer, route: Route<'_>) -> AccessRefusal {
+    fn refused(&self, peer: &Peer, is_metrics: bool) -> Failure {
         if self.principal != Principal::anonymous() {
-            return AccessRefusal::new(StatusCode::FORBIDDEN, self.to_string());
+            return Failure::new(StatusCode::FORBIDDEN, self);
         }
-        let alternative = match route {
-            Route::Metrics => "; klamm.admin.metrics=open needs no login for metrics",
-            _ => "",
+        let alternative = if is_metrics {
+            "; klamm.admin.metrics=open needs no login for metrics"
+        } else {
+            ""
         };
-        let (status, advice) = match peer.can_log_in() {
-            true => (StatusCode::UNAUTHORIZED, "Log in with name and password"),
-            false => (StatusCode::FORBIDDEN, NEEDS_TLS),
+        let (status, advice) = if peer.can_log_in() {
+            (StatusCode::UNAUTHORIZED, "Log in with name and password")
+        } else {
+            (StatusCode::FORBIDDEN, NEEDS_TLS)
         };
-        AccessRefusal::new(status, format!("{self}. {advice}{alternative}"))
-    }
-}
-
-/// The response to a client that may not send a request.
-pub(super) struct AccessRefusal {
-    status: StatusCode,
-    text: String,
-}
-
-impl AccessRefusal {
-    fn new(status: StatusCode, text: impl Into<String>) -> Self {
-        let text = text.into();
-        Self { status, text }
-    }
-
-    pub(super) fn answer(self) -> Answer {
-        let mut answer = text(self.status, self.text + "\n");
-        if self.status == StatusCode::UNAUTHORIZED {
-            let scheme = HeaderValue::from_static("Basic realm=\"klamm\"");
-            answer.headers_mut().insert(WWW_AUTHENTICATE, scheme);
-        }
-        answer
+        Failure::new(status, format!("{self}. {advice}{alternative}"))
     }
 }

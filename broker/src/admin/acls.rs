@@ -1,20 +1,15 @@
 //! `GET /acls/check`: whether the ACLs allow an operation, and by which rule.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::rc::Rc;
 
-use hyper::StatusCode;
 use klamm_data_plane::shard::Shard;
 use klamm_gateway::acl_names::{AclTerm, check_operation};
+use klamm_http::Parameters;
 use klamm_metadata::acl::{Authorizer, CLUSTER_NAME, Operation, Resource, ResourceType};
 use klamm_model::Principal;
 use serde_json::{Value, json};
 
-use super::Subject;
-use super::archive::state_response;
-use super::routes::{Answer, text};
-use crate::broker::Broker;
+use super::call::{Call, Outcome, json, malformed};
 
 /// An operation that a client might request.
 struct Attempt {
@@ -25,21 +20,16 @@ struct Attempt {
     name: String,
 }
 
-pub(super) async fn check(subject: &Subject, query: &str) -> Answer {
-    match Attempt::parse(query) {
-        Ok(attempt) => {
-            let decide = |broker: Rc<Broker>| async move { attempt.decide(&broker.shard) };
-            state_response(subject.data_plane.ask(decide).await)
-        }
-        Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),
-    }
+pub(super) async fn check(call: Call<'_>) -> Outcome {
+    let attempt = Attempt::parse(call.query).map_err(malformed)?;
+    let decided = call.ask(async move |broker| attempt.decide(&broker.shard));
+    Ok(json(&decided.await?))
 }
 
 impl Attempt {
     fn parse(query: &str) -> Result<Self, String> {
-        let pairs = form_urlencoded::parse(query.as_bytes()).into_owned();
-        let mut given: BTreeMap<_, _> = pairs.collect();
-        let mut take = |name: &str| given.remove(name).unwrap_or_default();
+        let mut parameters = Parameters::decoded(query);
+        let mut take = |name: &str| parameters.text(name).unwrap_or_default();
         let resource_type = ResourceType::parse("resource", &take("resource"))?;
         let operation = Operation::parse("operation", &take("operation"))?;
         check_operation(resource_type, operation)?;
@@ -58,10 +48,8 @@ impl Attempt {
             operation,
             resource_type,
         };
-        match given.keys().next() {
-            Some(name) => Err(format!("unknown parameter {name:?}")),
-            None => Ok(attempt),
-        }
+        parameters.end().map_err(|error| error.to_string())?;
+        Ok(attempt)
     }
 
     fn decide(&self, shard: &Shard) -> Value {

@@ -1,20 +1,18 @@
 //! Requests about the archive, its tables and recoveries.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use klamm_archive::Archiver;
 use klamm_archive::job::JobStartError;
 use klamm_archive::table::{self, redriving};
 use klamm_archive::{status, verification};
+use klamm_http::Parameters;
 use klamm_model::{Timestamp, TopicId};
 use klamm_table::{Engine, FirehoseImport};
 use serde_json::Value;
 
-use super::Subject;
-use super::routes::{Answer, Body, JSON, answer, text};
+use super::call::{Call, Failure, Outcome, json, malformed, text};
 use crate::broker::Broker;
 use crate::recovery::{self, DeletedTopicSelector, Order};
 
@@ -30,53 +28,33 @@ pub(super) const REDRIVING: StateOf = |broker, number| broker.archiver.redriving
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// `GET /archive`: the archive status of the partitions that this broker leads.
-pub(super) async fn show(subject: &Subject) -> Answer {
-    let found = subject
-        .data_plane
-        .ask(|broker| async move { status::take(&broker.archiver).await });
-    match found.await {
-        Some(status) => answer(StatusCode::OK, JSON, format!("{status}\n")),
-        None => stopping(),
-    }
+pub(super) async fn show(call: Call<'_>) -> Outcome {
+    let status = call.ask(async |broker| status::take(&broker.archiver).await);
+    Ok(json(&status.await?))
 }
 
 /// `POST /recovery`: starts the recovery that the query describes, and does not wait for it.
-pub(super) async fn recover(subject: &Subject, query: &str) -> Answer {
-    let Some(order) = order(query) else {
-        return text(
-            StatusCode::BAD_REQUEST,
-            "use no parameters, ?trial=true, ?fresh=true, ?keep_disks=true (with &accept_loss=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
-             &id=ID or &at=MILLISECONDS for one of several)\n",
-        );
-    };
-    let begun = subject
-        .data_plane
-        .ask(move |broker| async move { recovery::begin(&broker.recovery, order) });
-    job_response(begun.await)
+pub(super) async fn recover(call: Call<'_>) -> Outcome {
+    const USAGE: &str = "use no parameters, ?trial=true, ?fresh=true, ?keep_disks=true (with \
+        &accept_loss=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
+        &id=ID or &at=MILLISECONDS for one of several)";
+    let order = order(call.query).ok_or_else(|| malformed(USAGE))?;
+    let begun = call.ask(async move |broker| recovery::begin(&broker.recovery, order));
+    job_response(begun.await?)
 }
 
 /// Parses the query of `POST /recovery`; `None` if it is invalid: a typing error must not start a
 /// recovery.
 fn order(query: &str) -> Option<Order> {
-    let mut given = BTreeMap::new();
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let (name, value) = pair.split_once('=')?;
-        given.insert(name, value);
-    }
-    let mut flag = |name| match given.remove(name) {
-        None | Some("false") => Some(false),
-        Some("true") => Some(true),
-        Some(_) => None,
-    };
+    let mut given = Some(Parameters::literal(query)).filter(Parameters::have_values)?;
+    let mut flag = |name| given.flag(name).ok();
     let (dry_run, is_fresh, is_list) = (flag("trial")?, flag("fresh")?, flag("deleted")?);
     if flag("keep_disks")? {
         let accepts_loss = flag("accept_loss")?;
-        let is_alone = !dry_run && !is_fresh && !is_list && given.is_empty();
+        let is_alone = !dry_run && !is_fresh && !is_list && given.end().is_ok();
         return is_alone.then_some(Order::KeepDisks { accepts_loss });
     }
-    let topic = given.remove("topic").map(str::to_owned);
-    let id = given.remove("id");
-    let at = given.remove("at");
+    let [topic, id, at] = ["topic", "id", "at"].map(|name| given.text(name));
     let is_of_topic = id.is_some() || at.is_some();
     let order = match (topic, dry_run, is_fresh, is_list) {
         (None, dry_run, false, false) if !is_of_topic => Order::Cluster { dry_run },
@@ -84,127 +62,87 @@ fn order(query: &str) -> Option<Order> {
         (topic, false, false, true) if !is_of_topic => Order::ListDeleted { topic },
         (Some(topic), false, false, false) => Order::Undelete(DeletedTopicSelector {
             topic,
-            id: id.map(|id| TopicId::parse(id).ok_or(())).transpose().ok()?,
-            at: at.map(str::parse).transpose().ok()?.map(Timestamp),
+            id: id
+                .map(|id| TopicId::parse(&id).ok_or(()))
+                .transpose()
+                .ok()?,
+            at: at.map(|at| at.parse()).transpose().ok()?.map(Timestamp),
         }),
         _ => return None,
     };
-    given.is_empty().then_some(order)
+    given.end().is_ok().then_some(order)
 }
 
 /// `POST /archive/verification?topic=orders`: starts to verify a topic's archive.
-pub(super) async fn verify(subject: &Subject, query: &str) -> Answer {
-    begin(subject, query, verification::begin).await
+pub(super) async fn verify(call: Call<'_>) -> Outcome {
+    begin(call, verification::begin).await
 }
 
 /// `POST /tables/redriving?topic=orders`: starts to retry records that could not become rows.
-pub(super) async fn redrive(subject: &Subject, query: &str) -> Answer {
-    begin(subject, query, redriving::begin).await
+pub(super) async fn redrive(call: Call<'_>) -> Outcome {
+    begin(call, redriving::begin).await
 }
 
 /// Starts a job for a topic, and does not wait for it.
 async fn begin(
-    subject: &Subject,
-    query: &str,
+    call: Call<'_>,
     begin: fn(&Rc<Archiver>, String) -> Result<Value, JobStartError>,
-) -> Answer {
-    let Some(topic) = query.strip_prefix("topic=").map(str::to_owned) else {
-        return text(StatusCode::BAD_REQUEST, "name the topic with ?topic=NAME\n");
+) -> Outcome {
+    let Some(topic) = call.query.strip_prefix("topic=").map(str::to_owned) else {
+        return Err(malformed("name the topic with ?topic=NAME"));
     };
-    let begun = subject.data_plane.ask(move |broker| async move {
-        match broker.shard.image().topic(&topic) {
+    let begun = call.ask(
+        async move |broker| match broker.shard.image().topic(&topic) {
             Some(_) => begin(&broker.archiver, topic),
             None => Err(JobStartError::NoTopic(topic)),
-        }
-    });
-    job_response(begun.await)
+        },
+    );
+    job_response(begun.await?)
 }
 
 /// The state of a job: of its last run, or of the run in `?job=NUMBER`.
-pub(super) async fn state(subject: &Subject, state: StateOf, query: &str) -> Answer {
-    let number = match query.strip_prefix("job=").map(str::parse) {
-        Some(Err(_)) => return text(StatusCode::BAD_REQUEST, "?job= must be a number\n"),
-        Some(Ok(number)) => Some(number),
-        None => None,
-    };
-    let asked = subject
-        .data_plane
-        .ask(move |broker| async move { state(&broker, number) });
-    state_response(asked.await)
+pub(super) async fn state(call: Call<'_>, state: StateOf) -> Outcome {
+    let number = call.query.strip_prefix("job=").map(str::parse).transpose();
+    let number = number.map_err(|_| malformed("?job= must be a number"))?;
+    let state = call.ask(async move |broker| state(&broker, number));
+    Ok(json(&state.await?))
 }
 
-fn job_response(begun: Option<Result<Value, JobStartError>>) -> Answer {
-    match begun {
-        Some(Err(reason)) => {
-            let status = match reason {
-                JobStartError::NotController => StatusCode::MISDIRECTED_REQUEST,
-                JobStartError::NoTopic(_) => StatusCode::NOT_FOUND,
-                JobStartError::UnderWay => StatusCode::CONFLICT,
-            };
-            text(status, format!("{reason}\n"))
-        }
-        Some(Ok(state)) => state_response(Some(state)),
-        None => stopping(),
-    }
-}
-
-pub(super) fn state_response(state: Option<Value>) -> Answer {
-    match state {
-        Some(state) => answer(StatusCode::OK, JSON, format!("{state}\n")),
-        None => stopping(),
-    }
+fn job_response(begun: Result<Value, JobStartError>) -> Outcome {
+    begun.map(|state| json(&state)).map_err(|reason| {
+        let status = match reason {
+            JobStartError::NotController => StatusCode::MISDIRECTED_REQUEST,
+            JobStartError::NoTopic(_) => StatusCode::NOT_FOUND,
+            JobStartError::UnderWay => StatusCode::CONFLICT,
+        };
+        Failure::new(status, reason)
+    })
 }
 
 /// `GET /tables/<topic>?engine=athena`: the table's definition for a query engine. `&errors=true`
 /// selects the table of the topic's errors.
-pub(super) async fn define(subject: &Subject, topic: &str, query: &str) -> Answer {
-    let value = |name: &str| {
-        let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
+pub(super) async fn define(call: Call<'_>) -> Outcome {
+    const USAGE: &str = "?engine= must be one of athena, cloudformation, duckdb, glue, trino";
+    let given = Parameters::literal(call.query);
+    let Some(engine) = given.first("engine").and_then(Engine::parse) else {
+        return Err(malformed(USAGE));
     };
-    let Some(engine) = value("engine").and_then(Engine::parse) else {
-        return text(
-            StatusCode::BAD_REQUEST,
-            "?engine= must be one of athena, cloudformation, duckdb, glue, trino\n",
-        );
-    };
-    let is_of_errors = value("errors") == Some("true");
-    let topic = topic.to_owned();
-    let defined = subject.data_plane.ask(move |broker| async move {
+    let (topic, is_of_errors) = (call.name.clone(), given.first("errors") == Some("true"));
+    let defined = call.ask(async move |broker| {
         table::definition(&broker.archiver, &topic, engine, is_of_errors).await
     });
-    match defined.await {
-        Some(Ok(definition)) => text(StatusCode::OK, format!("{}\n", definition.trim_end())),
-        Some(Err(error)) => {
-            let status = match error.is_of_the_topic() {
-                true => StatusCode::NOT_FOUND,
-                false => StatusCode::SERVICE_UNAVAILABLE,
-            };
-            text(status, format!("{error}\n"))
-        }
-        None => stopping(),
+    match defined.await? {
+        Ok(definition) => Ok(text(StatusCode::OK, format!("{}\n", definition.trim_end()))),
+        Err(error) if error.is_of_the_topic() => Err(Failure::new(StatusCode::NOT_FOUND, error)),
+        Err(error) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, error)),
     }
 }
 
 /// `POST /tables/firehose`: the settings of a topic that replaces a Firehose stream.
-pub(super) async fn import(body: Body) -> Answer {
-    let Ok(body) = Limited::new(body, BODY_BYTES_MAX).collect().await else {
-        return text(
-            StatusCode::BAD_REQUEST,
-            "the request body is too long or incomplete\n",
-        );
-    };
-    match FirehoseImport::read(&String::from_utf8_lossy(&body.to_bytes()), None) {
-        Ok(import) => text(StatusCode::OK, import.to_string()),
-        Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),
-    }
-}
-
-fn stopping() -> Answer {
-    text(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "the broker is not serving requests at the moment\n",
-    )
+pub(super) async fn import(mut call: Call<'_>) -> Outcome {
+    let body = call.read_body(BODY_BYTES_MAX).await?;
+    let import = FirehoseImport::read(&String::from_utf8_lossy(&body), None).map_err(malformed)?;
+    Ok(text(StatusCode::OK, import.to_string()))
 }
 
 #[cfg(test)]

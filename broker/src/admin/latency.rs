@@ -5,29 +5,21 @@ use std::rc::Rc;
 use klamm_data_plane::counters::history::{Durations, STEP, Series};
 use serde_json::{Value, json};
 
-use super::Subject;
-use super::archive::state_response;
-use super::routes::Answer;
+use super::call::{Call, Outcome, json};
 use crate::broker::Broker;
 
-pub(super) async fn show(subject: &Subject) -> Answer {
+pub(super) async fn show(call: Call<'_>) -> Outcome {
     let copy = async |broker: Rc<Broker>| (broker.shard.node_id, broker.latencies.borrow().clone());
-    let shown = subject
-        .data_plane
-        .ask(copy)
-        .await
-        .map(|(broker, mut history)| {
-            let now = subject.clock.wall();
-            // The step in progress, so that the newest requests are included.
-            history.sample(&subject.counters, now);
-            json!({
-                "broker": broker.0,
-                "now": now.millis(),
-                "step_seconds": STEP.as_secs(),
-                "series": history.series().map(of_series).collect::<Vec<_>>(),
-            })
-        });
-    state_response(shown)
+    let (broker, mut history) = call.ask(copy).await?;
+    let now = call.subject.clock.wall();
+    // The step in progress, so that the newest requests are included.
+    history.sample(&call.subject.counters, now);
+    Ok(json(&json!({
+        "broker": broker.0,
+        "now": now.millis(),
+        "step_seconds": STEP.as_secs(),
+        "series": history.series().map(of_series).collect::<Vec<_>>(),
+    })))
 }
 
 fn of_series(series: Series) -> Value {

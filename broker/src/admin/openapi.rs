@@ -114,3 +114,45 @@ fn merge(document: &mut Value, mut other: Value) {
 fn object(value: &mut Value) -> &mut Map<String, Value> {
     value.as_object_mut().expect("a test reads the document")
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use klamm_http::Router;
+
+    use super::*;
+    use crate::admin::route::ROUTES;
+
+    /// The patterns of both ports. Each `ANY` of the gateway stands for routes of the admin port.
+    fn patterns() -> BTreeSet<&'static str> {
+        let admin = || ROUTES.iter().map(|route| route.0);
+        let mut all: BTreeSet<_> = admin().collect();
+        for pattern in klamm_gateway::patterns() {
+            let Some(path) = pattern.strip_prefix("ANY /v1") else {
+                all.insert(pattern);
+                continue;
+            };
+            let start = format!(" {}", path.trim_end_matches("{*relayed}"));
+            let relayed = admin().filter(|pattern| pattern.contains(&start));
+            all.extend(relayed.map(|pattern| &*pattern.replace(" /", " /v1/").leak()));
+        }
+        all
+    }
+
+    #[test]
+    fn the_document_has_all_routes_and_no_others() {
+        let router = Router::new(patterns().into_iter().map(|pattern| (pattern, pattern)));
+        let mut described = BTreeSet::new();
+        for (path, fields) in object(&mut document()["paths"]) {
+            for method in METHODS.iter().filter(|name| fields.get(name).is_some()) {
+                let method = method.to_uppercase().parse().unwrap();
+                for part in ["key", "value"] {
+                    let found = router.find(&method, &path.replace("{part}", part));
+                    described.insert(*found.expect(path).0);
+                }
+            }
+        }
+        assert_eq!(described, patterns());
+    }
+}

@@ -1,132 +1,127 @@
-//! The requests of the admin port, with the permission that each of them needs.
-//!
-//! [`Route::rule`] has a line for each route, so a route without a rule does not compile.
+//! The table of routes. Each line has a rule for who may use the route, so a route without a rule
+//! does not compile.
+
+use std::pin::Pin;
+use std::sync::LazyLock;
 
 use hyper::Method;
+use klamm_http::{NoRoute, Router};
 use klamm_metadata::acl::{Operation, Resource};
 
+use self::Rule::{Alter, Describe, DescribeTopic, Open};
+use self::Service::{Cluster, Controller, Metrics, Own};
+use super::archive::{RECOVERY, REDRIVING, VERIFICATION};
+use super::call::{Call, Outcome};
 use super::cluster::ClusterRoute;
+use super::{acls, archive, cluster, latency, replays, routes};
 
-/// A request that the port can answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Route<'a> {
-    Live,
-    Ready,
-    Settled,
-    Metrics,
-    Index,
-    OpenApi,
-    Cluster(ClusterRoute<'a>),
-    LogLevel,
-    SetLogLevel,
-    Latency,
-    CheckAcls,
-    Archive,
-    Verification,
-    Verify,
-    Recovery,
-    Recover,
-    Replays,
-    CreateReplay,
-    /// The name of the replay and the action, such as `x/pause`.
-    ChangeReplay(&'a str),
-    Redriving,
-    Redrive,
-    ImportFirehose,
-    /// The table of the topic with this name.
-    Table(&'a str),
-}
+/// The handlers themselves check permissions that depend on the body.
+#[rustfmt::skip]
+pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
+    ("GET /health/live", Open, Own(|call| Box::pin(routes::live(call)))),
+    ("GET /health/ready", Open, Own(|call| Box::pin(routes::ready(call)))),
+    ("GET /health/settled", Open, Own(|call| Box::pin(cluster::settled(call)))),
+    ("GET /metrics", Describe, Metrics),
+    ("GET /", Describe, Own(|_| Box::pin(routes::index()))),
+    ("GET /openapi.json", Describe, Own(|_| Box::pin(routes::openapi()))),
+    ("GET /log/level", Describe, Own(|call| Box::pin(routes::log_level(call)))),
+    ("PUT /log/level", Alter, Own(|call| Box::pin(routes::set_log_level(call)))),
+    ("GET /latency", Describe, Own(|call| Box::pin(latency::show(call)))),
+    ("GET /acls/check", Describe, Own(|call| Box::pin(acls::check(call)))),
 
-/// Why there is no route.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoRoute {
-    Path,
-    /// The path supports only these methods.
-    Method(&'static str),
-}
+    ("GET /archive", Describe, Own(|call| Box::pin(archive::show(call)))),
+    ("GET /archive/verification", Describe, Own(|call| Box::pin(archive::state(call, VERIFICATION)))),
+    ("POST /archive/verification", Alter, Own(|call| Box::pin(archive::verify(call)))),
+    ("GET /recovery", Describe, Controller(|call| Box::pin(archive::state(call, RECOVERY)))),
+    ("POST /recovery", Alter, Controller(|call| Box::pin(archive::recover(call)))),
+    ("GET /replays", Describe, Controller(|call| Box::pin(replays::list(call)))),
+    ("POST /replays", Alter, Controller(|call| Box::pin(replays::create(call)))),
+    ("POST /replays/{*NAME}", Alter, Controller(|call| Box::pin(replays::change(call)))),
+    ("GET /tables/redriving", Describe, Own(|call| Box::pin(archive::state(call, REDRIVING)))),
+    ("POST /tables/redriving", Alter, Own(|call| Box::pin(archive::redrive(call)))),
+    ("POST /tables/firehose", Alter, Own(|call| Box::pin(archive::import(call)))),
+    ("GET /tables/{*TOPIC}", DescribeTopic, Own(|call| Box::pin(archive::define(call)))),
 
-impl<'a> Route<'a> {
-    /// The route for a method and a path.
-    pub(super) fn find(method: &Method, path: &'a str) -> Result<Self, NoRoute> {
-        let is_read = matches!(*method, Method::GET | Method::HEAD);
-        let is_post = *method == Method::POST;
-        if let Some(rest) = path.strip_prefix("/cluster") {
-            return ClusterRoute::find(method, rest).map(Self::Cluster);
-        }
-        Ok(match path {
-            "/health/settled" if is_read => Self::Settled,
-            "/openapi.json" if is_read => Self::OpenApi,
-            "/health/live" if is_read => Self::Live,
-            "/health/ready" if is_read => Self::Ready,
-            "/metrics" if is_read => Self::Metrics,
-            "/" if is_read => Self::Index,
-            "/log/level" if is_read => Self::LogLevel,
-            "/log/level" if *method == Method::PUT => Self::SetLogLevel,
-            "/latency" if is_read => Self::Latency,
-            "/acls/check" if is_read => Self::CheckAcls,
-            "/archive" if is_read => Self::Archive,
-            "/archive/verification" if is_read => Self::Verification,
-            "/archive/verification" if is_post => Self::Verify,
-            "/recovery" if is_read => Self::Recovery,
-            "/recovery" if is_post => Self::Recover,
-            "/replays" if is_read => Self::Replays,
-            "/replays" if is_post => Self::CreateReplay,
-            "/tables/redriving" if is_read => Self::Redriving,
-            "/tables/redriving" if is_post => Self::Redrive,
-            "/tables/firehose" if is_post => Self::ImportFirehose,
-            "/log/level" => return Err(NoRoute::Method("GET, HEAD, PUT")),
-            "/recovery" | "/replays" | "/archive/verification" | "/tables/redriving" => {
-                return Err(NoRoute::Method("GET, HEAD, POST"));
-            }
-            "/tables/firehose" => return Err(NoRoute::Method("POST")),
-            "/" | "/archive" | "/metrics" | "/health/live" | "/health/ready"
-            | "/health/settled" | "/openapi.json" | "/latency" | "/acls/check" => {
-                return Err(NoRoute::Method("GET, HEAD"));
-            }
-            _ => match (
-                path.strip_prefix("/replays/"),
-                path.strip_prefix("/tables/"),
-            ) {
-                (Some(change), _) if is_post => Self::ChangeReplay(change),
-                (_, Some(topic)) if is_read => Self::Table(topic),
-                _ => return Err(NoRoute::Path),
+    ("GET /cluster", Describe, Cluster(ClusterRoute::Status)),
+    ("GET /cluster/brokers", Describe, Cluster(ClusterRoute::Brokers)),
+    ("GET /cluster/brokers/{ID}", Describe, Cluster(ClusterRoute::Broker)),
+    ("DELETE /cluster/brokers/{ID}", Alter, Cluster(ClusterRoute::Remove)),
+    ("PUT /cluster/brokers/{ID}/duty", Alter, Cluster(ClusterRoute::SetDuty)),
+    ("GET /cluster/health", Describe, Cluster(ClusterRoute::Health)),
+    ("GET /cluster/balance", Describe, Cluster(ClusterRoute::BalancePlan)),
+    ("POST /cluster/balance", Alter, Cluster(ClusterRoute::Balance)),
+    ("DELETE /cluster/balance", Alter, Cluster(ClusterRoute::StopBalancing)),
+    ("GET /cluster/version", Describe, Cluster(ClusterRoute::Version)),
+    ("POST /cluster/version", Alter, Cluster(ClusterRoute::Finalize)),
+    ("GET /cluster/reassignments", Describe, Cluster(ClusterRoute::Reassignments)),
+    ("POST /cluster/reassignments", Alter, Cluster(ClusterRoute::Reassign)),
+    ("DELETE /cluster/reassignments", Alter, Cluster(ClusterRoute::Cancel)),
+    ("POST /cluster/election", Alter, Cluster(ClusterRoute::ForceElection)),
+];
+
+static ROUTER: LazyLock<Router<Route>> = LazyLock::new(|| {
+    Router::new(ROUTES.iter().map(|&(pattern, rule, service)| {
+        let name = pattern.replace(['{', '*', '}'], "");
+        (
+            pattern,
+            Route {
+                name,
+                rule,
+                service,
             },
-        })
+        )
+    }))
+});
+
+pub(super) struct Route {
+    /// Such as `GET /cluster/brokers/ID`, for the audit log.
+    pub(super) name: String,
+    rule: Rule,
+    pub(super) service: Service,
+}
+
+/// Who may use a route: everybody, or clients with a permission on the cluster or the path's topic.
+#[derive(Clone, Copy)]
+pub(super) enum Rule {
+    Open,
+    Describe,
+    Alter,
+    DescribeTopic,
+}
+
+/// The code that responds to a route.
+#[derive(Clone, Copy)]
+pub(super) enum Service {
+    /// A handler on this broker.
+    Own(Handler),
+    /// A handler on the controller, to which other brokers pass the request on.
+    Controller(Handler),
+    Cluster(ClusterRoute),
+    Metrics,
+}
+
+type Handler = fn(Call<'_>) -> Pin<Box<dyn Future<Output = Outcome> + '_>>;
+
+impl Route {
+    /// The route of a request, and the part of the path for its placeholder.
+    pub(super) fn find(
+        method: &Method,
+        mut path: &str,
+    ) -> Result<(&'static Self, String), NoRoute> {
+        if path.starts_with("/cluster") {
+            path = path.trim_end_matches('/');
+        }
+        let (route, mut segments) = ROUTER.find(method, path)?;
+        Ok((route, segments.pop().unwrap_or_default().1))
     }
 
-    /// The name of the request, and the permission that its client needs; `None` for no permission.
-    /// The routes themselves check what depends on the body.
-    pub(super) fn rule(self) -> (&'static str, Option<Permission>) {
-        const DESCRIBE: Option<Permission> = Some(Permission::OnCluster(Operation::Describe));
-        const ALTER: Option<Permission> = Some(Permission::OnCluster(Operation::Alter));
-        match self {
-            Self::Live => ("GET /health/live", None),
-            Self::Ready => ("GET /health/ready", None),
-            Self::Settled => ("GET /health/settled", None),
-            Self::OpenApi => ("GET /openapi.json", DESCRIBE),
-            Self::Cluster(route) if route.is_read() => (route.name(), DESCRIBE),
-            Self::Cluster(route) => (route.name(), ALTER),
-            Self::Metrics => ("GET /metrics", DESCRIBE),
-            Self::Index => ("GET /", DESCRIBE),
-            Self::LogLevel => ("GET /log/level", DESCRIBE),
-            Self::SetLogLevel => ("PUT /log/level", ALTER),
-            Self::Latency => ("GET /latency", DESCRIBE),
-            Self::CheckAcls => ("GET /acls/check", DESCRIBE),
-            Self::Archive => ("GET /archive", DESCRIBE),
-            Self::Verification => ("GET /archive/verification", DESCRIBE),
-            Self::Verify => ("POST /archive/verification", ALTER),
-            Self::Recovery => ("GET /recovery", DESCRIBE),
-            Self::Recover => ("POST /recovery", ALTER),
-            Self::Replays => ("GET /replays", DESCRIBE),
-            Self::CreateReplay => ("POST /replays", ALTER),
-            Self::ChangeReplay(_) => ("POST /replays/NAME", ALTER),
-            Self::Redriving => ("GET /tables/redriving", DESCRIBE),
-            Self::Redrive => ("POST /tables/redriving", ALTER),
-            Self::ImportFirehose => ("POST /tables/firehose", ALTER),
-            Self::Table(topic) => (
-                "GET /tables/TOPIC",
-                Some(Permission::OnTopic(Operation::Describe, topic.to_owned())),
-            ),
+    /// The permission that a client needs; `name` is from the path.
+    pub(super) fn permission(&self, name: &str) -> Option<Permission> {
+        match self.rule {
+            Open => None,
+            Describe => Some(Permission::OnCluster(Operation::Describe)),
+            Alter => Some(Permission::OnCluster(Operation::Alter)),
+            DescribeTopic => Some(Permission::OnTopic(Operation::Describe, name.to_owned())),
         }
     }
 }

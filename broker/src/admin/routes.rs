@@ -3,24 +3,21 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Either, Full, Limited};
-use hyper::body::Incoming;
-use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
-use hyper::{Request, Response, StatusCode};
+use hyper::header::AUTHORIZATION;
+use hyper::{Request, StatusCode};
 use klamm_data_plane::health::HealthProblem;
 use klamm_data_plane::process::ProcessStats;
-use klamm_http::{NEEDS_HTTPS, Peer, WebGuard};
+use klamm_http::response::{self, JSON, Response};
+use klamm_http::{NoRoute, Peer, WebGuard};
 
-use super::access_check::{AccessCheck, Client};
-use super::route::{NoRoute, Route};
-use super::{Subject, acls, archive, cluster, forwarding, latency, openapi, replays};
+use super::access_check::AccessCheck;
+use super::call::{Body, Call, Failure, Outcome, malformed, text};
+use super::route::{Route, Service};
+use super::{Subject, cluster, forwarding, openapi};
 use crate::metrics::exposition::{self, Sources};
 use crate::metrics::history::History;
 use crate::metrics::survey::{self, Survey};
 
-const TEXT: &str = "text/plain; charset=utf-8";
-pub(super) const JSON: &str = "application/json";
 const INDEX: &str = "\
 GET /metrics        metrics for Prometheus\n\
 GET /health/live    200 if the data plane is running, otherwise 503 and the reason\n\
@@ -59,7 +56,7 @@ const BODY_BYTES_MAX: usize = 4096;
 /// survey is shown.
 const SURVEY_LIMIT: Duration = Duration::from_millis(500);
 
-/// See the [module](self).
+/// Checks each request, and passes it to the service of its route.
 pub(super) struct Routes {
     subject: Subject,
     guard: WebGuard,
@@ -67,10 +64,6 @@ pub(super) struct Routes {
     survey: RefCell<Survey>,
     history: RefCell<History>,
 }
-
-/// The body of a request that has arrived at the port, or of one that was relayed.
-pub(super) type Body = Either<Incoming, Full<Bytes>>;
-pub(super) type Answer = Response<Full<Bytes>>;
 
 impl Routes {
     pub(super) fn new(subject: Subject, guard: WebGuard, access_check: AccessCheck) -> Self {
@@ -84,69 +77,44 @@ impl Routes {
     }
 
     /// Responds to a request.
-    pub(super) async fn answer(&self, request: Request<Body>, peer: &Peer) -> Answer {
-        if let Err(rejection) = self.guard.check(request.headers(), peer.is_local) {
-            return text(StatusCode::FORBIDDEN, format!("{rejection}\n"));
-        }
+    pub(super) async fn answer(&self, request: Request<Body>, peer: &Peer) -> Response {
+        self.serve(request, peer)
+            .await
+            .unwrap_or_else(Failure::response)
+    }
+
+    async fn serve(&self, request: Request<Body>, peer: &Peer) -> Outcome {
         let (head, body) = request.into_parts();
-        let route = match Route::find(&head.method, head.uri.path()) {
-            Ok(route) => route,
-            Err(NoRoute::Method(methods)) => return not_allowed(methods),
-            Err(NoRoute::Path) => {
-                let index = format!("no such path; available:\n{INDEX}");
-                return text(StatusCode::NOT_FOUND, index);
-            }
+        self.guard
+            .check(&head.headers, peer.is_local)
+            .map_err(|rejection| Failure::new(StatusCode::FORBIDDEN, rejection))?;
+        let (route, name) = match Route::find(&head.method, head.uri.path()) {
+            Ok(found) => found,
+            Err(missing) => return Ok(no_route(missing)),
         };
         let authorization = head.headers.get(AUTHORIZATION);
-        match self.access_check.admit(peer, route, authorization).await {
-            Ok(client) => {
-                let subject = &self.subject;
-                if let Some(controller) = forwarding::target(subject, route, &body).await {
-                    return forwarding::forward(subject, controller, &client, &head, body).await;
-                }
-                let query = head.uri.query().unwrap_or_default();
-                self.serve(client, route, query, body).await
-            }
-            Err(refused) => refused.answer(),
+        let call = Call {
+            subject: &self.subject,
+            client: self
+                .access_check
+                .admit(peer, route, &name, authorization)
+                .await?,
+            name,
+            query: head.uri.query().unwrap_or_default(),
+            body,
+        };
+        match route.service {
+            Service::Own(handler) => handler(call).await,
+            Service::Controller(handler) => match forwarding::target(&call).await {
+                Some(controller) => forwarding::forward(call, controller, &head).await,
+                None => handler(call).await,
+            },
+            Service::Cluster(route) => Ok(cluster::serve(call, route).await),
+            Service::Metrics => self.metrics().await,
         }
     }
 
-    /// Responds to a request that its client may send.
-    async fn serve(&self, client: Client, route: Route<'_>, query: &str, body: Body) -> Answer {
-        let Subject { health, log, .. } = &self.subject;
-        let now = self.subject.clock.now();
-        match route {
-            Route::Live => health_response(health.live(now)),
-            Route::Ready => health_response(health.ready(now)),
-            Route::Settled => cluster::settled(&self.subject),
-            Route::OpenApi => answer(StatusCode::OK, JSON, format!("{:#}\n", openapi::document())),
-            Route::Cluster(route) => {
-                cluster::serve(&self.subject, client, route, query, body).await
-            }
-            Route::Metrics => self.metrics().await,
-            Route::Index => text(StatusCode::OK, INDEX),
-            Route::LogLevel => text(StatusCode::OK, format!("{}\n", log.level())),
-            Route::SetLogLevel => self.set_log_level(client, body).await,
-            Route::Latency => latency::show(&self.subject).await,
-            Route::CheckAcls => acls::check(&self.subject, query).await,
-            Route::Archive => archive::show(&self.subject).await,
-            Route::Verification => {
-                archive::state(&self.subject, archive::VERIFICATION, query).await
-            }
-            Route::Verify => archive::verify(&self.subject, query).await,
-            Route::Recovery => archive::state(&self.subject, archive::RECOVERY, query).await,
-            Route::Recover => archive::recover(&self.subject, query).await,
-            Route::Replays => replays::list(&self.subject).await,
-            Route::CreateReplay => replays::create(&self.subject, client, body).await,
-            Route::ChangeReplay(change) => replays::change(&self.subject, change).await,
-            Route::Redriving => archive::state(&self.subject, archive::REDRIVING, query).await,
-            Route::Redrive => archive::redrive(&self.subject, query).await,
-            Route::ImportFirehose => archive::import(body).await,
-            Route::Table(topic) => archive::define(&self.subject, topic, query).await,
-        }
-    }
-
-    async fn metrics(&self) -> Answer {
+    async fn metrics(&self) -> Outcome {
         let survey = self.survey().await;
         let Subject {
             clock,
@@ -172,94 +140,74 @@ impl Routes {
             started_at_seconds: started_at.millis() as f64 / 1_000.0,
         };
         match sources.expose() {
-            Ok(metrics) => answer(StatusCode::OK, exposition::CONTENT_TYPE, metrics),
-            Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+            Ok(metrics) => Ok(response::whole(
+                StatusCode::OK,
+                exposition::CONTENT_TYPE,
+                metrics,
+            )),
+            Err(error) => Err(Failure::new(StatusCode::INTERNAL_SERVER_ERROR, error)),
         }
     }
 
     /// Takes a new survey if the data plane responds in time; otherwise returns the previous one.
     async fn survey(&self) -> Survey {
         if self.subject.health.phase().serves() {
-            let asked = tokio::time::timeout(SURVEY_LIMIT, self.ask()).await;
-            if let Ok(Some(survey)) = asked {
+            let data_plane = &self.subject.data_plane;
+            let taken = data_plane.ask(async |broker| survey::take(&broker).await);
+            if let Ok(Some(survey)) = tokio::time::timeout(SURVEY_LIMIT, taken).await {
                 self.survey.replace(survey);
             }
         }
         self.survey.borrow().clone()
     }
-
-    async fn ask(&self) -> Option<Survey> {
-        let data_plane = &self.subject.data_plane;
-        data_plane
-            .ask(|broker| async move { survey::take(&broker).await })
-            .await
-    }
-
-    async fn set_log_level(&self, client: Client, body: Body) -> Answer {
-        let Ok(body) = Limited::new(body, BODY_BYTES_MAX).collect().await else {
-            return text(
-                StatusCode::BAD_REQUEST,
-                "the request body is too long or incomplete\n",
-            );
-        };
-        let body = body.to_bytes();
-        let Ok(level) = std::str::from_utf8(&body) else {
-            return text(
-                StatusCode::BAD_REQUEST,
-                "the log level is not valid UTF-8\n",
-            );
-        };
-        match self.subject.log.set_level(level) {
-            Ok(level) => {
-                let change = format!("log level {level}");
-                let data_plane = &self.subject.data_plane;
-                let reported = data_plane
-                    .ask(move |broker| async move { client.report_change(&broker, change) });
-                // The level has changed even if the data plane hangs.
-                tokio::time::timeout(SURVEY_LIMIT, reported).await.ok();
-                text(StatusCode::OK, format!("{level}\n"))
-            }
-            Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),
-        }
-    }
 }
 
-fn health_response(health: Result<(), HealthProblem>) -> Answer {
-    match health {
-        Ok(()) => text(StatusCode::OK, "ok\n"),
-        Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
-    }
+fn no_route(missing: NoRoute) -> Response {
+    let NoRoute::Method(methods) = missing else {
+        return text(
+            StatusCode::NOT_FOUND,
+            format!("no such path; available:\n{INDEX}"),
+        );
+    };
+    let reason = format!("this path supports only {methods}\n");
+    let mut response = text(StatusCode::METHOD_NOT_ALLOWED, reason);
+    response::allow(&mut response, &methods);
+    response
 }
 
-fn not_allowed(methods: &'static str) -> Answer {
-    let mut answer = text(
-        StatusCode::METHOD_NOT_ALLOWED,
-        format!("this path supports only {methods}\n"),
-    );
-    answer
-        .headers_mut()
-        .insert(ALLOW, HeaderValue::from_static(methods));
-    answer
+pub(super) async fn index() -> Outcome {
+    Ok(text(StatusCode::OK, INDEX))
 }
 
-/// The response to a client without TLS on a port that has it.
-pub(super) fn needs_tls() -> Answer {
-    text(StatusCode::BAD_REQUEST, NEEDS_HTTPS)
+pub(super) async fn openapi() -> Outcome {
+    let document = format!("{:#}\n", openapi::document());
+    Ok(response::whole(StatusCode::OK, JSON, document))
 }
 
-pub(super) fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
-    answer(status, TEXT, body)
+pub(super) async fn live(Call { subject, .. }: Call<'_>) -> Outcome {
+    health(subject.health.live(subject.clock.now()))
 }
 
-pub(super) fn answer(
-    status: StatusCode,
-    content_type: &'static str,
-    body: impl Into<Bytes>,
-) -> Answer {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    answer
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    answer
+pub(super) async fn ready(Call { subject, .. }: Call<'_>) -> Outcome {
+    health(subject.health.ready(subject.clock.now()))
+}
+
+fn health(health: Result<(), HealthProblem>) -> Outcome {
+    health.map_err(|problem| Failure::new(StatusCode::SERVICE_UNAVAILABLE, problem))?;
+    Ok(text(StatusCode::OK, "ok\n"))
+}
+
+pub(super) async fn log_level(Call { subject, .. }: Call<'_>) -> Outcome {
+    Ok(text(StatusCode::OK, format!("{}\n", subject.log.level())))
+}
+
+pub(super) async fn set_log_level(mut call: Call<'_>) -> Outcome {
+    let body = call.read_body(BODY_BYTES_MAX).await?;
+    let level = str::from_utf8(&body).map_err(|_| malformed("the log level is not valid UTF-8"))?;
+    let level = call.subject.log.set_level(level).map_err(malformed)?;
+    let (client, change) = (call.client.clone(), format!("log level {level}"));
+    let reported = call.ask(async move |broker| client.report_change(&broker, change));
+    // The level has changed even if the data plane hangs.
+    tokio::time::timeout(SURVEY_LIMIT, reported).await.ok();
+    Ok(text(StatusCode::OK, format!("{level}\n")))
 }

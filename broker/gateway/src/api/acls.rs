@@ -1,5 +1,6 @@
 //! Lists, adds and removes ACLs.
 
+use hyper::body::Incoming;
 use klamm_metadata::acl::{CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
@@ -47,8 +48,8 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
     Ok(to_json(&acls))
 }
 
-pub(super) async fn add(caller: &Caller, fields: Fields) -> Result<Value, ApiError> {
-    let acls = parse_all(fields)?;
+pub(super) async fn add(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
+    let acls = parse_all(Fields::read(body).await?)?;
     acls.iter().try_for_each(check_effect)?;
     let request = CreateAclsRequest::default().with_creations(acls);
     for result in caller.kafka.call_any(&request).await?.results {
@@ -58,8 +59,8 @@ pub(super) async fn add(caller: &Caller, fields: Fields) -> Result<Value, ApiErr
 }
 
 /// Removes exactly the given ACLs: each filter has all fields, so it matches at most one.
-pub(super) async fn remove(caller: &Caller, fields: Fields) -> Result<Value, ApiError> {
-    let acls = parse_all(fields)?;
+pub(super) async fn remove(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
+    let acls = parse_all(Fields::read(body).await?)?;
     let filters = acls.iter().map(|acl| {
         DeleteAclsFilter::default()
             .with_resource_type_filter(acl.resource_type)

@@ -13,7 +13,7 @@ use klamm_view::partitioner;
 use klamm_view::record::Input;
 use serde_json::{Value, json};
 
-use super::route::RecordPart;
+use super::route::Target;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
@@ -100,9 +100,13 @@ fn batch_of(input: &Input, now: Timestamp) -> RecordBatch {
     builder.build()
 }
 
-pub(super) async fn download(caller: &Caller, part: RecordPart) -> Result<Response, ApiError> {
-    let topic = caller.kafka.topic(&part.topic).await?;
-    let (partition, offset) = (topic.partition(part.partition)?, part.offset);
+pub(super) async fn download(
+    caller: &Caller,
+    target: &Target,
+    is_key: bool,
+) -> Result<Response, ApiError> {
+    let topic = caller.kafka.topic(&target.name).await?;
+    let (partition, offset) = (topic.partition(target.partition)?, target.offset);
     let name = partition.name();
     let record = caller
         .kafka
@@ -111,9 +115,10 @@ pub(super) async fn download(caller: &Caller, part: RecordPart) -> Result<Respon
     let record = record.filter(|record| record.offset.get() == offset);
     let absent = |what| ApiError::NotFound(format!("{name} has no {what} at offset {offset}"));
     let record = record.ok_or_else(|| absent("record"))?;
-    let (kind, bytes) = match part.is_key {
-        true => ("key", record.key),
-        false => ("value", record.value),
+    let (kind, bytes) = if is_key {
+        ("key", record.key)
+    } else {
+        ("value", record.value)
     };
     let bytes = bytes.ok_or_else(|| absent(kind))?;
     let mut response = response::whole(StatusCode::OK, "application/octet-stream", bytes);

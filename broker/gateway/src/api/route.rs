@@ -1,46 +1,93 @@
-//! Finds the route for a method and a path.
+//! The table of routes, and the names in their paths.
 
+use std::sync::LazyLock;
+
+use futures_util::future::LocalBoxFuture;
 use hyper::Method;
+use hyper::body::Incoming;
+use klamm_http::{NoRoute, Parameters, Router, number};
 use percent_encoding::percent_decode_str;
+use serde_json::Value;
 
-use super::PREFIX;
+use self::Service::{Admin, Download, Json, OfTopic, Search, Session, WithPreview};
+use super::{acls, groups, records, topics, transactions, users};
+use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::input::{Parameters, bounded, malformed, number};
+use crate::input::{bounded, malformed};
 
-/// A request that the API can answer.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Route {
+#[rustfmt::skip]
+const ROUTES: &[(&str, Service)] = &[
+    ("GET /v1/session", Session(SessionAction::Show)),
+    ("POST /v1/session", Session(SessionAction::SignIn)),
+    ("DELETE /v1/session", Session(SessionAction::SignOut)),
+
+    ("GET /v1/topics", Json(|caller, _, _| Box::pin(topics::list(caller)))),
+    ("POST /v1/topics", Json(|caller, _, body| Box::pin(topics::create(caller, body)))),
+    ("GET /v1/topics/{topic}", Json(|caller, target, _| Box::pin(topics::describe(caller, &target.name)))),
+    ("DELETE /v1/topics/{topic}", Json(|caller, target, _| Box::pin(topics::delete(caller, &target.name)))),
+    ("PUT /v1/topics/{topic}/partitions", Json(|caller, target, body| Box::pin(topics::grow(caller, &target.name, body)))),
+    ("PATCH /v1/topics/{topic}/configs", WithPreview(|caller, target, body| Box::pin(topics::configure(caller, target, body)))),
+    ("GET /v1/topics/{topic}/records", Search),
+    ("POST /v1/topics/{topic}/records", Json(|caller, target, body| Box::pin(records::produce(caller, &target.name, body)))),
+    ("DELETE /v1/topics/{topic}/records", Json(|caller, target, _| Box::pin(topics::empty(caller, &target.name)))),
+    ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/key", Download { is_key: true }),
+    ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/value", Download { is_key: false }),
+
+    ("GET /v1/groups", OfTopic(|caller, target, _| Box::pin(groups::list(caller, target.topic.as_deref())))),
+    ("GET /v1/groups/{name}", Json(|caller, target, _| Box::pin(groups::describe(caller, &target.name)))),
+    ("DELETE /v1/groups/{name}", Json(|caller, target, _| Box::pin(groups::delete(caller, &target.name)))),
+    ("POST /v1/groups/{name}/reset", Json(|caller, target, body| Box::pin(groups::reset(caller, &target.name, body)))),
+    ("GET /v1/transactions", OfTopic(|caller, target, _| Box::pin(transactions::list(caller, target.topic.as_deref())))),
+
+    ("GET /v1/users", Json(|caller, _, _| Box::pin(users::list(caller)))),
+    ("PUT /v1/users/{name}", Json(|caller, target, body| Box::pin(users::set(caller, &target.name, body)))),
+    ("DELETE /v1/users/{name}", Json(|caller, target, _| Box::pin(users::delete(caller, &target.name)))),
+    ("GET /v1/acls", Json(|caller, _, _| Box::pin(acls::list(caller)))),
+    ("POST /v1/acls", Json(|caller, _, body| Box::pin(acls::add(caller, body)))),
+    ("DELETE /v1/acls", Json(|caller, _, body| Box::pin(acls::remove(caller, body)))),
+
+    ("GET /v1/acls/check", Admin(AdminRoute::Own)),
+    ("GET /v1/openapi.json", Admin(AdminRoute::Own)),
+    ("ANY /v1/cluster", Admin(AdminRoute::Own)),
+    ("ANY /v1/cluster/{*relayed}", Admin(AdminRoute::Own)),
+    ("ANY /v1/replays", Admin(AdminRoute::Replays)),
+    ("ANY /v1/replays/{*relayed}", Admin(AdminRoute::Replays)),
+    ("GET /v1/tables/{relayed}", Admin(AdminRoute::Table)),
+    ("GET /v1/archive", Admin(AdminRoute::OfEach)),
+    ("GET /v1/latency", Admin(AdminRoute::OfEach)),
+];
+
+static ROUTER: LazyLock<Router<Service>> = LazyLock::new(|| Router::new(ROUTES.iter().copied()));
+
+/// The code that responds to a route. Only `Session` serves callers that are not identified.
+#[derive(Clone, Copy)]
+pub(super) enum Service {
     Session(SessionAction),
-    Caller(CallerRoute),
+    Search,
+    Download {
+        is_key: bool,
+    },
+    Admin(AdminRoute),
+    /// The request has no parameters, and the response is one JSON object.
+    Json(Handler),
+    /// Like `Json`, with the parameter `topic`.
+    OfTopic(Handler),
+    /// Like `Json`, with the parameter `preview`.
+    WithPreview(Handler),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+type Handler =
+    for<'a> fn(&'a Caller, &'a Target, Incoming) -> LocalBoxFuture<'a, Result<Value, ApiError>>;
+
+#[derive(Clone, Copy)]
 pub(super) enum SessionAction {
     Show,
     SignIn,
     SignOut,
 }
 
-/// A request for which the caller has to be identified.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum CallerRoute {
-    Search(String),
-    Download(RecordPart),
-    Admin(AdminRoute),
-    Json(JsonRoute),
-}
-
-/// The key or the value of one record.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct RecordPart {
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    pub(super) offset: i64,
-    pub(super) is_key: bool,
-}
-
 /// A request that is passed on to admin ports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AdminRoute {
     /// This broker answers it.
     Own,
@@ -50,134 +97,53 @@ pub(super) enum AdminRoute {
     OfEach,
 }
 
-/// A request whose response is one JSON object.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum JsonRoute {
-    Topics,
-    Topic(String),
-    CreateTopic,
-    DeleteTopic(String),
-    Empty(String),
-    Grow(String),
-    Configure { topic: String, is_preview: bool },
-    Produce(String),
-    Groups { topic: Option<String> },
-    Group(String),
-    Reset(String),
-    DeleteGroup(String),
-    Transactions { topic: Option<String> },
-    Users,
-    SetPassword(String),
-    DeleteUser(String),
-    Acls,
-    AddAcls,
-    RemoveAcls,
+/// The values in the path and the query of a request, as far as its route has them.
+#[derive(Default)]
+pub(crate) struct Target {
+    /// The topic, group or user in the path.
+    pub(super) name: String,
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+    /// The topic to which a list is limited.
+    topic: Option<String>,
+    pub(super) is_preview: bool,
 }
 
-impl Route {
-    /// Takes the parameters that are part of the route.
-    pub(super) fn find(
-        method: &Method,
-        path: &str,
-        parameters: &mut Parameters,
-    ) -> Result<Self, ApiError> {
-        let method = match method.as_str() {
-            "HEAD" => "GET",
-            other => other,
-        };
-        let path = path.strip_prefix(PREFIX).ok_or_else(no_such_path)?;
-        let segments: Vec<_> = path.trim_end_matches('/').split('/').collect();
-        let admin = |route| CallerRoute::Admin(route);
-        Ok(Self::Caller(match (method, &segments[..]) {
-            ("GET", ["session"]) => return Ok(Self::Session(SessionAction::Show)),
-            ("POST", ["session"]) => return Ok(Self::Session(SessionAction::SignIn)),
-            ("DELETE", ["session"]) => return Ok(Self::Session(SessionAction::SignOut)),
-            ("GET", ["topics", topic, "records"]) => CallerRoute::Search(decode(topic)?),
-            (
-                "GET",
-                [
-                    "topics",
-                    topic,
-                    "partitions",
-                    index,
-                    "records",
-                    at,
-                    part @ (KEY | VALUE),
-                ],
-            ) => CallerRoute::Download(RecordPart {
-                topic: decode(topic)?,
-                partition: number("the partition", index)?,
-                offset: number("the offset", at)?,
-                is_key: *part == KEY,
-            }),
-            (_, ["cluster", ..]) | ("GET", ["acls", "check"] | ["openapi.json"]) => {
-                admin(AdminRoute::Own)
+/// The patterns of all routes, such as `GET /v1/topics/{topic}`.
+pub fn patterns() -> impl Iterator<Item = &'static str> {
+    ROUTES.iter().map(|(pattern, _)| *pattern)
+}
+
+/// Finds the route of a request, and reads the parameters that belong to its target.
+pub(super) fn find(
+    method: &Method,
+    path: &str,
+    parameters: &mut Parameters,
+) -> Result<(Service, Target), ApiError> {
+    let (service, segments) = match ROUTER.find(method, path.trim_end_matches('/')) {
+        Ok(found) => found,
+        Err(NoRoute::Path) => return Err(no_such_path()),
+        Err(NoRoute::Method(methods)) => return Err(ApiError::Method(methods)),
+    };
+    let mut target = Target::default();
+    for (placeholder, segment) in segments {
+        match placeholder {
+            // Browsers rewrite the segments `.` and `..`.
+            "name" if segment == "-" => {
+                target.name = bounded("name", parameters.text("name").unwrap_or(segment))?;
             }
-            (_, ["replays", ..]) => admin(AdminRoute::Replays),
-            ("GET", ["tables", _]) => admin(AdminRoute::Table),
-            ("GET", ["archive" | "latency"]) => admin(AdminRoute::OfEach),
-            _ => CallerRoute::Json(JsonRoute::find(method, &segments, parameters)?),
-        }))
+            "name" | "topic" => target.name = decode(&segment)?,
+            "partition" => target.partition = number("the partition", &segment)?,
+            "offset" => target.offset = number("the offset", &segment)?,
+            _ => {}
+        }
     }
-}
-
-const KEY: &str = "key";
-const VALUE: &str = "value";
-
-impl JsonRoute {
-    fn find(method: &str, path: &[&str], parameters: &mut Parameters) -> Result<Self, ApiError> {
-        let mut name = |segment: &str| match segment {
-            "-" => bounded("name", parameters.text("name").unwrap_or("-".to_owned())),
-            _ => decode(segment),
-        };
-        Ok(match (method, path) {
-            ("GET", ["topics"]) => Self::Topics,
-            ("POST", ["topics"]) => Self::CreateTopic,
-            ("GET", ["topics", topic]) => Self::Topic(decode(topic)?),
-            ("DELETE", ["topics", topic]) => Self::DeleteTopic(decode(topic)?),
-            ("PUT", ["topics", topic, "partitions"]) => Self::Grow(decode(topic)?),
-            ("PATCH", ["topics", topic, "configs"]) => Self::Configure {
-                topic: decode(topic)?,
-                is_preview: parameters.flag("preview")?,
-            },
-            ("POST", ["topics", topic, "records"]) => Self::Produce(decode(topic)?),
-            ("DELETE", ["topics", topic, "records"]) => Self::Empty(decode(topic)?),
-            ("GET", ["groups"]) => Self::Groups {
-                topic: parameters.text("topic"),
-            },
-            ("GET", ["groups", group]) => Self::Group(name(group)?),
-            ("DELETE", ["groups", group]) => Self::DeleteGroup(name(group)?),
-            ("POST", ["groups", group, "reset"]) => Self::Reset(name(group)?),
-            ("GET", ["transactions"]) => Self::Transactions {
-                topic: parameters.text("topic"),
-            },
-            ("GET", ["users"]) => Self::Users,
-            ("PUT", ["users", user]) => Self::SetPassword(name(user)?),
-            ("DELETE", ["users", user]) => Self::DeleteUser(name(user)?),
-            ("GET", ["acls"]) => Self::Acls,
-            ("POST", ["acls"]) => Self::AddAcls,
-            ("DELETE", ["acls"]) => Self::RemoveAcls,
-            _ => return Err(methods(path).map_or_else(no_such_path, ApiError::Method)),
-        })
+    match service {
+        OfTopic(_) => target.topic = parameters.text("topic"),
+        WithPreview(_) => target.is_preview = parameters.flag("preview")?,
+        _ => {}
     }
-}
-
-/// The methods of a path.
-fn methods(path: &[&str]) -> Option<&'static str> {
-    Some(match path {
-        ["session" | "acls"] | ["topics", _, "records"] => "GET, HEAD, POST, DELETE",
-        ["topics"] => "GET, HEAD, POST",
-        ["topics" | "groups", _] => "GET, HEAD, DELETE",
-        ["topics", _, "partitions"] => "PUT",
-        ["topics", _, "configs"] => "PATCH",
-        ["groups", _, "reset"] => "POST",
-        ["users", _] => "PUT, DELETE",
-        ["groups" | "transactions" | "users" | "archive" | "latency" | "openapi.json"]
-        | ["tables", _]
-        | ["acls", "check"]
-        | ["topics", _, "partitions", _, "records", _, KEY | VALUE] => "GET, HEAD",
-        _ => return None,
-    })
+    Ok((*service, target))
 }
 
 fn decode(segment: &str) -> Result<String, ApiError> {
@@ -194,12 +160,16 @@ pub(crate) fn no_such_path() -> ApiError {
 mod tests {
     use super::*;
 
-    fn find(request: &str) -> Result<Route, String> {
+    /// The name in a request.
+    fn name_in(request: &str) -> Result<String, String> {
         let (method, target) = request.split_once(' ').unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let mut parameters = Parameters::of(query).unwrap();
-        let route = Route::find(&method.parse().unwrap(), path, &mut parameters);
-        route.map_err(|error| error.to_string())
+        let found = find(
+            &method.parse().unwrap(),
+            path,
+            &mut Parameters::decoded(query),
+        );
+        Ok(found.map_err(|error| error.to_string())?.1.name)
     }
 
     #[test]
@@ -209,9 +179,8 @@ mod tests {
             ("-?name=..", ".."),
             ("-", "-"),
         ] {
-            let group = CallerRoute::Json(JsonRoute::Group(name.to_owned()));
-            let found = find(&format!("GET /v1/groups/{segment}"));
-            assert_eq!(found, Ok(Route::Caller(group)));
+            let found = name_in(&format!("GET /v1/groups/{segment}"));
+            assert_eq!(found.as_deref(), Ok(name));
         }
     }
 
@@ -227,7 +196,7 @@ mod tests {
             ("GET /v1/topics/t/partitions/0/records/-1/key", "from 0"),
             (&long, "longer than"),
         ] {
-            let error = find(request).unwrap_err();
+            let error = name_in(request).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }

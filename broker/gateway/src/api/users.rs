@@ -1,5 +1,6 @@
 //! Users that log in with a password (SCRAM).
 
+use hyper::body::Incoming;
 use klamm_data_plane::entropy;
 use klamm_identity::scram::credential::{self, ITERATIONS_DEFAULT};
 use klamm_model::ScramMechanism;
@@ -39,11 +40,8 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
 }
 
 /// Sets the password for both mechanisms. A request may name a user only once, so it takes two.
-pub(super) async fn set(
-    caller: &Caller,
-    name: &str,
-    mut fields: Fields,
-) -> Result<Value, ApiError> {
+pub(super) async fn set(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
+    let mut fields = Fields::read(body).await?;
     caller.visitor.check_privacy()?;
     let password = fields.required("password")?;
     fields.end()?;

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use klamm_http::number;
 use klamm_model::BrokerId;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
 
 use super::{Kafka, topic_name};
 use crate::error::ApiError;
-use crate::input::{malformed, number};
+use crate::input::malformed;
 
 /// A topic's name, and the number of one of its partitions.
 pub(crate) type PartitionId = (Rc<str>, i32);

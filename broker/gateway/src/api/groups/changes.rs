@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hyper::body::Incoming;
 use klamm_model::BrokerId;
 use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use klamm_protocol::messages::offset_commit_request::{
@@ -17,11 +18,8 @@ use crate::kafka::{Isolation, Partition, PartitionId, Position, group_id, topic_
 
 /// Shows new offsets, and commits them if asked to. The coordinator accepts them only while the
 /// group has no members, so a consumer that joins meanwhile is safe.
-pub(crate) async fn reset(
-    caller: &Caller,
-    name: &str,
-    mut fields: Fields,
-) -> Result<Value, ApiError> {
+pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
+    let mut fields = Fields::read(body).await?;
     let kafka = &caller.kafka;
     let (choices, executes) = (fields.list("topics")?, fields.flag("execute")?);
     let position = Position::parse("to", &fields.required("to")?)?;

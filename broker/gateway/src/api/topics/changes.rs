@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use hyper::body::Incoming;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_partitions_request::{
     CreatePartitionsRequest, CreatePartitionsTopic,
@@ -21,12 +22,14 @@ use klamm_protocol::messages::{StrBytes, text_of};
 use serde_json::{Value, json};
 
 use super::{TOPIC_RESOURCE, preview};
+use crate::api::route::Target;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Fields, missing};
 use crate::kafka::{CHANGE_MS, topic_name};
 
-pub(crate) async fn create(caller: &Caller, mut fields: Fields) -> Result<Value, ApiError> {
+pub(crate) async fn create(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
+    let mut fields = Fields::read(body).await?;
     let name = fields.required("topic")?;
     let configs = match fields.value("configs") {
         Some(configs) => Fields::of("configs", configs)?.into_texts()?,
@@ -99,11 +102,8 @@ pub(crate) async fn empty(caller: &Caller, name: &str) -> Result<Value, ApiError
     Ok(json!({ "topic": name, "result": "emptied" }))
 }
 
-pub(crate) async fn grow(
-    caller: &Caller,
-    name: &str,
-    mut fields: Fields,
-) -> Result<Value, ApiError> {
+pub(crate) async fn grow(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
+    let mut fields = Fields::read(body).await?;
     let count = fields.number("partitions")?;
     let count = count.ok_or_else(|| missing("partitions"))?;
     fields.end()?;
@@ -123,13 +123,13 @@ pub(crate) async fn grow(
 /// A preview only checks the changes, and says what they would delete.
 pub(crate) async fn configure(
     caller: &Caller,
-    name: &str,
-    is_preview: bool,
-    fields: Fields,
+    target: &Target,
+    body: Incoming,
 ) -> Result<Value, ApiError> {
     const SET: i8 = 0;
     const DELETE: i8 = 1;
-    let changes = fields.into_texts()?;
+    let (name, is_preview) = (&target.name, target.is_preview);
+    let changes = Fields::read(body).await?.into_texts()?;
     let configs = changes.iter().map(|(name, value)| {
         AlterableConfig::default()
             .with_name(text_of(name))

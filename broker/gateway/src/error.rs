@@ -7,6 +7,7 @@ use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::StrBytes;
 use klamm_search::FilterError;
+use klamm_view::search::Refusal;
 use serde_json::{Value, json};
 
 use crate::host::DISCONNECTED;
@@ -113,12 +114,16 @@ impl ApiError {
     }
 
     pub(crate) fn response(&self) -> Response {
-        let mut body = json!({ "error": self.to_string() });
-        if let Self::Filter(error) = self {
-            body["position"] = error.position.into();
-            body["length"] = error.length.into();
-        }
-        let mut response = response::json(self.status(), &body);
+        let filter = match self {
+            Self::Filter(error) => Some(error),
+            _ => None,
+        };
+        let body = Refusal {
+            error: self.to_string(),
+            length: filter.map(|error| error.length),
+            position: filter.map(|error| error.position),
+        };
+        let mut response = response::json(self.status(), &json!(body));
         match self {
             Self::Method(methods) => response::allow(&mut response, methods),
             Self::Busy(_) | Self::Unavailable(_) | Self::Unreachable(_) => {

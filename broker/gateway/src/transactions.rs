@@ -14,7 +14,7 @@ use klamm_protocol::messages::describe_producers_request::{
 use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use klamm_protocol::messages::describe_transactions_response::TransactionState;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
-use serde_json::{Value, json};
+use klamm_view::search::OpenTransaction;
 
 use crate::caller::Caller;
 use crate::kafka::{Isolation, Lookup, PART_TIME, Partition, PartitionId, topic_name};
@@ -33,12 +33,12 @@ pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> Unst
     ranges.collect()
 }
 
-/// One object for each open transaction in each partition with unstable offsets.
+/// Each open transaction in each partition with unstable offsets.
 pub(crate) async fn describe(
     caller: &Caller,
     partitions: &[&Partition],
     unstable: &Unstable,
-) -> Vec<Value> {
+) -> Vec<OpenTransaction> {
     let held = partitions.iter();
     let held = held.filter_map(|one| Some((*one, unstable.get(&one.id)?)));
     let held: Vec<_> = held.filter(|(_, range)| !range.is_empty()).collect();
@@ -55,16 +55,16 @@ pub(crate) async fn describe(
         for (first_offset, producer) in open.into_iter().filter(|(at, _)| *at < range.end) {
             let state = producer.and_then(|producer| states.get(&producer));
             let started = state.and_then(|state| start_time(state, &partition.id));
-            rows.push(json!({
-                "topic": *partition.id.0,
-                "partition": partition.number(),
-                "first_offset": first_offset,
-                "end": range.end,
-                "producer_id": producer,
-                "transactional_id": state.map(|state| state.transactional_id.as_str()),
-                "seconds": started.map(|started| (now - started).max(0) / 1_000),
-                "timeout_seconds": state.map(|state| state.transaction_timeout_ms / 1_000),
-            }));
+            rows.push(OpenTransaction {
+                topic: partition.id.0.to_string(),
+                partition: partition.number(),
+                first_offset,
+                end: range.end,
+                producer_id: producer,
+                transactional_id: state.map(|state| state.transactional_id.to_string()),
+                seconds: started.map(|started| (now - started).max(0) / 1_000),
+                timeout_seconds: state.map(|state| state.transaction_timeout_ms / 1_000),
+            });
         }
     }
     rows

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use klamm_view::json::{self, Fields};
+use klamm_view::json;
 use klamm_view::record::Input;
+use klamm_view::search::{Event, HeldOffsets, Progress, Refusal};
 use rdkafka::Timestamp;
-use rdkafka::message::{Header, OwnedHeaders, OwnedMessage};
-use serde_json::Value;
+use rdkafka::message::{Header, Message, OwnedHeaders, OwnedMessage};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use ureq::http::StatusCode;
 
 use super::Search;
@@ -37,8 +39,17 @@ pub(super) struct Session<'a> {
     /// Number of printed values that could not be decoded.
     undecoded: u64,
     /// The partitions and first offsets of the open transactions that have been named.
-    transactions: Vec<(Value, Value)>,
+    transactions: Vec<(i32, i64)>,
     has_ended: bool,
+}
+
+/// The fields of a line that [`Input`] does not read. Only events have `event`.
+#[derive(Deserialize)]
+struct LineDetails {
+    event: Option<IgnoredAny>,
+    offset: Option<i64>,
+    decoded: Option<String>,
+    problem: Option<String>,
 }
 
 impl<'a> Session<'a> {
@@ -112,66 +123,63 @@ impl<'a> Session<'a> {
                 return Err(CliError::Unreachable { bootstrap, why });
             }
         };
-        let fields = json::fields(&line).map_err(not_understood)?;
-        match fields.contains_key("event") {
-            true => self.event(&fields),
-            false => self.print(&line, &fields),
+        let details: LineDetails = parse(&line)?;
+        match details.event {
+            Some(_) => self.event(parse(&line)?),
+            None => self.print(&line, &details),
         }
     }
 
-    fn event(&mut self, fields: &Fields<'_>) -> Result<(), CliError> {
-        let number = |name| field(fields, name).as_u64().unwrap_or(0);
+    fn event(&mut self, event: Event) -> Result<(), CliError> {
         // The bar is drawn on a line of its own, so no record may be half written.
         self.printer.flush()?;
-        match text(fields, "event").as_deref() {
-            Some("plan") => {
-                if let Some(estimate) = estimate(number("archived"), number("archive_requests")) {
+        match event {
+            Event::Plan(plan) => {
+                if let Some(estimate) = estimate(plan.archived, plan.archive_requests) {
                     note(&estimate);
                 }
                 self.bar = bar();
+                self.reach(plan.cursor);
             }
-            Some("progress") => self.bar.set_message(progress(
-                number("searched"),
-                number("total"),
-                number("matched"),
-            )),
-            Some("problem") => {
+            Event::Progress(progress) => {
+                self.bar.set_message(summary(&progress));
+                self.reach(progress.cursor);
+            }
+            Event::Problem(problem) => {
                 self.problems += 1;
-                let why = printable(&text(fields, "error").unwrap_or_default());
-                self.note(&format!("partition {}: {why}", number("partition")));
+                let why = printable(&problem.error);
+                self.note(&format!("partition {}: {why}", problem.partition));
             }
-            Some("held") => {
-                self.name_transactions(number("offsets"), &field(fields, "transactions"))
-            }
-            Some("end") => {
-                if let deleted @ 1.. = number("deleted") {
+            Event::Held(held) => self.name_transactions(held),
+            Event::End(end) => {
+                if let deleted @ 1.. = end.deleted {
                     self.note(&format!(
                         "{deleted} offsets were deleted before they could be searched"
                     ));
                 }
-                if let undecoded @ 1.. = number("undecoded") {
+                if let undecoded @ 1.. = end.undecoded {
                     self.note(&format!(
                         "about {undecoded} records could not be decoded, and might match; a search \
                          with --decode and without conditions says why"
                     ));
                 }
                 self.has_ended = true;
+                self.reach(end.cursor);
             }
-            // Newer brokers may have more events.
-            _ => {}
-        }
-        if fields.contains_key("cursor") {
-            self.cursor = text(fields, "cursor");
-            self.is_past_cursor = false;
+            Event::Unknown => {}
         }
         Ok(())
     }
 
+    fn reach(&mut self, cursor: Option<String>) {
+        (self.cursor, self.is_past_cursor) = (cursor, false);
+    }
+
     /// A search that follows hears of the same transactions again and again, but names them once.
-    fn name_transactions(&mut self, offsets: u64, transactions: &Value) {
-        let all = transactions.as_array().map_or(&[][..], Vec::as_slice);
-        let place = |one: &Value| (one["partition"].clone(), one["first_offset"].clone());
-        let named = std::mem::replace(&mut self.transactions, all.iter().map(place).collect());
+    fn name_transactions(&mut self, held: HeldOffsets) {
+        let (offsets, all) = (held.offsets, held.transactions);
+        let places = all.iter().map(|one| (one.partition, one.first_offset));
+        let named = std::mem::replace(&mut self.transactions, places.collect());
         if offsets == 0 || (!named.is_empty() && named == self.transactions) {
             return;
         }
@@ -180,20 +188,20 @@ impl<'a> Session<'a> {
              --isolation read_uncommitted includes them"
         ));
         for one in all {
-            let name = match one["transactional_id"].as_str() {
+            let name = match &one.transactional_id {
                 Some(id) => format!("the transaction {}", printable(id)),
                 None => "a transaction".to_owned(),
             };
-            let age = one["seconds"].as_u64();
-            let age = age.map_or_else(String::new, |seconds| format!(" for {seconds} s"));
-            let (partition, offset) = place(one);
+            let age = one.seconds.map(|seconds| format!(" for {seconds} s"));
+            let age = age.unwrap_or_default();
+            let (partition, offset) = (one.partition, one.first_offset);
             self.note(&format!(
                 "partition {partition}, from offset {offset}: {name} has been open{age}"
             ));
         }
     }
 
-    fn print(&mut self, line: &[u8], fields: &Fields<'_>) -> Result<(), CliError> {
+    fn print(&mut self, line: &[u8], details: &LineDetails) -> Result<(), CliError> {
         if !self.is_past_cursor {
             // The next event draws the bar again, below the records.
             self.bar.finish_and_clear();
@@ -203,18 +211,18 @@ impl<'a> Session<'a> {
         if self.printer.is_json() {
             return self.printer.raw(line);
         }
-        if let Some(problem) = text(fields, "problem") {
+        let message = message(&self.search.topic, line, details).map_err(not_understood)?;
+        if let Some(problem) = &details.problem {
             self.undecoded += 1;
             if self.undecoded <= UNDECODED_TOLD {
-                let (partition, offset) = (field(fields, "partition"), field(fields, "offset"));
+                let (partition, offset) = (message.partition(), message.offset());
                 self.printer.flush()?;
                 self.note(&format!(
                     "partition {partition}, offset {offset}: {}",
-                    printable(&problem)
+                    printable(problem)
                 ));
             }
         }
-        let message = message(&self.search.topic, line, fields).map_err(not_understood)?;
         self.printer.raw(&self.search.format.fill(&message))
     }
 
@@ -237,19 +245,15 @@ impl<'a> Session<'a> {
     }
 }
 
-fn field(fields: &Fields<'_>, name: &str) -> Value {
-    let parsed = fields.get(name).map(|raw| serde_json::from_str(raw.get()));
-    parsed.and_then(Result::ok).unwrap_or_default()
-}
-
-fn text(fields: &Fields<'_>, name: &str) -> Option<String> {
-    serde_json::from_str(fields.get(name)?.get()).ok()
+fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, CliError> {
+    serde_json::from_slice(line)
+        .map_err(|error| not_understood(json::fields(line).err().unwrap_or(error.to_string())))
 }
 
 /// The record in a line, with its decoded value if it has one.
-fn message(topic: &str, line: &[u8], fields: &Fields<'_>) -> Result<OwnedMessage, String> {
+fn message(topic: &str, line: &[u8], details: &LineDetails) -> Result<OwnedMessage, String> {
     let record = Input::parse(line)?;
-    let place = record.partition.zip(field(fields, "offset").as_i64());
+    let place = record.partition.zip(details.offset);
     let (partition, offset) = place.ok_or("a record has no partition or no offset")?;
     let headers = record
         .headers
@@ -259,7 +263,9 @@ fn message(topic: &str, line: &[u8], fields: &Fields<'_>) -> Result<OwnedMessage
             headers.insert(Header { key, value })
         });
     Ok(OwnedMessage::new(
-        text(fields, "decoded")
+        details
+            .decoded
+            .clone()
             .map(String::into_bytes)
             .or(record.value),
         record.key,
@@ -279,9 +285,10 @@ fn bar() -> ProgressBar {
     ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_style(style)
 }
 
-fn progress(searched: u64, total: u64, matched: u64) -> String {
+fn summary(progress: &Progress) -> String {
+    let (searched, matched) = (progress.searched, progress.matched);
     // A search that follows grows beyond its plan.
-    let total = total.max(searched);
+    let total = progress.total.max(searched);
     format!("{searched} of {total} offsets searched, {matched} found")
 }
 
@@ -299,14 +306,14 @@ fn not_understood(why: String) -> CliError {
 }
 
 fn refusal(search: &Search, status: StatusCode, body: &str) -> CliError {
-    let body: Value = serde_json::from_str(body).unwrap_or_default();
-    let Some(error) = body["error"].as_str().map(printable) else {
+    let Ok(body) = serde_json::from_str::<Refusal>(body) else {
         return not_understood(format!("status {status}"));
     };
-    let number = |name: &str| usize::try_from(body[name].as_u64()?).ok();
+    let error = printable(&body.error);
     // The place of an error outside the filter is empty.
-    let place = number("position")
-        .zip(number("length"))
+    let place = body
+        .position
+        .zip(body.length)
         .filter(|place| *place != (0, 0));
     match (status, search.filter.as_deref().zip(place)) {
         (StatusCode::BAD_REQUEST, Some((filter, (position, length)))) => {
@@ -411,7 +418,7 @@ mod tests {
     fn a_decoded_value_is_printed_instead_of_its_bytes() {
         let line = br#"{"headers": [{"key": "h", "value": "1"}], "key": "k", "offset": 9,
             "partition": 3, "timestamp": null, "value_base64": "/w==", "decoded": "{\"a\":1}"}"#;
-        let message = message("t", line, &json::fields(line).expect("valid")).expect("valid");
+        let message = message("t", line, &parse(line).expect("valid")).expect("valid");
         let printed = search(&["--format", "%t-%p:%o %T %h %k %s"])
             .format
             .fill(&message);

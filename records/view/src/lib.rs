@@ -2,7 +2,8 @@
 //! for the same input. Pure.
 //!
 //! Start with [`record`]: a record as a line of JSON, in both directions. [`time`] parses and
-//! formats times, and [`partitioner`] finds the partition of a key.
+//! formats times, [`partitioner`] finds the partition of a key, and [`search`] has the events of a
+//! search.
 //!
 //! The crate depends on no other crate of Klamm, because the command line is an ordinary client.
 #![forbid(unsafe_code)]
@@ -13,4 +14,5 @@ pub mod assignment;
 pub mod json;
 pub mod lag;
 pub mod partitioner;
+pub mod search;
 pub mod time;

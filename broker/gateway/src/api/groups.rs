@@ -95,7 +95,7 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     let mut described = group.summary(caller, &lags);
     described["members"] = group.described.members.iter().map(member).collect();
     described["partitions"] = rows.collect();
-    described["transactions"] = open.into();
+    described["transactions"] = json!(open);
     described["unreachable"] = caller.kafka.unreachable();
     Ok(described)
 }

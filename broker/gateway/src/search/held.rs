@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use klamm_view::search::{Event, HeldOffsets};
 use tokio::time::Instant;
 
 use crate::caller::Caller;
@@ -18,9 +18,11 @@ pub(super) fn count(held: &Unstable) -> i64 {
 }
 
 /// The event that names the transactions.
-pub(super) async fn event(caller: &Caller, partitions: &[&Partition], held: &Unstable) -> Value {
-    let transactions = transactions::describe(caller, partitions, held).await;
-    json!({ "event": "held", "offsets": count(held), "transactions": transactions })
+pub(super) async fn event(caller: &Caller, partitions: &[&Partition], held: &Unstable) -> Event {
+    Event::Held(HeldOffsets {
+        offsets: count(held),
+        transactions: transactions::describe(caller, partitions, held).await,
+    })
 }
 
 /// Finds the transactions that hold up a live view. Most end within moments, so one counts only
@@ -47,17 +49,17 @@ impl Watch {
         &mut self,
         caller: &Caller,
         partitions: &[&Partition],
-    ) -> Option<Value> {
+    ) -> Option<Event> {
         let mut held = transactions::unstable(caller, partitions).await;
         held.retain(|_, range| !range.is_empty());
         let before = std::mem::replace(&mut self.seen, held.clone());
         held.retain(|id, range| before.get(id).is_some_and(|one| one.start == range.start));
         self.checked = Instant::now();
         let had_told = std::mem::replace(&mut self.has_told, !held.is_empty());
-        match had_told || self.has_told {
-            true => Some(event(caller, partitions, &held).await),
-            false => None,
+        if !had_told && !self.has_told {
+            return None;
         }
+        Some(event(caller, partitions, &held).await)
     }
 
     pub(super) fn is_due(&self) -> bool {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use klamm_model::record_batch::BatchHeader;
 use klamm_view::partitioner;
+use klamm_view::search::{Estimate, Event};
 use klamm_view::time::Window;
-use serde_json::{Value, json};
 
 use super::cursor::{Cursor, Span};
 use super::slice::Slice;
@@ -175,27 +175,23 @@ impl Plan {
     }
 
     /// The event that announces the search.
-    pub(super) async fn announcement(&self, caller: &Caller) -> Value {
+    pub(super) async fn announcement(&self, caller: &Caller) -> Event {
         let archived = self.ranges.values().map(Range::archived);
         let archived: Vec<_> = archived.filter(|count| *count > 0).collect();
-        let record_bytes = match archived.is_empty() {
-            true => 0,
-            false => self.sample_record_bytes(caller).await.unwrap_or(0),
-        };
+        let record_bytes = self.sample_record_bytes(caller).await.unwrap_or(0);
         let chunks = |count: &u64| count.saturating_mul(record_bytes) / ARCHIVE_CHUNK_BYTES + 1;
         let requests = archived.iter().map(|count| chunks(count) + ARCHIVE_LOOKUPS);
-        json!({
-            "event": "plan",
-            "total": self.offsets_left(),
-            "partitions": self.ranges.len() + self.skipped.len(),
-            "archived": archived.iter().sum::<u64>(),
-            "archive_requests": requests.sum::<u64>(),
-            "cursor": self.cursor(),
+        Event::Plan(Estimate {
+            total: self.offsets_left(),
+            partitions: self.ranges.len() + self.skipped.len(),
+            archived: archived.iter().sum(),
+            archive_requests: requests.sum(),
+            cursor: self.cursor(),
         })
     }
 
     /// The stored size of an average record, from the first batch on a disk, or else from the first
-    /// batch that the search needs anyway.
+    /// batch that the search needs anyway. `None` if the search needs nothing from the archive.
     async fn sample_record_bytes(&self, caller: &Caller) -> Option<u64> {
         let (number, range) = self.ranges.iter().find(|(_, one)| one.archived() > 0)?;
         let leader = self.topic.partition(*number).ok()?.leader?;

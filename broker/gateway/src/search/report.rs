@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use klamm_http::response::Part;
-use serde_json::Value;
+use klamm_view::search::Event;
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -55,9 +56,10 @@ impl Report {
     }
 
     /// Sends an event, if the client wants them.
-    pub(super) async fn event(&mut self, event: &Value) -> Result<(), SearchAbort> {
+    pub(super) async fn event(&mut self, event: &Event) -> Result<(), SearchAbort> {
         if self.has_events {
-            self.send(Part::Data(format!("{event}\n").into())).await?;
+            self.send(Part::Data(format!("{}\n", json!(event)).into()))
+                .await?;
             self.last_event = Instant::now();
         }
         Ok(())

@@ -9,8 +9,8 @@ use std::time::Duration;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_search::Matcher;
+use klamm_view::search::{Event, Problem, Progress};
 use klamm_view::time::Window;
-use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::held::{self, Watch};
@@ -127,8 +127,7 @@ impl Scan {
         if has_missed_schemas && !self.report.has_events {
             return Err(SearchAbort);
         }
-        let mut end = self.progress("end");
-        end["reason"] = reason.into();
+        let end = Event::End(self.progress(Some(reason)));
         self.report.event(&end).await?;
         self.report.finish().await
     }
@@ -385,11 +384,10 @@ impl Scan {
             if !self.report.has_events {
                 return Err(SearchAbort);
             }
-            let problem = json!({
-                "event": "problem",
-                "partition": partition,
-                "broker": self.leader_of(partition).ok().map(|leader| leader.0),
-                "error": error.to_string(),
+            let problem = Event::Problem(Problem {
+                partition,
+                broker: self.leader_of(partition).ok().map(|leader| leader.0),
+                error: error.to_string(),
             });
             self.report.event(&problem).await?;
         }
@@ -400,22 +398,23 @@ impl Scan {
             }
         }
         if self.report.is_progress_due() {
-            self.report.event(&self.progress("progress")).await?;
+            let progress = Event::Progress(self.progress(None));
+            self.report.event(&progress).await?;
         }
         self.report.keep_alive().await
     }
 
-    fn progress(&self, event: &str) -> Value {
-        json!({
-            "event": event,
-            "searched": self.searched,
-            "total": self.total.max(self.searched),
-            "bytes": self.bytes,
-            "matched": self.matched,
-            "deleted": self.plan.deleted,
-            "undecoded": self.matcher.as_ref().map_or(0, Matcher::undecoded),
-            "cursor": self.plan.cursor(),
-        })
+    fn progress(&self, reason: Option<&str>) -> Progress {
+        Progress {
+            searched: self.searched,
+            total: self.total.max(self.searched),
+            bytes: self.bytes,
+            matched: self.matched,
+            deleted: self.plan.deleted,
+            undecoded: self.matcher.as_ref().map_or(0, Matcher::undecoded),
+            cursor: self.plan.cursor(),
+            reason: reason.map(str::to_owned),
+        }
     }
 }
 

@@ -78,9 +78,10 @@ impl Host for BrokerHost {
 
     fn connect(&self, to: BrokerId) -> HostFuture<'_, Result<DetachedChannel, String>> {
         self.ask(move |broker| async move {
-            match to == broker.shard.node_id {
-                true => connect_here(broker).map_err(|error| error.to_string()),
-                false => connect_to_peer(&broker.shard, to).await,
+            if to == broker.shard.node_id {
+                connect_here(broker).map_err(|error| error.to_string())
+            } else {
+                connect_to_peer(&broker.shard, to).await
             }
         })
     }
@@ -110,9 +111,10 @@ fn cluster(shard: &Shard) -> ClusterState {
     let others = image.brokers().map(|one| one.id).filter(|id| *id != own);
     ClusterState {
         own,
-        controller: match shard.is_controller() {
-            true => Some(own),
-            false => shard.peers.controller(),
+        controller: if shard.is_controller() {
+            Some(own)
+        } else {
+            shard.peers.controller()
         },
         down: others.filter(|id| !shard.peers.is_alive(*id)).collect(),
         topic_defaults: shard.config().topic_defaults.clone(),

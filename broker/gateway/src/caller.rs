@@ -106,12 +106,14 @@ impl Visitor {
             Anonymous::Locally => self.peer.is_local,
             Anonymous::Everywhere => true,
         };
-        match is_admitted {
-            true => Ok(self.serve_as(principal, Proof::Connection)),
-            false if self.peer.can_log_in() => Err(needs_login("sign in with name and password")),
-            false => Err(ApiError::Forbidden(format!(
+        if is_admitted {
+            Ok(self.serve_as(principal, Proof::Connection))
+        } else if self.peer.can_log_in() {
+            Err(needs_login("sign in with name and password"))
+        } else {
+            Err(ApiError::Forbidden(format!(
                 "a login is needed. {NEEDS_TLS}"
-            ))),
+            )))
         }
     }
 
@@ -128,11 +130,12 @@ impl Visitor {
 
     /// Refuses a request with a password that others could have read.
     pub(crate) fn check_privacy(&self) -> Result<(), ApiError> {
-        match self.peer.can_log_in() {
-            true => Ok(()),
-            false => Err(ApiError::Forbidden(format!(
+        if self.peer.can_log_in() {
+            Ok(())
+        } else {
+            Err(ApiError::Forbidden(format!(
                 "the connection is not encrypted, so others may have read the password: change it. {NEEDS_TLS}"
-            ))),
+            )))
         }
     }
 
@@ -186,9 +189,10 @@ impl Caller {
             Proof::Cookie(token) => gateway.sessions.borrow().get(token).cloned(),
         };
         let image = gateway.cluster().await?.image;
-        match session.is_some_and(|session| session.is_valid(&image, gateway.clock.wall())) {
-            true => Ok(()),
-            false => Err(needs_login(SESSION_ENDED)),
+        if session.is_some_and(|session| session.is_valid(&image, gateway.clock.wall())) {
+            Ok(())
+        } else {
+            Err(needs_login(SESSION_ENDED))
         }
     }
 
@@ -219,9 +223,10 @@ impl Caller {
     pub(crate) fn explain(&self, error: ApiError) -> ApiError {
         match error {
             ApiError::Denied(text) if self.principal == Principal::anonymous() => {
-                match self.visitor.peer.can_log_in() {
-                    true => ApiError::NeedsLogin(text),
-                    false => ApiError::Denied(format!("{text} {NEEDS_TLS}")),
+                if self.visitor.peer.can_log_in() {
+                    ApiError::NeedsLogin(text)
+                } else {
+                    ApiError::Denied(format!("{text} {NEEDS_TLS}"))
                 }
             }
             other => other,

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::host::DISCONNECTED;
 
-/// See the [module](self).
+/// Why a request has failed. The variant selects the status of the response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ApiError {
     #[error("{0}")]

@@ -17,7 +17,7 @@ use crate::sessions::{Anonymous, Sessions};
 /// How long the data plane may take to answer a question.
 const DATA_PLANE_TIME: Duration = Duration::from_secs(10);
 
-/// See the [module](self).
+/// The broker, the sessions and the limits, for all requests.
 pub(crate) struct Gateway {
     pub(crate) host: Box<dyn Host>,
     pub(crate) clock: Clock,

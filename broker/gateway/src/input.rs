@@ -99,9 +99,10 @@ pub(crate) fn text(name: &str, value: Value) -> Result<String, ApiError> {
 
 /// Refuses a text that Kafka requests cannot carry.
 pub(crate) fn bounded(name: &str, text: String) -> Result<String, ApiError> {
-    match text.len() <= TEXT_BYTES_MAX {
-        true => Ok(text),
-        false => Err(malformed(format!("{name} is longer than 32,767 bytes"))),
+    if text.len() <= TEXT_BYTES_MAX {
+        Ok(text)
+    } else {
+        Err(malformed(format!("{name} is longer than 32,767 bytes")))
     }
 }
 

@@ -20,7 +20,7 @@ const IDLE_TIME: Duration = Duration::from_secs(15);
 /// The largest response: any that Kafka's protocol allows, because a batch is returned whole.
 const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// See the [module](self).
+/// Idle connections to brokers, kept for later requests.
 #[derive(Default)]
 pub(crate) struct Pool {
     /// With the time of their last use, oldest first.

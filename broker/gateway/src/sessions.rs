@@ -29,7 +29,7 @@ pub enum Anonymous {
 /// The random content of a cookie.
 pub(crate) type Token = [u8; 32];
 
-/// See the [module](self).
+/// The users that are signed in at this broker, by their tokens.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions(BTreeMap<Token, Session>);
 

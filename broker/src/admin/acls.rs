@@ -66,9 +66,10 @@ impl Attempt {
             name: &self.name,
         };
         let verdict = authorizer.decide(&self.principal, self.address, self.operation, resource);
-        let remark = match verdict.is_allowed || config.enforces {
-            true => "",
-            false => "; with klamm.authorizer.mode=report, the refusal is only reported",
+        let remark = if verdict.is_allowed || config.enforces {
+            ""
+        } else {
+            "; with klamm.authorizer.mode=report, the refusal is only reported"
         };
         json!({ "allowed": verdict.is_allowed, "rule": format!("{}{remark}", verdict.rule) })
     }

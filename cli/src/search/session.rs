@@ -24,7 +24,7 @@ const TURN: Duration = Duration::from_millis(100);
 /// Number of values whose decoding problem is reported.
 const UNDECODED_TOLD: u64 = 5;
 
-/// See the [module](self).
+/// The state of the command between two lines of the response.
 pub(super) struct Session<'a> {
     search: &'a Search,
     printer: Printer,
@@ -236,11 +236,12 @@ impl<'a> Session<'a> {
             return Err(CliError::rejected(PARTLY, why.to_owned()));
         }
         // Ctrl-C is the normal way to end a search that follows.
-        match self.has_ended || self.search.follow {
-            true => Ok(()),
-            false => Err(CliError::Interrupted(
+        if self.has_ended || self.search.follow {
+            Ok(())
+        } else {
+            Err(CliError::Interrupted(
                 "not all records were searched".to_owned(),
-            )),
+            ))
         }
     }
 }

@@ -116,10 +116,10 @@ fn check_effect(acl: &AclCreation) -> Result<(), ApiError> {
         check_operation(resource, operation).map_err(malformed)?;
     }
     let is_prefix = acl.resource_pattern_type == PatternType::Prefixed as i8;
-    match is_prefix && acl.resource_name.as_str() == "*" {
-        true => Err(malformed("* already means all names, and is no prefix")),
-        false => Ok(()),
+    if is_prefix && acl.resource_name.as_str() == "*" {
+        return Err(malformed("* already means all names, and is no prefix"));
     }
+    Ok(())
 }
 
 fn to_json(acls: &[AclCreation]) -> Value {

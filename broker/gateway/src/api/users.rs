@@ -80,9 +80,10 @@ pub(super) async fn delete(caller: &Caller, name: &str) -> Result<Value, ApiErro
             Err(error) => return Err(error),
         }
     }
-    match has_existed {
-        true => Ok(json!({ "user": name, "result": "deleted" })),
-        false => Err(ApiError::NotFound(format!("there is no user {name}"))),
+    if has_existed {
+        Ok(json!({ "user": name, "result": "deleted" }))
+    } else {
+        Err(ApiError::NotFound(format!("there is no user {name}")))
     }
 }
 

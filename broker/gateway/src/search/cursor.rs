@@ -13,7 +13,7 @@ use crate::error::ApiError;
 use crate::input::malformed;
 use crate::kafka::Position;
 
-/// See the [module](self).
+/// The offsets and the time window that a search has not read yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cursor {
     /// By partition.

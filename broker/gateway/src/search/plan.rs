@@ -19,7 +19,7 @@ const ARCHIVE_CHUNK_BYTES: u64 = 8 << 20;
 /// The requests for a partition's manifest and for an object's index.
 const ARCHIVE_LOOKUPS: u64 = 2;
 
-/// See the [module](self).
+/// The offsets that a search still has to read, and those that it cannot.
 pub(super) struct Plan {
     pub(super) topic: Topic,
     pub(super) isolation: Isolation,

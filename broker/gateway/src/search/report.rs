@@ -24,7 +24,7 @@ pub(super) fn silence_max(follows: bool, is_proxied: bool) -> Duration {
     }
 }
 
-/// See the [module](self).
+/// The sending end of the response to a search.
 pub(super) struct Report {
     parts: mpsc::Sender<Part>,
     pub(super) has_events: bool,
@@ -49,10 +49,10 @@ impl Report {
     }
 
     pub(super) async fn records(&mut self, lines: Vec<u8>) -> Result<(), SearchAbort> {
-        match lines.is_empty() {
-            true => Ok(()),
-            false => self.send(Part::Data(lines.into())).await,
+        if !lines.is_empty() {
+            self.send(Part::Data(lines.into())).await?;
         }
+        Ok(())
     }
 
     /// Sends an event, if the client wants them.
@@ -71,10 +71,10 @@ impl Report {
 
     /// Sends a space if the response has been silent for too long.
     pub(super) async fn keep_alive(&mut self) -> Result<(), SearchAbort> {
-        match !self.has_events && self.last_sent.elapsed() >= self.silence_max {
-            true => self.send(Part::Data(" ".into())).await,
-            false => Ok(()),
+        if !self.has_events && self.last_sent.elapsed() >= self.silence_max {
+            self.send(Part::Data(" ".into())).await?;
         }
+        Ok(())
     }
 
     /// Marks the response as complete.

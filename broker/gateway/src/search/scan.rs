@@ -45,7 +45,7 @@ pub(super) struct Limits {
     pub(super) bytes: u64,
 }
 
-/// See the [module](self).
+/// A running search.
 pub(super) struct Scan {
     caller: Rc<Caller>,
     plan: Plan,
@@ -133,15 +133,16 @@ impl Scan {
     }
 
     fn reason_to_end(&self) -> Option<&'static str> {
-        match self.plan.ranges.is_empty() {
-            true if self.plan.skipped.is_empty() => Some("finished"),
-            true => Some("incomplete"),
-            false if self.matched >= self.limits.records => Some("limit"),
-            // Otherwise a small limit would end each run before its first slice does.
-            false if self.searched == 0 && !self.plan.slices.is_empty() => None,
-            false if self.bytes >= self.limits.bytes => Some("bytes"),
-            false => None,
+        if self.plan.ranges.is_empty() {
+            let is_whole = self.plan.skipped.is_empty();
+            return Some(if is_whole { "finished" } else { "incomplete" });
         }
+        if self.matched >= self.limits.records {
+            return Some("limit");
+        }
+        // A small limit must not end each run before its first slice does.
+        let is_in_first_slice = self.searched == 0 && !self.plan.slices.is_empty();
+        (self.bytes >= self.limits.bytes && !is_in_first_slice).then_some("bytes")
     }
 
     async fn read_round(&mut self, round: usize) -> Result<(), SearchAbort> {
@@ -292,9 +293,10 @@ impl Scan {
         let read_bytes = part.batches.len() as u64;
         self.bytes += read_bytes;
         // In a slice, the last matches count.
-        let matches_max = match self.plan.slices.is_empty() {
-            true => share,
-            false => u64::MAX,
+        let matches_max = if self.plan.slices.is_empty() {
+            share
+        } else {
+            u64::MAX
         };
         let mut matcher = self.matcher.take().expect("it is returned after each use");
         let (mut effort, window) = (self.effort, self.plan.window);

@@ -88,9 +88,10 @@ impl Slice {
             _ => self.start.max(begin),
         };
         let done = until - rest_until;
-        let offsets = match self.has_dropped || self.read_bytes > BYTES_MAX {
-            true => done / 2,
-            false => done.saturating_mul(2),
+        let offsets = if self.has_dropped || self.read_bytes > BYTES_MAX {
+            done / 2
+        } else {
+            done.saturating_mul(2)
         };
         let next = Self::at(
             rest_until

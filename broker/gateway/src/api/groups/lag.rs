@@ -119,14 +119,14 @@ impl Lags {
                 .get(id)
                 .map_or(0, |at| *at)
                 .max(bounds.begin);
-            let has_reached = match next < held.start {
-                true if caller.may(Operation::Read, Resource::topic(&id.0)) => {
-                    let record = caller
-                        .kafka
-                        .first_record(partition, next, Isolation::Committed);
-                    matches!(timeout_at(deadline, record).await, Ok(Ok(None)))
-                }
-                _ => next == held.start,
+            let may_read = || caller.may(Operation::Read, Resource::topic(&id.0));
+            let has_reached = if next < held.start && may_read() {
+                let record = caller
+                    .kafka
+                    .first_record(partition, next, Isolation::Committed);
+                matches!(timeout_at(deadline, record).await, Ok(Ok(None)))
+            } else {
+                next == held.start
             };
             waiting.extend(has_reached.then(|| id.clone()));
         }

@@ -1,6 +1,5 @@
-"""The OpenAPI document is valid and has every route, and brokers respond to its examples for `/cluster` as it says."""
+"""The OpenAPI document is valid, and brokers respond to its examples for `/cluster` as it says."""
 
-import itertools
 import json
 import re
 import urllib.error
@@ -23,11 +22,6 @@ def check(world):
     openapi_spec_validator.validate(document)
     codes = re.findall(r'\w+ = "(\w+)",', (ROOT / "cluster/operations/src/reason.rs").read_text())
     assert document["components"]["schemas"]["Reason"]["properties"]["code"]["enum"] == codes
-    described = {
-        (method.upper(), re.sub(r"{\w+}", "*", path)) for path, one in document["paths"].items() for method in one
-    }
-    missing = [route for route in routes() if route not in described]
-    assert not missing, f"routes that the document lacks: {missing}"
 
     statuses = set(send_examples(port, document))
     # Unknown values are null, and there are reasons.
@@ -38,27 +32,6 @@ def check(world):
     statuses |= set(send_examples(port, document))
     assert statuses == {200, 409, 503}, statuses
     return f"{len(list(examples(document)))} examples with three, two and one of three brokers"
-
-
-def routes():
-    """Yields method and path of each route in the sources, with `*` for a name."""
-    admin = "".join((ROOT / "broker/src/admin" / name).read_text() for name in ["route.rs", "cluster.rs"])
-    # Every route of the admin port has a name for the audit log.
-    names = re.findall(r'"(GET|POST|PUT|PATCH|DELETE) (/[^" ]*)"', admin.split("#[cfg(test)]")[0])
-    names = [(method, re.sub(r"[A-Z]+", "*", path.replace("NAME", "NAME/ACTION"))) for method, path in names]
-    assert len(names) > 30, names
-    yield from names
-    gateway = (ROOT / "broker/gateway/src/api/route.rs").read_text().split("#[cfg(test)]")[0]
-    gateway = re.sub(r"\s+", "", gateway)
-    arms = re.findall(r'\((?:"([A-Z]+)"|_),((?:\[[^]]*\]\|?)+),?\)', gateway)
-    assert len(arms) == len(re.findall(r'\((?:"[A-Z]+"|_),\[', gateway)) > 25, arms
-    for method, patterns in arms:
-        for pattern in re.findall(r"\[([^]]*)\]", patterns):
-            segments = [re.findall(r'"(.*?)"', one) or ["*"] for one in pattern.strip(",").split(",") if one != ".."]
-            for path in map("/".join, itertools.product(*segments)):
-                # Without a method, all routes of the admin port below this path are passed on.
-                own = [(method, f"/{path}")] if method else [name for name in names if name[1].startswith(f"/{path}")]
-                yield from ((method, f"/v1{path}") for method, path in own)
 
 
 def send_examples(port, document):

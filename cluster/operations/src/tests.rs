@@ -3,6 +3,7 @@
 mod commands;
 mod health;
 mod properties;
+mod responses;
 mod rounds;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,6 +3,7 @@
 
 mod acls;
 mod addresses;
+mod admin_output;
 mod bench;
 mod bench_team;
 mod dump;

@@ -15,13 +15,17 @@ use crate::workspace::{Member, members};
 const MAY_USE: &[(&str, &[&str])] = &[
     ("klamm-model", &[]),
     ("klamm-properties", &[]),
+    ("klamm-admin-api", &[]),
     ("klamm-protocol", &["klamm-model"]),
     // Only its tests use the simulation tools, the crate itself does not (see below).
     ("klamm-replication", &["klamm-model", "klamm-simulation"]),
     ("klamm-simulation", &["klamm-replication"]),
     ("klamm-coordinator", &["klamm-model"]),
     ("klamm-metadata", &["klamm-model"]),
-    ("klamm-operations", &["klamm-metadata", "klamm-model"]),
+    (
+        "klamm-operations",
+        &["klamm-admin-api", "klamm-metadata", "klamm-model"],
+    ),
     ("klamm-identity", &["klamm-model", "klamm-properties"]),
     ("klamm-storage", &["klamm-model", "klamm-properties"]),
     // A setting may name an object store; the rules for topic settings are metadata.
@@ -62,6 +66,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "klamm-archive",
         &[
+            "klamm-admin-api",
             "klamm-data-plane",
             "klamm-metadata",
             "klamm-model",
@@ -117,6 +122,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "klamm-cli",
         &[
+            "klamm-admin-api",
             "klamm-coordinator",
             "klamm-identity",
             "klamm-model",
@@ -128,6 +134,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "klamm-broker",
         &[
+            "klamm-admin-api",
             "klamm-archive",
             "klamm-cli",
             "klamm-coordinator",
@@ -254,6 +261,7 @@ const HOMES: &[(&str, &[&str])] = &[
 
 /// Crates that perform no IO and know no clock, thread or randomness.
 const PURE: &[&str] = &[
+    "klamm-admin-api",
     "klamm-model",
     "klamm-properties",
     "klamm-protocol",

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_admin_api::cluster::{MovesLeft, WaitingPartition};
 use klamm_model::BrokerId;
-use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Partition};
 use crate::plan::{Goal, Move, Obstacle, Plan, Scope, plan};
@@ -55,7 +55,7 @@ impl<'a> Progress<'a> {
     }
 
     /// What is left of all moves.
-    pub(crate) fn of_all(&self) -> Value {
+    pub(crate) fn of_all(&self) -> MovesLeft {
         self.summary(|at, partition| {
             partition.image.is_reassigning()
                 || self.planned.contains_key(&at)
@@ -64,17 +64,17 @@ impl<'a> Progress<'a> {
     }
 
     /// What is left until a broker is empty. Nothing, unless it is lost or being drained.
-    pub(crate) fn of_broker(&self, broker: BrokerId) -> Value {
+    pub(crate) fn of_broker(&self, broker: BrokerId) -> MovesLeft {
         let is_vacated = self.cluster.is_vacated(broker);
         self.summary(|_, partition| is_vacated && partition.is_on(broker))
     }
 
     /// What is left of the reassignments in progress.
-    pub(crate) fn of_running(&self) -> Value {
+    pub(crate) fn of_running(&self) -> MovesLeft {
         self.summary(|_, partition| partition.image.is_reassigning())
     }
 
-    fn summary(&self, includes: impl Fn(usize, &Partition<'_>) -> bool) -> Value {
+    fn summary(&self, includes: impl Fn(usize, &Partition<'_>) -> bool) -> MovesLeft {
         let (mut replicas, mut unplaced_bytes) = (0, 0);
         let mut by_receiver: BTreeMap<BrokerId, u64> = BTreeMap::new();
         let mut waiting = Vec::new();
@@ -99,15 +99,17 @@ impl<'a> Progress<'a> {
             Some(rate) if waiting.is_empty() => Some(busiest.div_ceil(rate)),
             _ => None,
         };
-        let listed = waiting.iter().take(WAITING_MAX).map(
-            |(partition, reason)| json!({"partition": partition.name().to_string(), "reason": reason}),
-        );
-        json!({
-            "replicas_left": replicas,
-            "bytes_left": by_receiver.values().sum::<u64>() + unplaced_bytes,
-            "seconds_left": seconds,
-            "waiting": listed.collect::<Vec<_>>(),
-        })
+        let listed = waiting.into_iter().take(WAITING_MAX);
+        let listed = listed.map(|(partition, reason)| WaitingPartition {
+            partition: partition.name().to_string(),
+            reason: reason.clone(),
+        });
+        MovesLeft {
+            replicas_left: Some(replicas),
+            bytes_left: by_receiver.values().sum::<u64>() + unplaced_bytes,
+            seconds_left: seconds,
+            waiting: listed.collect(),
+        }
     }
 }
 

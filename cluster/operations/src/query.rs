@@ -1,18 +1,19 @@
-//! Questions about the cluster, and their answers as JSON. `broker/src/admin/openapi.json`
-//! describes the fields.
+//! Questions about the cluster, and their answers as JSON.
 
 use std::collections::BTreeSet;
 
-use klamm_metadata::DUTIES_LEVEL;
+use klamm_admin_api::cluster::{self as api, BrokerState, MovesLeft};
+use klamm_admin_api::to_json;
+use klamm_metadata::{DUTIES_LEVEL, Duty};
 use klamm_model::BrokerId;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::cluster::{Broker, Cluster, Partition};
 use crate::command::{check_reports, find_broker};
 use crate::health;
 use crate::plan::{MARGIN_PERCENT, Scope, plan};
 use crate::progress::Progress;
-use crate::reason::{Reason, Rejection, Response};
+use crate::reason::{Rejection, Response, described};
 use crate::report::{Condition, ReplicaReport, Report};
 use crate::snapshot::Snapshot;
 
@@ -48,8 +49,10 @@ impl Query {
         let cluster = &Cluster::of(snapshot);
         let progress = || Progress::of(cluster);
         let answer = match self {
-            Self::Status => Ok(status(cluster, &progress())),
-            Self::Brokers => Ok(json!({"brokers": brokers(cluster, &progress())})),
+            Self::Status => Ok(to_json(&status(cluster, &progress()))),
+            Self::Brokers => Ok(to_json(&api::Brokers {
+                brokers: brokers(cluster, &progress()),
+            })),
             Self::Broker(id) => one_broker(cluster, id),
             Self::Health => return Response::of_health(health::problems(cluster, &progress())),
             Self::BeforeStop {
@@ -65,9 +68,9 @@ impl Query {
                 }
                 Err(rejection) => Err(rejection),
             },
-            Self::Balance => balance(cluster),
-            Self::Version => Ok(version(cluster)),
-            Self::Reassignments => Ok(reassignments(cluster, &progress())),
+            Self::Balance => balance(cluster).map(|plan| to_json(&plan)),
+            Self::Version => Ok(to_json(&version(cluster))),
+            Self::Reassignments => Ok(to_json(&reassignments(cluster, &progress()))),
         };
         answer.into()
     }
@@ -77,46 +80,37 @@ fn numbers(brokers: impl IntoIterator<Item = BrokerId>) -> Vec<i32> {
     brokers.into_iter().map(|id| id.0).collect()
 }
 
-/// An object with the fields of two objects.
-fn joined(mut first: Value, second: Value) -> Value {
-    if let (Value::Object(first), Value::Object(second)) = (&mut first, second) {
-        first.extend(second);
-    }
-    first
-}
-
-fn status(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Value {
+fn status(cluster: &Cluster<'_>, progress: &Progress<'_>) -> api::Status {
     let snapshot = cluster.snapshot;
     let problems = health::problems(cluster, progress);
-    let json = |reasons: &[Reason]| reasons.iter().map(Reason::json).collect::<Vec<_>>();
     let voters = snapshot.voters.iter().copied();
-    json!({
-        "cluster": snapshot.image.cluster_id(),
-        "well": problems.is_empty(),
-        "reasons": json(&problems),
-        "notes": json(&health::notes(cluster)),
-        "controller": snapshot.controller.map(|id| id.0),
-        "votes": {
-            "voters": numbers(voters.clone()),
-            "reached": numbers(voters.filter(|id| cluster.is_reached(*id))),
+    api::Status {
+        cluster: snapshot.image.cluster_id().map(str::to_owned),
+        well: problems.is_empty(),
+        reasons: described(problems),
+        notes: described(health::notes(cluster)),
+        controller: snapshot.controller.map(|id| id.0),
+        votes: api::Votes {
+            voters: numbers(voters.clone()),
+            reached: numbers(voters.filter(|id| cluster.is_reached(*id))),
         },
-        "levels": levels(snapshot),
-        "balance": snapshot.rules.mode.name(),
-        "balancing": snapshot.image.is_balancing(),
-        "brokers": brokers(cluster, progress),
-        "moves": progress.of_all(),
-    })
+        levels: levels(snapshot),
+        balance: snapshot.rules.mode.name().to_owned(),
+        balancing: snapshot.image.is_balancing(),
+        brokers: brokers(cluster, progress),
+        moves: progress.of_all(),
+    }
 }
 
-fn levels(snapshot: &Snapshot) -> Value {
-    json!({
-        "finalized": snapshot.image.level(),
-        "supported": snapshot.image.common_level(),
-        "pending_seconds": snapshot.upgraded_for.map(|time| time.as_secs()),
-    })
+fn levels(snapshot: &Snapshot) -> api::Levels {
+    api::Levels {
+        finalized: snapshot.image.level(),
+        supported: snapshot.image.common_level(),
+        pending_seconds: snapshot.upgraded_for.map(|time| time.as_secs()),
+    }
 }
 
-fn brokers(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Value> {
+fn brokers(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<api::Broker> {
     let all = cluster.brokers.values();
     all.map(|one| broker(cluster, progress, one)).collect()
 }
@@ -125,24 +119,30 @@ fn one_broker(cluster: &Cluster<'_>, id: BrokerId) -> Result<Value, Rejection> {
     let found = find_broker(cluster, id)?;
     let progress = Progress::of(cluster);
     Ok(match found {
-        Some(found) => broker(cluster, &progress, found),
-        None => joined(removed_broker(id), progress.of_broker(id)),
+        Some(found) => to_json(&broker(cluster, &progress, found)),
+        None => removed(id, progress.of_broker(id)),
     })
 }
 
 /// The description of a broker that has been removed, and that no partition lists.
 pub fn removed_broker(id: BrokerId) -> Value {
-    json!({
-        "broker": id.0,
-        "state": "removed",
-        "replicas_left": 0,
-        "bytes_left": 0,
-        "seconds_left": 0,
-        "waiting": [],
+    let nothing = MovesLeft {
+        replicas_left: Some(0),
+        seconds_left: Some(0),
+        ..MovesLeft::default()
+    };
+    removed(id, nothing)
+}
+
+fn removed(id: BrokerId, left: MovesLeft) -> Value {
+    to_json(&api::RemovedBroker {
+        broker: id.0,
+        state: BrokerState::Removed,
+        left,
     })
 }
 
-fn broker(cluster: &Cluster<'_>, progress: &Progress<'_>, broker: &Broker<'_>) -> Value {
+fn broker(cluster: &Cluster<'_>, progress: &Progress<'_>, broker: &Broker<'_>) -> api::Broker {
     let (id, snapshot) = (broker.id, cluster.snapshot);
     let order = snapshot.image.duty_order(id);
     let listener = broker.image.listeners.first();
@@ -154,72 +154,85 @@ fn broker(cluster: &Cluster<'_>, progress: &Progress<'_>, broker: &Broker<'_>) -
     let led = || cluster.held_by(id).filter(|one| one.leader == Some(id));
     let is_heir = |other: &BrokerId| snapshot.image.duty(*other).leads();
     let has_heir = |one: &&Partition<'_>| !broker.duty.leads() && one.in_sync.iter().any(is_heir);
-    let fields = json!({
-        "broker": id.0,
-        "state": state(broker),
-        "duty": broker.duty.name(),
-        "duty_reason": order.map(|order| &order.reason),
-        "duty_since": order.map(|order| order.since.millis()),
-        "address": listener.map(|one| format!("{}:{}", one.host, one.port)),
-        "rack": broker.rack(),
-        "version": broker.report().map(|report| &report.version),
-        "level": broker.image.version,
-        "votes": snapshot.voters.contains(&id),
-        "leads": led().count(),
-        "leaders_left": led().filter(has_heir).count(),
-        "replicas": cluster.held_by(id).count(),
-        "bytes": sum(|replica| replica.size_bytes),
-        "total_bytes": disks.map(|report| report.total_bytes),
-        "free_bytes": disks.map(|report| report.free_bytes),
-        "in_bytes_per_second": sum(|replica| replica.in_rate),
-        "out_bytes_per_second": sum(|replica| replica.out_rate),
-    });
-    joined(fields, progress.of_broker(id))
-}
-
-fn state(broker: &Broker<'_>) -> &'static str {
-    match broker.report().map(|report| report.condition) {
-        Some(Condition::Ready) => "ready",
-        Some(Condition::Starting) => "starting",
-        Some(Condition::CatchingUp) => "catching_up",
-        Some(Condition::Stopping) => "stopping",
-        Some(Condition::DiskFull) => "disk_full",
-        Some(Condition::DiskFailed) => "disk_failed",
-        None if broker.is_lost => "lost",
-        None if !broker.is_reached() => "away",
-        None if broker.image.version < DUTIES_LEVEL => "outdated",
-        None => "silent",
+    api::Broker {
+        broker: id.0,
+        state: state(broker),
+        duty: Some(duty(broker.duty)),
+        duty_reason: order.map(|order| order.reason.clone()),
+        duty_since: order.map(|order| order.since.millis()),
+        address: listener.map(|one| format!("{}:{}", one.host, one.port)),
+        rack: broker.rack().map(str::to_owned),
+        version: broker.report().map(|report| report.version.clone()),
+        level: broker.image.version,
+        votes: Some(snapshot.voters.contains(&id)),
+        leads: Some(led().count()),
+        leaders_left: Some(led().filter(has_heir).count()),
+        replicas: Some(cluster.held_by(id).count()),
+        bytes: sum(|replica| replica.size_bytes),
+        total_bytes: disks.map(|report| report.total_bytes),
+        free_bytes: disks.map(|report| report.free_bytes),
+        in_bytes_per_second: sum(|replica| replica.in_rate),
+        out_bytes_per_second: sum(|replica| replica.out_rate),
+        left: progress.of_broker(id),
     }
 }
 
-fn version(cluster: &Cluster<'_>) -> Value {
-    let brokers = cluster.brokers.values().map(|broker| {
-        let version = broker.report().map(|report| &report.version);
-        json!({"broker": broker.id.0, "version": version, "level": broker.image.version})
-    });
-    let brokers = json!({"brokers": brokers.collect::<Vec<_>>()});
-    joined(levels(cluster.snapshot), brokers)
+fn state(broker: &Broker<'_>) -> BrokerState {
+    match broker.report().map(|report| report.condition) {
+        Some(Condition::Ready) => BrokerState::Ready,
+        Some(Condition::Starting) => BrokerState::Starting,
+        Some(Condition::CatchingUp) => BrokerState::CatchingUp,
+        Some(Condition::Stopping) => BrokerState::Stopping,
+        Some(Condition::DiskFull) => BrokerState::DiskFull,
+        Some(Condition::DiskFailed) => BrokerState::DiskFailed,
+        None if broker.is_lost => BrokerState::Lost,
+        None if !broker.is_reached() => BrokerState::Away,
+        None if broker.image.version < DUTIES_LEVEL => BrokerState::Outdated,
+        None => BrokerState::Silent,
+    }
 }
 
-fn balance(cluster: &Cluster<'_>) -> Result<Value, Rejection> {
+fn duty(duty: Duty) -> api::Duty {
+    match duty {
+        Duty::Full => api::Duty::Full,
+        Duty::NothingNew => api::Duty::NothingNew,
+        Duty::Follows => api::Duty::Follows,
+        Duty::Drains => api::Duty::Drains,
+        Duty::Leaves => api::Duty::Leaves,
+    }
+}
+
+fn version(cluster: &Cluster<'_>) -> api::Version {
+    let brokers = cluster.brokers.values().map(|broker| api::BrokerVersion {
+        broker: broker.id.0,
+        version: broker.report().map(|report| report.version.clone()),
+        level: broker.image.version,
+    });
+    api::Version {
+        levels: levels(cluster.snapshot),
+        brokers: brokers.collect(),
+    }
+}
+
+fn balance(cluster: &Cluster<'_>) -> Result<api::BalancePlan, Rejection> {
     check_reports(cluster)?;
     let plan = plan(cluster, Scope::All, &BTreeSet::new());
     let moves = plan.moves.iter().map(|step| {
         let partition = &cluster.partitions[step.partition];
-        json!({
-            "partition": partition.name().to_string(),
-            "from": numbers(partition.target()),
-            "to": numbers(step.to.iter().copied()),
-            "bytes": partition.size_bytes * step.receivers(partition).len() as u64,
-            "goal": step.goal.name(),
-        })
+        api::PlannedMove {
+            partition: partition.name().to_string(),
+            from: numbers(partition.target()),
+            to: numbers(step.to.iter().copied()),
+            bytes: partition.size_bytes * step.receivers(partition).len() as u64,
+            goal: step.goal.name().to_owned(),
+        }
     });
-    let fields = json!({
-        "balancing": cluster.snapshot.image.is_balancing(),
-        "moves": moves.collect::<Vec<_>>(),
-        "hints": hints(cluster),
-    });
-    Ok(joined(fields, Progress::with(cluster, plan).of_all()))
+    Ok(api::BalancePlan {
+        balancing: Some(cluster.snapshot.image.is_balancing()),
+        moves: moves.collect(),
+        hints: hints(cluster),
+        left: Progress::with(cluster, plan).of_all(),
+    })
 }
 
 /// A partition with less traffic is not worth a hint, however uneven the load.
@@ -272,20 +285,22 @@ fn hints(cluster: &Cluster<'_>) -> Vec<String> {
     hints
 }
 
-fn reassignments(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Value {
+fn reassignments(cluster: &Cluster<'_>, progress: &Progress<'_>) -> api::Reassignments {
     let partitions = cluster.partitions.iter().enumerate();
     let running = partitions.filter(|(_, partition)| partition.image.is_reassigning());
     let running = running.map(|(at, partition)| {
         let missing = partition.receivers();
-        json!({
-            "topic": partition.topic.name.as_str(),
-            "partition": partition.index.0,
-            "from": numbers(partition.original()),
-            "to": numbers(partition.target()),
-            "bytes_left": missing.map(|to| partition.bytes_missing_on(to)).sum::<u64>(),
-            "waits_because": progress.waiting.get(&at),
-        })
+        api::Reassignment {
+            topic: partition.topic.name.to_string(),
+            partition: partition.index.0,
+            from: numbers(partition.original()),
+            to: numbers(partition.target()),
+            bytes_left: missing.map(|to| partition.bytes_missing_on(to)).sum(),
+            waits_because: progress.waiting.get(&at).cloned(),
+        }
     });
-    let running = json!({"reassignments": running.collect::<Vec<_>>()});
-    joined(running, progress.of_running())
+    api::Reassignments {
+        reassignments: running.collect(),
+        left: progress.of_running(),
+    }
 }

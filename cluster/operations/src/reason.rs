@@ -1,5 +1,6 @@
 //! Why a cluster is unhealthy or a command is rejected, and the responses that carry the reasons.
 
+use klamm_admin_api::{cluster as api, to_json};
 use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
@@ -110,11 +111,16 @@ impl Reason {
         let text = "there is no controller: start the brokers that vote on the metadata; `klamm cluster status` names them";
         Self::new(Code::NoController, text)
     }
+}
 
-    pub(crate) fn json(&self) -> Value {
-        let since = self.since.map(Timestamp::millis);
-        json!({"code": self.code.name(), "text": self.text, "since": since})
-    }
+/// Reasons as they are in responses.
+pub(crate) fn described(reasons: Vec<Reason>) -> Vec<api::Reason> {
+    let describe = |reason: Reason| api::Reason {
+        code: reason.code.name().to_owned(),
+        text: reason.text,
+        since: reason.since.map(Timestamp::millis),
+    };
+    reasons.into_iter().map(describe).collect()
 }
 
 /// The reasons why a request is not carried out; at least one.
@@ -129,9 +135,10 @@ impl Rejection {
 
     /// Succeeds if there are no reasons.
     pub(crate) fn unless_empty(reasons: Vec<Reason>) -> Result<(), Self> {
-        match reasons.is_empty() {
-            true => Ok(()),
-            false => Err(Self(reasons)),
+        if reasons.is_empty() {
+            Ok(())
+        } else {
+            Err(Self(reasons))
         }
     }
 
@@ -172,7 +179,8 @@ pub enum Verdict {
 pub struct Response {
     /// The kind of response.
     pub verdict: Verdict,
-    /// Its content. Unless the verdict is [`Verdict::Done`], it has `reasons`.
+    /// Its content, which a broker passes on unchanged from a controller of any version.
+    /// Unless the verdict is [`Verdict::Done`], it has `reasons`.
     pub body: Value,
 }
 
@@ -190,22 +198,23 @@ impl From<Result<Value, Rejection>> for Response {
 
 impl From<Rejection> for Response {
     fn from(rejection: Rejection) -> Self {
-        let reasons: Vec<_> = rejection.0.iter().map(Reason::json).collect();
-        Self {
-            verdict: rejection.verdict(),
-            body: json!({"reasons": reasons}),
-        }
+        Self::of_findings(rejection.verdict(), None, rejection.0)
     }
 }
 
 impl Response {
     /// The response to a health check that has found these problems.
     pub fn of_health(problems: Vec<Reason>) -> Self {
-        let is_well = problems.is_empty();
-        let checked = Rejection::unless_empty(problems);
-        let mut response = Self::from(checked.map(|()| json!({"reasons": []})));
-        response.body["well"] = is_well.into();
-        response
+        match Rejection::unless_empty(problems) {
+            Ok(()) => Self::of_findings(Verdict::Done, Some(true), Vec::new()),
+            Err(found) => Self::of_findings(found.verdict(), Some(false), found.0),
+        }
+    }
+
+    fn of_findings(verdict: Verdict, well: Option<bool>, reasons: Vec<Reason>) -> Self {
+        let reasons = Some(described(reasons));
+        let body = to_json(&api::Findings { well, reasons });
+        Self { verdict, body }
     }
 
     /// Encodes the response for the broker that has forwarded a command.

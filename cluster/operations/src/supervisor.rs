@@ -1,8 +1,8 @@
 //! The controller's periodic round: starts the next moves of the plan at a bounded pace, starts and
 //! ends balancing, and finds brokers that are ready to be removed.
 //!
-//! The state here only damps. A new controller starts without it and arrives at the same
-//! result, at worst a little later.
+//! The state here only keeps replicas from moving back and forth, and times the moves. A new
+//! controller starts without it, and still reaches the goals in the metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Weight {
     }
 }
 
-/// See the [module](self).
+/// What the controller remembers from one round to the next.
 #[derive(Clone, Debug, Default)]
 pub struct Supervisor {
     /// Topics that operators have placed, and until when the planner leaves them alone.

@@ -36,3 +36,15 @@ fn responses_keep_their_fields() {
     let expected = include_str!("responses.txt").replace("LEVEL", &KLAMM_VERSION_LEVEL.to_string());
     assert!(text == expected, "\n{text}");
 }
+
+#[test]
+fn requests_and_responses_have_the_same_names_for_duties() {
+    for duty in klamm_metadata::Duty::ALL {
+        let mut world = World::of("---");
+        world.set_duty(3, duty.name());
+        assert_eq!(
+            world.ask(Query::Broker(BrokerId(3))).body["duty"],
+            duty.name()
+        );
+    }
+}

@@ -7,9 +7,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use klamm_admin_api::archive::Bill;
 use klamm_data_plane::counters::store_requests::{Counts, Requests, Verb};
 use klamm_model::{Instant, TopicId};
-use serde_json::{Value, json};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const HOURS_PER_MONTH: f64 = 730.0;
@@ -56,7 +56,7 @@ impl Hours {
     }
 
     /// Cost of all requests.
-    pub(super) fn bill(&self, now: Instant, requests: &Requests) -> Value {
+    pub(super) fn bill(&self, now: Instant, requests: &Requests) -> Bill {
         self.of(now, requests.all(), |reading| reading.all)
     }
 
@@ -66,7 +66,7 @@ impl Hours {
         now: Instant,
         requests: &Requests,
         topic: TopicId,
-    ) -> Option<Value> {
+    ) -> Option<Bill> {
         let asked = requests.of_topic(topic);
         let then = |reading: &CountsSample| reading.topics.get(&topic).copied().unwrap_or_default();
         (asked != Counts::default()).then(|| self.of(now, asked, then))
@@ -75,7 +75,7 @@ impl Hours {
     /// Returns the requests since the start (`asked`), and the monthly cost at the average rate of
     /// the last whole hours. During the first hour, the cost assumes no further requests until its
     /// end.
-    fn of(&self, now: Instant, asked: Counts, then: impl Fn(&CountsSample) -> Counts) -> Value {
+    fn of(&self, now: Instant, asked: Counts, then: impl Fn(&CountsSample) -> Counts) -> Bill {
         let readings = self.0.borrow();
         let (in_hours, hours) = match (readings.front(), readings.back()) {
             (Some(first), Some(last)) if first.at < last.at => {
@@ -92,16 +92,18 @@ impl Hours {
         let per_hour = |verb| in_hours[verb as usize] as f64 / hours.max(1.0);
         let writes = per_hour(Verb::Put) + per_hour(Verb::List);
         let dollars = PUT_DOLLARS * writes + GET_DOLLARS * per_hour(Verb::Get);
-        let mut bill = json!({
-            "hours": now.since_start().as_secs_f64() / HOUR.as_secs_f64(),
-            "measured_hours": hours.round(),
-            "requests_per_hour": writes + per_hour(Verb::Get),
-            "dollars_per_month": dollars * HOURS_PER_MONTH,
-        });
-        for verb in Verb::ALL {
-            bill[verb.label()] = asked[verb as usize].into();
+        Bill {
+            topic: None,
+            hours: now.since_start().as_secs_f64() / HOUR.as_secs_f64(),
+            measured_hours: hours.round(),
+            requests_per_hour: writes + per_hour(Verb::Get),
+            dollars_per_month: dollars * HOURS_PER_MONTH,
+            put: asked[Verb::Put as usize],
+            get: asked[Verb::Get as usize],
+            list: asked[Verb::List as usize],
+            delete: asked[Verb::Delete as usize],
+            failed: None,
         }
-        bill
     }
 }
 
@@ -119,8 +121,8 @@ mod tests {
         let check = |minutes, measured: f64, per_hour: f64| {
             hours.note(at(minutes), &requests);
             let bill = hours.bill(at(minutes), &requests);
-            let found = (&bill["measured_hours"], &bill["requests_per_hour"]);
-            assert_eq!(found, (&json!(measured), &json!(per_hour)), "{minutes}");
+            let found = (bill.measured_hours, bill.requests_per_hour);
+            assert_eq!(found, (measured, per_hour), "{minutes}");
         };
         requests.add(Verb::Put, "klamm.json", 1000);
         check(0, 0.0, 1000.0);
@@ -136,8 +138,7 @@ mod tests {
         check(60 * 25 + 1, 24.0, 10.0);
         let bill = hours.bill(at(0), &requests);
         let month = 10.0 * 730.0 * 0.005 / 1000.0;
-        let dollars = bill["dollars_per_month"].as_f64().unwrap();
-        assert!((dollars - month).abs() < 1e-9, "{bill}");
-        assert_eq!(bill["put"], 1240);
+        assert!((bill.dollars_per_month - month).abs() < 1e-9, "{bill:?}");
+        assert_eq!(bill.put, 1240);
     }
 }

@@ -4,8 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use klamm_admin_api::job::{JobState, JobStatus};
+use klamm_admin_api::to_json;
 use klamm_data_plane::tasks;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// Finished runs to remember.
 const RUNS_MAX: usize = 100;
@@ -51,10 +53,10 @@ pub fn begin<T: 'static, E: std::fmt::Display>(
     job: fn(&T) -> &Job,
     work: impl Future<Output = Result<Value, E>> + 'static,
 ) -> Result<Value, JobStartError> {
-    match job(owner).is_running() {
-        true => Err(JobStartError::UnderWay),
-        false => Ok(begin_another(owner, job, work)),
+    if job(owner).is_running() {
+        return Err(JobStartError::UnderWay);
     }
+    Ok(begin_another(owner, job, work))
 }
 
 /// Starts `work` even if the job is already running, and returns its status.
@@ -110,21 +112,25 @@ impl Job {
             Some(number) => runs.iter().find(|run| run.number == number),
             None => runs.back(),
         };
-        let Some(run) = run else {
-            return json!({ "state": "none" });
+        let (state, report, reason) = match run.map(|run| &run.state) {
+            None => (JobState::None, None, None),
+            Some(State::Running) => (JobState::Running, None, None),
+            Some(State::Done(report)) => (JobState::Done, Some(report.clone()), None),
+            Some(State::Failed(reason)) => (JobState::Failed, None, Some(reason.clone())),
         };
-        let mut state = match &run.state {
-            State::Running => json!({ "state": "running" }),
-            State::Done(report) => json!({ "state": "done", "report": report }),
-            State::Failed(reason) => json!({ "state": "failed", "reason": reason }),
-        };
-        state["job"] = run.number.into();
-        state
+        to_json(&JobStatus {
+            state,
+            job: run.map(|run| run.number),
+            report,
+            reason,
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

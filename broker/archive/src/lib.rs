@@ -43,16 +43,16 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_admin_api::job::PartitionResult;
 use klamm_data_plane::background::Background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_data_plane::throttle::Throttle;
-use klamm_model::{Instant, Offset};
+use klamm_model::{Instant, Offset, PartitionIndex};
 use klamm_settings::{ArchiveConfig, ArchivePlace};
 use klamm_storage::{ExportError, ExportReader, GroupId};
 use klamm_tiering::{ArchiveReader, ObjectStore};
-use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 
@@ -234,15 +234,20 @@ fn led_partitions(archiver: &Archiver, topic: &str) -> impl Iterator<Item = Rc<A
         .map(|partition| archiver.partition(&partition))
 }
 
-/// The report of a job on the partitions of a topic that are led here, with a row for each. The rows
-/// also contain the topic's number of partitions, so that readers notice if others are missing.
-fn report_on_led(archiver: &Archiver, topic: &str, mut rows: Vec<Value>) -> Value {
+/// The report of a job on the partitions of a topic that are led here.
+fn report_on_led<T>(
+    archiver: &Archiver,
+    topic: &str,
+    results: Vec<(PartitionIndex, T)>,
+) -> Vec<PartitionResult<T>> {
     let image = archiver.shard.image();
     let partitions = image.topic(topic).map(|topic| topic.partitions.len());
-    for row in &mut rows {
-        row["partitions"] = partitions.into();
-    }
-    rows.into()
+    let row = |(PartitionIndex(partition), result)| PartitionResult {
+        partition,
+        partitions,
+        result,
+    };
+    results.into_iter().map(row).collect()
 }
 
 impl OpenArchive {

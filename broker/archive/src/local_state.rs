@@ -6,11 +6,11 @@ use std::ops::{Deref, Range};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_admin_api::archive::UnreadableRecord;
 use klamm_data_plane::partition::Partition;
 use klamm_model::{Instant, LeaderEpoch, Offset};
 use klamm_table::TableSchema;
 use klamm_tiering::{ArchiveError, ArchiveOwner, PartitionArchive};
-use serde_json::{Value, json};
 
 use super::OpenArchive;
 use super::completeness::Moments;
@@ -99,10 +99,13 @@ impl LocalState {
     }
 
     /// The last unreadable record at or above `start`, the start of the archive, and the reason.
-    pub(super) fn unreadable(&self, start: Offset) -> Option<Value> {
+    pub(super) fn unreadable(&self, start: Offset) -> Option<UnreadableRecord> {
         let unreadable = self.unreadable.borrow();
         let known = unreadable.as_ref().filter(|known| known.offset >= start)?;
-        Some(json!({"offset": known.offset.get(), "trouble": known.reason}))
+        Some(UnreadableRecord {
+            offset: known.offset.get(),
+            trouble: known.reason.clone(),
+        })
     }
 
     /// First offset of the loaded objects.

@@ -12,6 +12,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_admin_api::archive::DiskPressure;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::tasks;
 use klamm_settings::DiskLimits;
@@ -54,13 +55,13 @@ impl Pressure {
         }
     }
 
-    /// Name for the status page and the metrics.
-    pub(crate) fn name(self) -> &'static str {
+    /// The pressure without its pause, as the status shows it.
+    pub(crate) fn level(self) -> DiskPressure {
         match self {
-            Self::None => "none",
-            Self::Tight => "tight",
-            Self::Slow(_) => "slow",
-            Self::Full => "full",
+            Self::None => DiskPressure::None,
+            Self::Tight => DiskPressure::Tight,
+            Self::Slow(_) => DiskPressure::Slow,
+            Self::Full => DiskPressure::Full,
         }
     }
 }
@@ -119,7 +120,7 @@ fn note(archiver: &Archiver) {
     let pressures = &archiver.pressures;
     pressures.by_directory.replace(found);
     let before = pressures.highest.replace(highest);
-    if before.name() == highest.name() {
+    if before.level() == highest.level() {
         return;
     }
     match highest {

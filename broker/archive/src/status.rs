@@ -4,9 +4,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_admin_api::archive::{
+    ArchiveStatus, Bill, PartitionStatus, RowCounts, RowError, TableProgress, TaskProgress,
+};
+use klamm_admin_api::to_json;
 use klamm_data_plane::counters::store_requests::Verb;
 use klamm_model::{Offset, TopicPartition};
-use serde_json::{Value, json};
+use klamm_table::TableCounts;
+use serde_json::Value;
 
 use super::opening::described;
 use super::task_status::TaskStatus;
@@ -17,7 +22,7 @@ use crate::local_state::ArchivedPartition;
 /// Partitions to look at before other tasks get a turn.
 const STEP: usize = 256;
 
-/// Returns an object with the broker's status and a list `partitions`.
+/// Returns the [`ArchiveStatus`] of this broker.
 pub async fn take(archiver: &Rc<Archiver>) -> Value {
     let mut found = Vec::new();
     let partitions = archiver.shard.partitions();
@@ -32,24 +37,26 @@ pub async fn take(archiver: &Rc<Archiver>) -> Value {
         );
         tokio::task::yield_now().await;
     }
-    let archive = &archiver;
-    let trouble = archive.trouble.borrow().clone();
     let asked = &archiver.shard.counters().archive_requests;
     let image = archiver.shard.image();
     let now = archiver.shard.clock.now();
     let topics = image.topics().filter_map(|topic| {
-        let mut bill = archive.hours.bill_of_topic(now, asked, topic.id)?;
-        bill["topic"] = topic.name.as_str().into();
-        Some(bill)
+        let bill = archiver.hours.bill_of_topic(now, asked, topic.id)?;
+        let topic = Some(topic.name.to_string());
+        Some(Bill { topic, ..bill })
     });
-    json!({
-        "broker": archiver.shard.node_id.0,
-        "archive": archive.place.as_ref().map(described),
-        "trouble": trouble,
-        "disk": pressure::highest(archiver).name(),
-        "requests": requests(archiver),
-        "topics": topics.collect::<Vec<_>>(),
-        "partitions": found,
+    let failed = Verb::ALL.map(|verb| asked.failed(verb));
+    to_json(&ArchiveStatus {
+        broker: archiver.shard.node_id.0,
+        archive: archiver.place.as_ref().map(described),
+        trouble: archiver.trouble.borrow().clone(),
+        disk: pressure::highest(archiver).level(),
+        requests: Bill {
+            failed: Some(failed.iter().sum()),
+            ..archiver.hours.bill(now, asked)
+        },
+        topics: topics.collect(),
+        partitions: found,
     })
 }
 
@@ -61,46 +68,46 @@ pub fn failing(archiver: &Archiver) -> Vec<(TopicPartition, String)> {
         .collect()
 }
 
-/// Requests of this broker to the store.
-fn requests(archiver: &Archiver) -> Value {
-    let requests = &archiver.shard.counters().archive_requests;
-    let mut bill = archiver.hours.bill(archiver.shard.clock.now(), requests);
-    let failed = Verb::ALL.map(|verb| requests.failed(verb));
-    bill["failed"] = failed.iter().sum::<u64>().into();
-    bill
-}
-
-fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> Value {
+fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> PartitionStatus {
     let driver = partition.driver();
     let now = archiver.shard.clock.now();
     let state = driver.archive();
-    let known = partition.local();
-    let duty = |duty: &TaskStatus, end: Offset| {
-        json!({
-            "end": end.get(),
-            "backlog_bytes": driver.log().size_bytes_after(end),
-            "waits_ms": millis(duty.waits_for(now)),
-            "trouble": duty.trouble(),
-        })
+    let local = partition.local();
+    let progress = |task: &TaskStatus, end: Offset| TaskProgress {
+        end: end.get(),
+        backlog_bytes: driver.log().size_bytes_after(end),
+        waits_ms: millis(task.waits_for(now)),
+        trouble: task.trouble(),
     };
     let end = state.map_or(driver.log_start_offset(), |state| state.end());
-    let table = table::is_wanted(partition).then(|| {
-        let mut status = duty(&known.table, table::end(&driver));
-        status["counts"] = table::counts::current(partition)
-            .map(|it| it.to_json())
-            .into();
-        status
-    });
-    json!({
-        "topic": partition.id().topic.as_str(),
-        "partition": partition.id().partition.0,
-        "start": driver.earliest_offset().get(),
-        "local_start": driver.log_start_offset().get(),
-        "log_end": driver.high_watermark().get(),
-        "log": duty(&known.log, end),
-        "table": table,
-        "reading": known.unreadable(driver.earliest_offset()),
-    })
+    PartitionStatus {
+        topic: partition.id().topic.to_string(),
+        partition: partition.id().partition.0,
+        start: driver.earliest_offset().get(),
+        local_start: driver.log_start_offset().get(),
+        log_end: driver.high_watermark().get(),
+        log: progress(&local.log, end),
+        table: table::is_wanted(partition).then(|| TableProgress {
+            task: progress(&local.table, table::end(&driver)),
+            counts: table::counts::current(partition).map(row_counts),
+        }),
+        reading: local.unreadable(driver.earliest_offset()),
+    }
+}
+
+fn row_counts(counts: TableCounts) -> RowCounts {
+    RowCounts {
+        end: counts.end.get(),
+        rows: counts.rows,
+        errors: counts.errors,
+        is_complete: counts.is_complete,
+        last_error: counts.last_error.map(|error| RowError {
+            offset: error.offset.get(),
+            timestamp: error.timestamp.millis(),
+            code: error.code,
+            message: error.message,
+        }),
+    }
 }
 
 fn millis(duration: Duration) -> u64 {

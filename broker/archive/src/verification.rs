@@ -8,6 +8,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_admin_api::job::Verification;
+use klamm_admin_api::to_json;
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 use klamm_storage::GroupId;
 use klamm_table::{Audit, PlanNote, is_whole};
@@ -16,7 +18,7 @@ use klamm_tiering::{
     ChunkCacheConfig, ObjectKey, ObjectName, ObjectStore, PartitionArchive, ReadAheadLimits,
     StoreError,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::job::{self, JobStartError};
 use super::table::{Plans, cut_plans};
@@ -62,9 +64,10 @@ async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, Verifica
     let mut rows = Vec::new();
     for partition in led_partitions(&archiver, &topic) {
         let table = tables.remove(&partition.id().partition);
-        rows.push(of_partition(&archive, &reader, &partition, table).await?);
+        let result = of_partition(&archive, &reader, &partition, table).await?;
+        rows.push((partition.id().partition, result));
     }
-    Ok(report_on_led(&archiver, &topic, rows))
+    Ok(to_json(&report_on_led(&archiver, &topic, rows)))
 }
 
 /// Returns the files of each partition's table, and the offset that they must reach.
@@ -112,7 +115,7 @@ async fn of_partition(
     reader: &Arc<ArchiveReader>,
     partition: &Rc<ArchivedPartition>,
     table: Option<(Offset, Plans)>,
-) -> Result<Value, VerificationError> {
+) -> Result<Verification, VerificationError> {
     let state = partition.driver().archive();
     let range = state.map_or(Offset::ZERO..Offset::ZERO, |state| {
         state.start()..state.end()
@@ -154,7 +157,7 @@ async fn of_partition(
         Ok::<_, VerificationError>((found, pieces))
     });
     let (mut found, pieces) = read.await?;
-    let mut audit = Value::Null;
+    let mut audit = None;
     if let Some((end, plans)) = table {
         let (store, reader) = (archive.store.clone(), reader.clone());
         let group = partition.group();
@@ -173,19 +176,18 @@ async fn of_partition(
             Ok::<_, VerificationError>(table)
         });
         let table = looked.await?;
-        audit = table.audit.to_string().into();
+        audit = Some(table.audit.to_string());
         found.damages.extend(table.damages);
     }
     found.damages.truncate(DAMAGES_MAX);
-    Ok(json!({
-        "topic": partition.id().topic.as_str(),
-        "partition": partition.id().partition.0,
-        "start": range.start.get(),
-        "end": range.end.get(),
-        "bytes": found.bytes,
-        "table": audit,
-        "damages": found.damages,
-    }))
+    Ok(Verification {
+        topic: partition.id().topic.to_string(),
+        start: range.start.get(),
+        end: range.end.get(),
+        bytes: found.bytes,
+        table: audit,
+        damages: found.damages,
+    })
 }
 
 /// Loads a partition's archive as far as its objects exist. It comes in several pieces if some are

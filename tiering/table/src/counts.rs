@@ -80,7 +80,7 @@ impl TableCounts {
         self.last_error.take_if(|_| self.errors == 0);
     }
 
-    /// The counts as in the store and in the status.
+    /// The counts as they are stored.
     pub fn to_json(&self) -> Value {
         let last_error = self.last_error.as_ref().map(|error| {
             json!({

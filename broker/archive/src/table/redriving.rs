@@ -4,13 +4,15 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use klamm_admin_api::job::Redrive;
+use klamm_admin_api::to_json;
 use klamm_model::Offset;
 use klamm_table::{
     NotRedriven, Redriven, SchemaChanged, TableConfig, TableCounts, TablePlan, hour_of, offsets_of,
     redrive,
 };
 use klamm_tiering::{ObjectKey, ObjectName, ObjectTag};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::plans::{PlanFiles, Plans, plans_of};
 use super::{FILE_BYTES_MAX, TableError, columns, config_of, counts, files, is_wanted, places};
@@ -42,9 +44,10 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
     let mut rows = Vec::new();
     for (partition, listed_end) in partitions.into_iter().zip(ends) {
         let plans = plans.remove(&partition.id().partition).unwrap_or_default();
-        rows.push(of_partition(&archiver, &archive, &partition, plans, listed_end).await?);
+        let result = of_partition(&archiver, &archive, &partition, plans, listed_end).await?;
+        rows.push((partition.id().partition, result));
     }
-    Ok(report_on_led(&archiver, &topic, rows))
+    Ok(to_json(&report_on_led(&archiver, &topic, rows)))
 }
 
 /// Retries the errors of a partition whose table ended at `listed_end` when `plans` were listed.
@@ -54,7 +57,7 @@ async fn of_partition(
     partition: &Rc<ArchivedPartition>,
     plans: Plans,
     listed_end: Offset,
-) -> Result<Value, TableError> {
+) -> Result<Redrive, TableError> {
     let topic = partition.config();
     let config = config_of(&topic.table)?;
     places::remember(archive, partition, &topic.table).await?;
@@ -79,7 +82,7 @@ async fn of_partition(
         counts.add_redrive(redriven, left, end == listed_end && counts.end <= end);
     };
     counts::change(archive, partition, end, add).await?;
-    Ok(json!({ "partition": partition.id().partition.0, "redriven": redriven, "left": left }))
+    Ok(Redrive { redriven, left })
 }
 
 /// A file of errors, and its plan.

@@ -42,8 +42,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_archive::job::Job;
-use klamm_archive::job::{self, JobStartError};
+use klamm_admin_api::recovery::{ArchiveLocation, DeletedTopics, RecoveryReport};
+use klamm_admin_api::to_json;
+use klamm_archive::job::{self, Job, JobStartError};
 use klamm_archive::opening::{OpenError, described, open_store};
 use klamm_archive::{Archiver, OpenArchive};
 use klamm_data_plane::shard::Shard;
@@ -57,7 +58,7 @@ use klamm_tiering::{
     ArchiveError, ArchiveMarkError, ObjectStore, StoreError, check_archive, give_back_archive,
     layout, take_over_archive,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::report::report;
 use self::rows::UnfinishedFiles;
@@ -212,22 +213,29 @@ pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, JobS
     );
     let ordered = recovery.clone();
     let work = async move {
-        let done = match order {
-            Order::Cluster { dry_run } if old_disks::are_awaited(&ordered) => {
-                old_disks::continue_from_archive(&ordered, dry_run).await
-            }
-            Order::KeepDisks { accepts_loss } => claim::keep_disks(&ordered, accepts_loss).await,
-            Order::Cluster { dry_run } => recover(&ordered, dry_run).await,
-            Order::StartFresh => start_fresh(&ordered).await,
-            Order::ListDeleted { topic } => list_deleted(&ordered, topic).await,
-            Order::Undelete(deleted) => undelete(&ordered, deleted).await,
-        };
+        let done = carry_out(&ordered, order).await;
         done.inspect_err(|error| tracing::warn!(%error, "nothing was restored from the archive"))
     };
-    match is_alone {
-        true => job::begin(recovery, |recovery| &recovery.job, work),
-        false => Ok(job::begin_another(recovery, |recovery| &recovery.job, work)),
+    if is_alone {
+        job::begin(recovery, |recovery| &recovery.job, work)
+    } else {
+        Ok(job::begin_another(recovery, |recovery| &recovery.job, work))
     }
+}
+
+async fn carry_out(recovery: &Rc<Recovery>, order: Order) -> Result<Value, RecoveryError> {
+    Ok(match order {
+        Order::Cluster { dry_run } if old_disks::are_awaited(recovery) => {
+            to_json(&old_disks::continue_from_archive(recovery, dry_run).await?)
+        }
+        Order::KeepDisks { accepts_loss } => {
+            to_json(&claim::keep_disks(recovery, accepts_loss).await?)
+        }
+        Order::Cluster { dry_run } => to_json(&recover(recovery, dry_run).await?),
+        Order::StartFresh => to_json(&start_fresh(recovery).await?),
+        Order::ListDeleted { topic } => to_json(&list_deleted(recovery, topic).await?),
+        Order::Undelete(deleted) => to_json(&undelete(recovery, deleted).await?),
+    })
 }
 
 /// Status of an order, or of the last one, and the lost cluster that waits for an order, if any.
@@ -240,7 +248,7 @@ pub(crate) fn state(recovery: &Recovery, number: Option<u64>) -> Value {
     state
 }
 
-async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<Value, RecoveryError> {
+async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<RecoveryReport, RecoveryError> {
     if has_topics(recovery) {
         return match recovery.archiver.opened() {
             Some(_) => old_replicas::recover_withheld(recovery, dry_run).await,
@@ -252,9 +260,9 @@ async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<Value, Recove
     let defaults = recovery.shard.config().topic_defaults.clone();
     let looking = tasks::run_on(&archive.runtime, survey(store.clone(), defaults));
     let found = looking.await?;
-    let with_users = |mut report: Value| {
-        report["users"] = users::state(&recovery.shard, &found.settings).into();
-        report
+    let with_users = |report| RecoveryReport {
+        users: Some(users::state(&recovery.shard, &found.settings)),
+        ..report
     };
     if dry_run {
         return Ok(with_users(report(&found, &[], &[])));
@@ -290,9 +298,9 @@ fn has_topics(recovery: &Recovery) -> bool {
 }
 
 /// Starts an empty cluster. The archive's content stays as it is.
-async fn start_fresh(recovery: &Rc<Recovery>) -> Result<Value, RecoveryError> {
-    let place = recovery.archiver.place.as_ref().map(described);
-    let report = json!({ "archive": place });
+async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, RecoveryError> {
+    let archive = recovery.archiver.place.as_ref().map(described);
+    let report = ArchiveLocation { archive };
     if old_disks::are_awaited(recovery) {
         return Err(RecoveryError::OldDisks);
     }
@@ -370,7 +378,7 @@ async fn archive_with_markers(recovery: &Rc<Recovery>) -> Result<Rc<OpenArchive>
 async fn list_deleted(
     recovery: &Rc<Recovery>,
     topic: Option<String>,
-) -> Result<Value, RecoveryError> {
+) -> Result<DeletedTopics, RecoveryError> {
     let _turn = recovery.snapshots.deleted_turn.lock().await;
     let archive = archive_with_markers(recovery).await?;
     let (store, founder) = (archive.store.clone(), archive.founder.clone());
@@ -379,14 +387,14 @@ async fn list_deleted(
     let looking =
         archive.run(async move { deleted_topics(&store, &founder, topic, &defaults).await });
     let deleted = looking.await?;
-    let deleted = deleted.iter().map(|topic| topic.report(kept));
-    Ok(json!({ "deleted": deleted.collect::<Vec<_>>() }))
+    let deleted = deleted.iter().map(|topic| topic.report(kept)).collect();
+    Ok(DeletedTopics { deleted })
 }
 
 async fn undelete(
     recovery: &Rc<Recovery>,
     deleted: DeletedTopicSelector,
-) -> Result<Value, RecoveryError> {
+) -> Result<RecoveryReport, RecoveryError> {
     // Hold the lock so that nobody removes the topic's archive meanwhile.
     let _turn = recovery.snapshots.deleted_turn.lock().await;
     if recovery.shard.image().topic(&deleted.topic).is_some() {

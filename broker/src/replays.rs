@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_admin_api::replay::{self as api, Replay, ReplayProgress};
+use klamm_admin_api::to_json;
 use klamm_data_plane::peer::Address;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
@@ -24,7 +26,7 @@ use klamm_metadata::controller::Decision;
 use klamm_metadata::{Controller as Decider, Refusal, ReplayImage, ReplayState};
 use klamm_model::{Instant, Principal};
 use klamm_protocol::ErrorCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -70,7 +72,7 @@ pub(crate) struct Replays {
 struct Run {
     request: String,
     heartbeats: watch::Sender<()>,
-    progress: watch::Receiver<Value>,
+    progress: watch::Receiver<Option<ReplayProgress>>,
     task: AbortOnDrop<()>,
 }
 
@@ -143,7 +145,7 @@ fn should_run(replay: &ReplayImage) -> bool {
 
 fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> Run {
     let (heartbeats, heartbeat) = watch::channel(());
-    let (reported, progress) = watch::channel(Value::Null);
+    let (reported, progress) = watch::channel(None);
     let process = Process {
         heartbeat,
         reported,
@@ -172,12 +174,11 @@ fn launch(replays: &Replays, replay: &ReplayImage) -> Result<Launch, String> {
 /// its user. Otherwise it is a client without a login.
 fn arguments(replays: &Replays, request: &str) -> Result<Vec<String>, String> {
     let shard = &replays.shard;
-    let listener = match shard.peers.encryption().is_enabled() {
-        true => shard.internal_listener(),
-        false => shard
-            .config()
-            .plaintext_listener()
-            .ok_or("replays need klamm.cluster.secret if there is no PLAINTEXT listener")?,
+    let listener = if shard.peers.encryption().is_enabled() {
+        shard.internal_listener()
+    } else {
+        let plain = shard.config().plaintext_listener();
+        plain.ok_or("replays need klamm.cluster.secret if there is no PLAINTEXT listener")?
     };
     let listener = shard.advertised(listener);
     let here = Address {
@@ -200,7 +201,8 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
         }
         match ended {
             ProcessResult::Done => {
-                break (ReplayState::Done, result::write(&process.reported.borrow()));
+                let sentence = process.reported.borrow().as_ref().and_then(result::write);
+                break (ReplayState::Done, sentence.unwrap_or_default());
             }
             ProcessResult::Refused(reason) if refusals == REFUSALS_MAX => {
                 break (ReplayState::Failed, reason);
@@ -244,7 +246,7 @@ pub(crate) fn list(replays: &Replays) -> Value {
     let image = replays.shard.image();
     let known = image.replays();
     known
-        .map(|(name, replay)| describe(replays, name, replay))
+        .map(|(name, replay)| to_json(&describe(replays, name, replay)))
         .collect()
 }
 
@@ -274,7 +276,7 @@ pub(crate) async fn create(
         decider.create_replay(&name, &request, user)
     });
     let replay = created.await?;
-    Ok(describe(replays, &name, &replay))
+    Ok(to_json(&describe(replays, &name, &replay)))
 }
 
 /// Resumes or pauses a replay.
@@ -288,16 +290,17 @@ pub(crate) async fn set_state(
     });
     let replay = moved.await?;
     reconcile(replays);
-    Ok(describe(replays, name, &replay))
+    Ok(to_json(&describe(replays, name, &replay)))
 }
 
 /// Stops and deletes a replay.
 pub(crate) async fn cancel(replays: &Rc<Replays>, name: &str) -> Result<Value, ReplayError> {
     let replay = change(replays, |decider| decider.cancel_replay(name)).await?;
     reconcile(replays);
-    let mut described = describe(replays, name, &replay);
-    described["state"] = "cancelled".into();
-    Ok(described)
+    Ok(to_json(&Replay {
+        state: api::ReplayState::Cancelled,
+        ..describe(replays, name, &replay)
+    }))
 }
 
 async fn change(
@@ -314,29 +317,30 @@ async fn change(
     }
 }
 
-fn name_of(state: ReplayState) -> &'static str {
+fn name_of(state: ReplayState) -> api::ReplayState {
     match state {
-        ReplayState::Running => "running",
-        ReplayState::Paused => "paused",
-        ReplayState::Done => "done",
-        ReplayState::Failed => "failed",
+        ReplayState::Running => api::ReplayState::Running,
+        ReplayState::Paused => api::ReplayState::Paused,
+        ReplayState::Done => api::ReplayState::Done,
+        ReplayState::Failed => api::ReplayState::Failed,
     }
 }
 
-fn describe(replays: &Replays, name: &str, replay: &ReplayImage) -> Value {
+fn describe(replays: &Replays, name: &str, replay: &ReplayImage) -> Replay {
     let running = replays.running.borrow();
-    let progress = running.get(name).map(|run| run.progress.borrow().clone());
+    let progress = running
+        .get(name)
+        .and_then(|run| run.progress.borrow().clone());
     let (progress, reason) = match result::read(&replay.reason) {
         Some((last, trouble)) if replay.state == ReplayState::Done => (Some(last), trouble),
         _ => (progress, replay.reason.as_str()),
     };
-    let request: Value = serde_json::from_str(&replay.request).unwrap_or_default();
-    json!({
-        "name": name,
-        "user": replay.user.to_string(),
-        "state": name_of(replay.state),
-        "reason": Some(reason).filter(|reason| !reason.is_empty()),
-        "request": request,
-        "progress": progress,
-    })
+    Replay {
+        name: name.to_owned(),
+        user: replay.user.to_string(),
+        state: name_of(replay.state),
+        reason: (!reason.is_empty()).then(|| reason.to_owned()),
+        request: serde_json::from_str(&replay.request).unwrap_or_default(),
+        progress,
+    }
 }

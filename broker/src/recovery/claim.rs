@@ -11,13 +11,14 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_admin_api::recovery::ArchiveLocation;
 use klamm_archive::opening::{described, start_archive};
 use klamm_archive::{OpenArchive, location};
 use klamm_data_plane::shard::lost_cluster::{Obstacle, has_begun, obstacle};
 use klamm_metadata::{Decision, MetadataRecord, SNAPSHOTS_LEVEL};
 use klamm_model::TopicId;
 use klamm_tiering::{ObjectStore, layout, raise_generation};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Recovery, RecoveryError, old_disks, snapshot};
 use crate::controller;
@@ -140,7 +141,7 @@ async fn raise(
 pub(super) async fn keep_disks(
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
-) -> Result<Value, RecoveryError> {
+) -> Result<ArchiveLocation, RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
     let place = archiver.place.as_ref().ok_or(RecoveryError::NoArchive)?;
     let image = shard.image();
@@ -175,5 +176,6 @@ pub(super) async fn keep_disks(
         accepts_loss,
         "the archive follows the disks wherever they differ, as ordered"
     );
-    Ok(json!({ "archive": described(place) }))
+    let archive = Some(described(place));
+    Ok(ArchiveLocation { archive })
 }

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_admin_api::recovery::RecoveryReport;
 use klamm_archive::location::{self, WrongLocation};
 use klamm_archive::opening::OpenError;
 use klamm_archive::reconciling::is_given_up;
@@ -19,7 +20,6 @@ use klamm_metadata::Decision;
 use klamm_model::ProducerId;
 use klamm_model::archive::ArchiveState;
 use klamm_tiering::{ArchiveOwner, ObjectStore, PartitionArchive, Survivor};
-use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::report::report;
@@ -127,7 +127,7 @@ pub(crate) async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle))
 pub(super) async fn continue_from_archive(
     recovery: &Rc<Recovery>,
     dry_run: bool,
-) -> Result<Value, RecoveryError> {
+) -> Result<RecoveryReport, RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
     let store = store(recovery).await?;
     let mut found = old_replicas::survey_topics(recovery, &store).await?;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_admin_api::recovery::RecoveryReport;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::{Shard, hosting};
@@ -15,7 +16,6 @@ use klamm_data_plane::tasks;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_tiering::{ArchiveError, ObjectStore, StoreError, layout};
-use serde_json::Value;
 
 use super::report::report;
 use super::survey::{FoundTopic, Survey, survey};
@@ -46,7 +46,7 @@ pub(crate) fn release_withheld(shard: &Rc<Shard>) {
 pub(super) async fn recover_withheld(
     recovery: &Rc<Recovery>,
     dry_run: bool,
-) -> Result<Value, RecoveryError> {
+) -> Result<RecoveryReport, RecoveryError> {
     let image = recovery.shard.image();
     let mut found = survey_topics(recovery, &store(recovery).await?).await?;
     let mut waiting: BTreeMap<BrokerId, Vec<Group>> = BTreeMap::new();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_admin_api::recovery::DeletedTopic;
 use klamm_archive::completeness::{Moment, complete_until};
 use klamm_metadata::TopicConfig;
 use klamm_metadata::topic_config::Configs;
@@ -14,7 +15,7 @@ use klamm_tiering::{
     ArchiveOwner, ObjectKey, ObjectStore, PLACEHOLDER_OFFSETS_MAX, PartitionArchive, Survivor,
     founder_of_archive, layout, list_keys,
 };
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -132,8 +133,8 @@ impl FoundTopic {
         partitions.any(|partition| partition.has_records_from(Offset::ZERO))
     }
 
-    /// Describes a deleted topic as JSON. `kept` is how long archives of deleted topics are kept.
-    pub(super) fn report(&self, kept: Duration) -> Value {
+    /// Describes a deleted topic. `kept` is how long archives of deleted topics are kept.
+    pub(super) fn report(&self, kept: Duration) -> DeletedTopic {
         let found = self
             .partitions
             .iter()
@@ -144,15 +145,15 @@ impl FoundTopic {
         let newest = found.map(|records| records.newest.millis()).max();
         let kept = i64::try_from(kept.as_millis()).unwrap_or(i64::MAX);
         let deleted = self.deleted.map(Timestamp::millis);
-        json!({
-            "topic": self.name.as_str(),
-            "id": self.id.to_string(),
-            "deleted": deleted,
-            "kept_until": deleted.map(|deleted| deleted.saturating_add(kept)),
-            "partitions": self.partitions.len(),
-            "records": records.sum::<i64>(),
-            "newest": newest.filter(|newest| *newest >= 0),
-        })
+        DeletedTopic {
+            topic: self.name.to_string(),
+            id: self.id.to_string(),
+            deleted,
+            kept_until: deleted.map(|deleted| deleted.saturating_add(kept)),
+            partitions: self.partitions.len(),
+            records: records.sum(),
+            newest: newest.filter(|newest| *newest >= 0),
+        }
     }
 }
 

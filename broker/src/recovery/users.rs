@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_admin_api::recovery::UsersState;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Decision, MetadataRecord};
 use klamm_model::ScramMechanism;
@@ -57,11 +58,11 @@ fn read(shard: &Shard, written: &Value) -> Option<Vec<MetadataRecord>> {
 }
 
 /// Whether the users can be restored, for the report.
-pub(super) fn state(shard: &Shard, settings: &Value) -> &'static str {
+pub(super) fn state(shard: &Shard, settings: &Value) -> UsersState {
     match read(shard, &settings["users"]) {
-        Some(_) => "restored",
-        None if settings["users"].is_null() => "not_archived",
-        None => "other_secret",
+        Some(_) => UsersState::Restored,
+        None if settings["users"].is_null() => UsersState::NotArchived,
+        None => UsersState::OtherSecret,
     }
 }
 

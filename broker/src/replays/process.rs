@@ -3,8 +3,9 @@
 use std::io;
 use std::process::Stdio;
 
+use klamm_admin_api::replay::ReplayProgress;
 use klamm_identity::cluster::ClientCertificate;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
@@ -20,7 +21,7 @@ pub(super) struct Process {
     /// Heartbeats. The process ends when they stop.
     pub(super) heartbeat: watch::Receiver<()>,
     /// The last progress that the process reported.
-    pub(super) reported: watch::Sender<Value>,
+    pub(super) reported: watch::Sender<Option<ReplayProgress>>,
 }
 
 /// How to start the process.
@@ -42,9 +43,11 @@ pub(super) enum ProcessResult {
 impl Process {
     /// Number of offsets that the replay had passed at the last report.
     pub(super) fn position(&self) -> u64 {
-        self.reported.borrow()["position"]
-            .as_u64()
-            .unwrap_or_default()
+        let progress = self.reported.borrow();
+        progress
+            .as_ref()
+            .and_then(|last| last.position)
+            .unwrap_or(0)
     }
 
     /// Runs the process once, or returns why the request is invalid. Dropping the future ends it.
@@ -88,7 +91,7 @@ impl Launch {
 async fn run(
     launch: &Launch,
     heartbeat: watch::Receiver<()>,
-    reported: &watch::Sender<Value>,
+    reported: &watch::Sender<Option<ReplayProgress>>,
 ) -> io::Result<ProcessResult> {
     let mut command = Command::new(THIS_PROGRAM);
     command.args(&launch.arguments).kill_on_drop(true);
@@ -121,17 +124,14 @@ async fn follow(
     mut input: ChildStdin,
     output: ChildStdout,
     mut heartbeat: watch::Receiver<()>,
-    reported: &watch::Sender<Value>,
+    reported: &watch::Sender<Option<ReplayProgress>>,
 ) -> io::Result<()> {
     let mut lines = BufReader::new(output).lines();
     loop {
         tokio::select! {
             biased;
             line = lines.next_line() => match line? {
-                Some(line) => {
-                    let progress = serde_json::from_str(&line).unwrap_or_default();
-                    drop(reported.send_replace(progress));
-                }
+                Some(line) => drop(reported.send_replace(serde_json::from_str(&line).ok())),
                 None => return Ok(()),
             },
             // If the process no longer reads, it has ended, which its output will show.

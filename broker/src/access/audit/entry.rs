@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
+use klamm_admin_api::access::{AuditEntry, AuditOmission};
 use klamm_metadata::acl::Operation;
 use klamm_model::{Principal, Timestamp};
-use serde_json::{Value, json};
 
 /// What the audit log says, apart from the time and how often it happened.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,66 +52,50 @@ pub(crate) struct Access {
 impl Entry {
     /// The line for `count` equal entries, of which the first one happened at `time`.
     pub(super) fn line(&self, time: Timestamp, count: u64) -> String {
-        let Client {
-            principal,
-            address,
-            listener,
-        } = &self.client;
-        let principal = principal.as_ref().map(Principal::to_string);
-        let mut fields = vec![
-            ("time", json!(readable(time))),
-            ("principal", json!(principal)),
-            ("address", json!(address.to_canonical().to_string())),
-            ("listener", json!(listener)),
-        ];
+        let client = &self.client;
+        let mut line = AuditEntry {
+            time: Some(readable(time)),
+            principal: client.principal.as_ref().map(Principal::to_string),
+            address: client.address.to_canonical().to_string(),
+            listener: client.listener.clone(),
+            allowed: Some(matches!(self.event, Event::Changed { .. })),
+            count: Some(count),
+            ..AuditEntry::default()
+        };
         match &self.event {
             Event::Denied {
                 access,
                 is_enforced,
             } => {
-                fields.extend(access.fields(false));
-                let mode = if *is_enforced { "enforce" } else { "report" };
-                fields.push(("mode", json!(mode)));
+                access.describe(&mut line);
+                line.mode = Some(if *is_enforced { "enforce" } else { "report" }.to_owned());
             }
             Event::Changed { access, change } => {
-                fields.extend(access.fields(true));
-                fields.push(("change", json!(change)));
+                access.describe(&mut line);
+                line.change = Some(change.clone());
             }
-            Event::LoginRefused { reason } => fields.extend([
-                ("operation", json!("Login")),
-                ("allowed", json!(false)),
-                ("rule", json!(reason)),
-            ]),
+            Event::LoginRefused { reason } => {
+                line.operation = Some("Login".to_owned());
+                line.rule = reason.clone();
+            }
         }
-        fields.push(("count", json!(count)));
-        object(&fields)
+        serde_json::to_string(&line).expect("it has no maps")
     }
 }
 
 impl Access {
-    fn fields(&self, is_allowed: bool) -> [(&'static str, Value); 5] {
-        [
-            ("api", json!(self.api)),
-            ("operation", json!(format!("{:?}", self.operation))),
-            ("resource", json!(self.resource)),
-            ("allowed", json!(is_allowed)),
-            ("rule", json!(self.rule)),
-        ]
+    fn describe(&self, line: &mut AuditEntry) {
+        line.api = Some(self.api.to_owned());
+        line.operation = Some(format!("{:?}", self.operation));
+        line.resource = Some(self.resource.clone());
+        line.rule = self.rule.clone();
     }
 }
 
 /// The line that stands for entries without one.
-pub(super) fn omission(time: Timestamp, count: u64) -> String {
-    object(&[("time", json!(readable(time))), ("omitted", json!(count))])
-}
-
-/// An object whose fields keep their order, unlike those of [`Value`].
-fn object(fields: &[(&str, Value)]) -> String {
-    let fields: Vec<_> = fields
-        .iter()
-        .map(|(name, value)| format!("\"{name}\":{value}"))
-        .collect();
-    format!("{{{}}}", fields.join(","))
+pub(super) fn omission(time: Timestamp, omitted: u64) -> String {
+    let time = readable(time);
+    serde_json::to_string(&AuditOmission { time, omitted }).expect("it has no maps")
 }
 
 fn readable(time: Timestamp) -> String {

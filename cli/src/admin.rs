@@ -7,6 +7,7 @@ mod login;
 mod operations;
 mod ports;
 mod probe;
+mod received;
 mod tls;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -14,12 +15,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
+use klamm_admin_api::cluster::Brokers;
+use klamm_admin_api::job::{JobState, JobStatus, PartitionResult};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::StatusCode;
 
 pub(crate) use self::client::{Answer, Client, HttpOptions, encoded, with_query};
 pub(crate) use self::ports::TypedAddresses;
 use self::ports::{BrokerSelection, Kind};
+pub(crate) use self::received::{Received, parse};
 use crate::clock;
 use crate::connection::Connection;
 use crate::error::{CliError, PARTLY};
@@ -134,10 +139,10 @@ impl Admin {
 
     /// Whether there is a port for each broker of the cluster. Says so if there is not.
     pub(crate) fn covers_cluster(&self) -> bool {
-        let (Ok(ports), Ok(all)) = (self.ports(), self.query("/cluster/brokers")) else {
+        let (Ok(ports), Ok(all)) = (self.ports(), self.query::<Brokers>("/cluster/brokers")) else {
             return false;
         };
-        let (asked, all) = (ports.len(), all["brokers"].as_array().map_or(0, Vec::len));
+        let (asked, all) = (ports.len(), all.brokers.len());
         if asked < all {
             note(&format!(
                 "only {asked} of {all} brokers were asked: {ALL_PORTS}"
@@ -178,19 +183,19 @@ impl Admin {
     ///
     /// Missing partitions are an error only with `--bootstrap`, which stands for the whole cluster.
     /// Scripts that name ports may ask one broker after the other.
-    pub(crate) fn run_on_leaders(
+    pub(crate) fn run_on_leaders<T: DeserializeOwned + Default>(
         &self,
         path: &str,
         topic: &str,
-        report: impl FnOnce(Vec<Value>) -> Result<(), CliError>,
+        report: impl FnOnce(Vec<Received<PartitionResult<T>>>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
         let begin = format!("{path}?topic={topic}");
-        let mut rows = Vec::new();
+        let mut rows: Vec<Received<PartitionResult<T>>> = Vec::new();
         for port in &self.ports()? {
             let report = self.run_job(port, path, &begin)?;
-            rows.extend(report.as_array().into_iter().flatten().cloned());
+            rows.extend(Received::<Vec<_>>::of(report)?.into_fields());
         }
-        rows.sort_by_key(|row| row["partition"].as_i64());
+        rows.sort_by_key(|row| row.partition);
         let missing = missing(&rows);
         if self.typed.has_only_bootstrap {
             let missing = missing.or_else(|| rows.is_empty().then(|| "all partitions".to_owned()));
@@ -218,26 +223,26 @@ impl Admin {
 
     /// Waits for a job to finish. `begun` is the broker's answer to the request that started it.
     pub(crate) fn await_job(&self, port: &str, path: &str, begun: &str) -> Result<Value, CliError> {
-        let mut state = parse(begun)?;
+        let read = |text: &str| Received::<JobStatus>::parse(text).map(Received::into_fields);
+        let mut status = read(begun)?;
         // Use the job's number, since others may start the same kind of job meanwhile.
-        let path = match state["job"].as_u64() {
+        let path = match status.job {
             Some(number) => format!("{path}?job={number}"),
             None => path.to_owned(),
         };
-        while state["state"] == "running" {
+        while status.state == JobState::Running {
             clock::sleep(PAUSE);
-            state = parse(&self.get_from(port, &path)?)?;
+            status = read(&self.get_from(port, &path)?)?;
         }
-        match state["state"] == "done" {
-            true => Ok(state["report"].take()),
-            false => Err(CliError::Refused {
-                what: "the job failed".to_owned(),
-                why: state["reason"]
-                    .as_str()
-                    .unwrap_or("no reason given")
-                    .to_owned(),
-            }),
+        if status.state == JobState::Done {
+            return Ok(status.report.unwrap_or_default());
         }
+        Err(CliError::Refused {
+            what: "the job failed".to_owned(),
+            why: status
+                .reason
+                .unwrap_or_else(|| "no reason given".to_owned()),
+        })
     }
 
     /// Sends a GET request to the first port that answers.
@@ -387,30 +392,24 @@ pub(crate) fn verdict(mut silent: Vec<CliError>, total: usize) -> Result<(), Cli
 
 /// How many of a topic's partitions have no row, such as `2 of 3 partitions`. Without any row, the
 /// caller says that there is none.
-fn missing(rows: &[Value]) -> Option<String> {
-    let all = rows.first()?["partitions"].as_u64()?;
-    let found: BTreeSet<_> = rows.iter().map(|row| row["partition"].as_u64()).collect();
-    let missing = all.saturating_sub(found.len() as u64);
+fn missing<T>(rows: &[Received<PartitionResult<T>>]) -> Option<String> {
+    let all = rows.first()?.partitions?;
+    let found: BTreeSet<_> = rows.iter().map(|row| row.partition).collect();
+    let missing = all.saturating_sub(found.len());
     (missing > 0).then(|| format!("{missing} of {all} partitions"))
-}
-
-/// Parses a broker's answer as JSON.
-pub(crate) fn parse(answer: &str) -> Result<Value, CliError> {
-    serde_json::from_str(answer).map_err(|error| CliError::Refused {
-        what: "the answer is not JSON; is this the admin port of a broker".to_owned(),
-        why: error.to_string(),
-    })
 }
 
 #[cfg(test)]
 mod tests {
+    use klamm_admin_api::job::Redrive;
     use serde_json::json;
 
-    use super::missing;
+    use super::*;
 
     #[test]
     fn partitions_without_a_row_are_counted() {
-        let row = |partition: i32| json!({"partition": partition, "partitions": 3});
+        let read = |json| Received::<PartitionResult<Redrive>>::of(json).unwrap();
+        let row = |partition: i32| read(json!({"partition": partition, "partitions": 3}));
         assert_eq!(missing(&[row(1)]).as_deref(), Some("2 of 3 partitions"));
         // The leader changed between two brokers' reports.
         assert_eq!(
@@ -418,8 +417,8 @@ mod tests {
             Some("1 of 3 partitions")
         );
         assert_eq!(missing(&[row(0), row(1), row(2)]), None);
-        assert_eq!(missing(&[]), None);
-        let older = json!({"partition": 0});
+        assert_eq!(missing::<Redrive>(&[]), None);
+        let older = read(json!({"partition": 0}));
         assert_eq!(missing(&[older]), None);
     }
 }

@@ -1,11 +1,11 @@
 //! `klamm archive`: checks archives for damage.
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use klamm_admin_api::job::{PartitionResult, Verification};
 
-use crate::admin::Admin;
+use crate::admin::{Admin, Received};
 use crate::error::CliError;
-use crate::output::{Column, Printer, note};
+use crate::output::{Printer, TypedColumn, cell, note};
 
 /// `klamm archive`.
 #[derive(Debug, Args)]
@@ -32,13 +32,15 @@ enum Action {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("PARTITION", "partition"),
-    ("FROM", "start"),
-    ("TO", "end"),
-    ("BYTES", "bytes"),
-    ("TABLE", "table"),
-    ("DAMAGES", "count"),
+type Row = PartitionResult<Verification>;
+
+const COLUMNS: &[TypedColumn<Row>] = &[
+    ("PARTITION", |it| cell(it.partition)),
+    ("FROM", |it| cell(it.result.start)),
+    ("TO", |it| cell(it.result.end)),
+    ("BYTES", |it| cell(it.result.bytes)),
+    ("TABLE", |it| cell(&it.result.table)),
+    ("DAMAGES", |it| cell(it.result.damages.len())),
 ];
 
 impl Archive {
@@ -49,17 +51,12 @@ impl Archive {
             .run_on_leaders("/archive/verification", topic, report)
     }
 
-    fn report(&self, topic: &str, mut rows: Vec<Value>) -> Result<(), CliError> {
-        let damages = |row: &Value| row["damages"].as_array().map_or(0, Vec::len);
-        let total: usize = rows.iter().map(damages).sum();
+    fn report(&self, topic: &str, mut rows: Vec<Received<Row>>) -> Result<(), CliError> {
+        let total: usize = rows.iter().map(|row| row.result.damages.len()).sum();
         for row in &mut rows {
-            row["count"] = json!(damages(row));
-            for damage in row["damages"].as_array().into_iter().flatten() {
-                note(&format!(
-                    "{topic}-{}: {}",
-                    row["partition"],
-                    damage.as_str().unwrap_or_default()
-                ));
+            row.json["count"] = row.result.damages.len().into();
+            for damage in &row.result.damages {
+                note(&format!("{topic}-{}: {damage}", row.partition));
             }
         }
         let mut printer = Printer::new(self.admin.options.output);

@@ -10,12 +10,13 @@ pub(crate) mod waiting;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use klamm_admin_api::cluster::{BalancePlan, Broker, Brokers, Duty};
 use serde_json::{Value, json};
 use ureq::http::Method;
 
 pub(crate) use self::show::size;
 use self::waiting::{Step, Wait};
-use crate::admin::Admin;
+use crate::admin::{Admin, Received};
 use crate::clock::{self, Deadline};
 use crate::connection::duration;
 use crate::error::{CliError, FAILED};
@@ -192,18 +193,19 @@ impl Operate {
         let printer = &mut Printer::new(admin.options.output);
         match self.action {
             Action::Status => show::status(printer, &admin.query("/cluster")?),
-            Action::Brokers { broker: None } => {
-                show::brokers(printer, items(&admin.query("/cluster/brokers")?["brokers"]))
-            }
+            Action::Brokers { broker: None } => show::brokers(
+                printer,
+                &admin.query::<Brokers<_>>("/cluster/brokers")?.brokers,
+            ),
             Action::Brokers { broker: Some(id) } => {
                 show::brokers(printer, &[admin.query(&path_of(&id))?])
             }
             Action::Latency => latency::run(admin, printer),
             Action::Drain(drain) => drain.run(admin, printer),
             Action::Undrain { broker } => {
-                let state = set_duty(admin, &broker, &json!({"duty": "full"}))?;
-                let sentence = format!("broker {} has its full duty", state["broker"]);
-                printer.say(&state, &sentence)
+                let state = set_duty(admin, &broker, &json!({"duty": Duty::Full}))?;
+                let sentence = format!("broker {} has its full duty", state.broker);
+                printer.say(&state.json, &sentence)
             }
             Action::Remove(remove) => remove.run(admin, printer),
             Action::ForceElection { accept_loss } => {
@@ -226,16 +228,11 @@ impl Operate {
     }
 }
 
-/// The items of a JSON array.
-pub(crate) fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
 fn path_of(broker: impl std::fmt::Display) -> String {
     format!("/cluster/brokers/{broker}")
 }
 
-fn set_duty(admin: &Admin, broker: &str, order: &Value) -> Result<Value, CliError> {
+fn set_duty(admin: &Admin, broker: &str, order: &Value) -> Result<Received<Broker>, CliError> {
     admin.operate(
         Method::PUT,
         &(path_of(broker) + "/duty"),
@@ -246,31 +243,33 @@ fn set_duty(admin: &Admin, broker: &str, order: &Value) -> Result<Value, CliErro
 impl Drain {
     fn run(self, admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
         let (duty, result) = match (self.remove, self.leaders, self.new) {
-            (true, ..) => ("leaves", "has been removed"),
-            (_, true, _) => ("follows", "leads nothing that another broker can lead"),
-            (.., true) => ("nothing_new", "gets no new replicas"),
-            _ => ("drains", "is drained"),
+            (true, ..) => (Duty::Leaves, "has been removed"),
+            (_, true, _) => (Duty::Follows, "leads nothing that another broker can lead"),
+            (.., true) => (Duty::NothingNew, "gets no new replicas"),
+            _ => (Duty::Drains, "is drained"),
         };
         let order = json!({"duty": duty, "reason": self.reason, "fewer_racks": self.fewer_racks});
         let state = set_duty(admin, &self.broker, &order)?;
-        let id = state["broker"].clone();
-        let judge = |state: &Value| {
-            let is_empty = state["replicas_left"] == 0;
-            let is_done = match (state["duty"].as_str(), duty) {
+        let id = state.broker;
+        let judge = |state: &Broker| {
+            let is_empty = state.left.replicas_left == Some(0);
+            let is_done = match (&state.duty, &duty) {
                 // A removed broker has no duty.
                 (None, _) => is_empty,
-                (Some("leaves" | "drains"), "drains") => is_empty && state["votes"] == false,
-                (Some(other), _) if other != duty => {
+                (Some(Duty::Leaves | Duty::Drains), Duty::Drains) => {
+                    is_empty && state.votes == Some(false)
+                }
+                (Some(other), _) if *other != duty => {
                     let text = format!("somebody has changed the duty of broker {id} to `{other}`");
                     return Err(CliError::rejected(FAILED, text));
                 }
-                (_, "leaves") => false,
-                _ => state["leaders_left"] == 0,
+                (_, Duty::Leaves) => false,
+                _ => state.leaders_left == Some(0),
             };
-            Ok(Step::of(is_done, state))
+            Ok(Step::of(is_done, &state.left))
         };
         let work = waiting::Work {
-            path: path_of(&id),
+            path: path_of(id),
             done: format!("broker {id} {result}"),
             going_on: format!(
                 "the drain of broker {id} continues: `klamm cluster status` shows it, `klamm cluster undrain {id}` cancels it"
@@ -284,8 +283,8 @@ impl Remove {
     fn run(self, admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
         let (path, dead, loss) = (path_of(&self.broker), self.dead, self.accept_loss);
         let path = format!("{path}?dead={dead}&accept_loss={loss}");
-        let state = admin.operate(Method::DELETE, &path, "")?;
-        let id = &state["broker"];
+        let state = admin.operate::<Broker>(Method::DELETE, &path, "")?;
+        let id = state.broker;
         let work = waiting::Work {
             path: path_of(id),
             done: format!("broker {id} has been removed"),
@@ -293,7 +292,8 @@ impl Remove {
                 "broker {id} has been removed, and its replicas are being rebuilt: `klamm cluster status` shows the progress"
             ),
         };
-        let judge = |state: &Value| Ok(Step::of(state["replicas_left"] == 0, state));
+        let judge =
+            |Broker { left, .. }: &Broker| Ok(Step::of(left.replicas_left == Some(0), left));
         self.wait.follow(admin, printer, &work, state, judge)
     }
 }
@@ -305,29 +305,28 @@ impl Balance {
             return show::plan(printer, &admin.query(PATH)?);
         }
         if self.stop {
-            let plan = admin.operate(Method::DELETE, PATH, "")?;
+            let plan = admin.operate::<BalancePlan>(Method::DELETE, PATH, "")?;
             return printer.say(
-                &plan,
+                &plan.json,
                 "balancing has stopped; moves in progress will finish",
             );
         }
-        let plan = admin.operate(Method::POST, PATH, "")?;
-        let hints = items(&plan["hints"]).iter();
-        hints.filter_map(Value::as_str).for_each(note);
+        let plan = admin.operate::<BalancePlan>(Method::POST, PATH, "")?;
+        plan.hints.iter().for_each(|hint| note(hint));
         let work = waiting::Work {
             path: PATH.to_owned(),
             done: "the cluster is balanced".to_owned(),
             going_on: "balancing continues: `klamm cluster status` shows it, `klamm cluster balance --stop` ends it".to_owned(),
         };
-        let judge = |plan: &Value| {
+        let judge = |plan: &BalancePlan| {
+            let (has_ended, left) = (plan.balancing == Some(false), plan.moves.len());
             // A changing load leaves a few moves, too, so this is no failure.
-            let left = items(&plan["moves"]).len();
-            Ok(match plan["balancing"] == false {
-                true if left > 0 => Step::Ended(format!(
+            if has_ended && left > 0 {
+                return Ok(Step::Ended(format!(
                     "balancing has ended or was stopped, and {left} more moves would improve the balance: see --dry-run"
-                )),
-                is_done => Step::of(is_done, plan),
-            })
+                )));
+            }
+            Ok(Step::of(has_ended, &plan.left))
         };
         self.wait.follow(admin, printer, &work, plan, judge)
     }
@@ -354,7 +353,7 @@ impl Health {
             let reply = admin.send(Method::GET, &path, "");
             // A wrong request or login does not get better.
             let may_pass_later = match &reply {
-                Ok(reply) => reply.body["well"] == false || reply.is_transient(),
+                Ok(reply) => reply.body.well == Some(false) || reply.is_transient(),
                 Err(error) => matches!(error, CliError::Unreachable { .. }),
             };
             if may_pass_later && !deadline.has_passed() {
@@ -362,17 +361,14 @@ impl Health {
                 continue;
             }
             let reply = reply?;
-            if reply.body["well"] == true || printer.is_json() {
-                printer.say(&reply.body, sentence)?;
+            if reply.body.well == Some(true) || printer.is_json() {
+                printer.say(&reply.body.json, sentence)?;
             }
-            // For probes, which take only the status, an unhealthy broker responds with 503.
-            return reply
-                .accepted()
-                .map(drop)
-                .map_err(|error| match self.only_self {
-                    true => CliError::rejected(FAILED, error.to_string()),
-                    false => error,
-                });
+            return match reply.accepted() {
+                // For probes, which take only the status, an unhealthy broker responds with 503.
+                Err(error) if self.only_self => Err(CliError::rejected(FAILED, error.to_string())),
+                accepted => accepted.map(drop),
+            };
         }
     }
 }

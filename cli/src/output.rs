@@ -1,12 +1,15 @@
 //! Prints results: as a table for people, or as one JSON object per line for programs.
 //!
-//! Commands pass their results once, as JSON objects; each column of the table shows one field.
+//! Commands pass their results once, as rows; each column of the table shows a part of a row.
 //! Colours are omitted if the output is not a terminal or `NO_COLOR` is set.
 
+use std::borrow::Borrow;
 use std::io::Write;
 
 use anstyle::Style;
 use clap::ValueEnum;
+use klamm_admin_api::to_json;
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::error::CliError;
@@ -20,8 +23,34 @@ pub(crate) enum Output {
     Json,
 }
 
-/// A column of a table: its heading, and the name of the field that it shows.
+/// A column for JSON objects: its heading, and the name of the field that it shows.
 pub(crate) type Column = (&'static str, &'static str);
+
+/// A column for rows of the type `T`: its heading, and the function that returns a row's [`cell`].
+pub(crate) type TypedColumn<T> = (&'static str, fn(&T) -> Value);
+
+/// Either kind of column.
+pub(crate) trait ColumnOf<T> {
+    /// The heading, and the cells for these rows.
+    fn fill(&self, rows: &[&T]) -> (&'static str, Vec<Value>);
+}
+
+impl ColumnOf<Value> for Column {
+    fn fill(&self, rows: &[&Value]) -> (&'static str, Vec<Value>) {
+        (self.0, rows.iter().map(|row| row[self.1].clone()).collect())
+    }
+}
+
+impl<T> ColumnOf<T> for TypedColumn<T> {
+    fn fill(&self, rows: &[&T]) -> (&'static str, Vec<Value>) {
+        (self.0, rows.iter().copied().map(self.1).collect())
+    }
+}
+
+/// The content of a cell. Its JSON type decides how it is shown.
+pub(crate) fn cell(content: impl Serialize) -> Value {
+    to_json(&content)
+}
 
 const BOLD: Style = Style::new().bold();
 
@@ -59,15 +88,15 @@ impl Printer {
     }
 
     /// Prints one row for each object, or the text `none` if there are no rows.
-    pub(crate) fn rows(
+    pub(crate) fn rows<T>(
         &mut self,
-        columns: &[Column],
-        rows: &[Value],
+        columns: &[impl ColumnOf<T>],
+        rows: &[impl Borrow<T> + Serialize],
         none: &str,
     ) -> Result<(), CliError> {
         if self.is_json() {
             for row in rows {
-                writeln!(self.out, "{row}")?;
+                writeln!(self.out, "{}", to_json(row))?;
             }
         } else if rows.is_empty() {
             writeln!(self.out, "{none}")?;
@@ -102,8 +131,13 @@ impl Printer {
     }
 
     /// Prints a table, in any format.
-    pub(crate) fn table(&mut self, columns: &[Column], rows: &[Value]) -> Result<(), CliError> {
-        let text = table(columns, rows);
+    pub(crate) fn table<T>(
+        &mut self,
+        columns: &[impl ColumnOf<T>],
+        rows: &[impl Borrow<T>],
+    ) -> Result<(), CliError> {
+        let rows: Vec<&T> = rows.iter().map(Borrow::borrow).collect();
+        let text = table(columns.iter().map(|column| column.fill(&rows)).collect());
         let (head, body) = text.split_once('\n').unwrap_or((&text, ""));
         self.title(head)?;
         Ok(writeln!(self.out, "{body}")?)
@@ -129,17 +163,15 @@ pub(crate) fn ask(question: &str) -> Result<(), CliError> {
 }
 
 /// Formats columns without borders, so that other tools can split them.
-fn table(columns: &[Column], rows: &[Value]) -> String {
+fn table(columns: Vec<(&str, Vec<Value>)>) -> String {
     let mut table = comfy_table::Table::new();
     table.load_style(comfy_table::presets::NOTHING);
-    table.set_header(columns.iter().map(|(title, _)| *title));
-    for row in rows {
-        table.add_row(columns.iter().map(|(_, field)| cell(&row[*field])));
+    table.set_header(columns.iter().map(|(heading, _)| *heading));
+    for row in 0..columns.first().map_or(0, |(_, cells)| cells.len()) {
+        table.add_row(columns.iter().map(|(_, cells)| text_of(&cells[row])));
     }
-    for (index, (_, field)) in columns.iter().enumerate() {
-        let numbers = rows
-            .iter()
-            .all(|row| row[*field].is_number() || row[*field].is_null());
+    for (index, (_, cells)) in columns.iter().enumerate() {
+        let numbers = cells.iter().all(|cell| cell.is_number() || cell.is_null());
         if let Some(column) = table.column_mut(index) {
             column.set_padding((0, 2));
             if numbers {
@@ -152,11 +184,11 @@ fn table(columns: &[Column], rows: &[Value]) -> String {
 }
 
 /// Formats a value for a table cell.
-fn cell(value: &Value) -> String {
+fn text_of(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => printable(text),
-        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(","),
+        Value::Array(items) => items.iter().map(text_of).collect::<Vec<_>>().join(","),
         Value::Bool(true) => "yes".to_owned(),
         Value::Bool(false) => "no".to_owned(),
         other => other.to_string(),
@@ -195,7 +227,7 @@ mod tests {
             json!({"topic": "a", "isr": [], "end": null}),
         ];
         let columns = [("TOPIC", "topic"), ("ISR", "isr"), ("END", "end")];
-        let text = table(&columns, &rows);
+        let text = table(columns.map(|column| column.fill(&rows.each_ref())).into());
         let lines: Vec<Vec<&str>> = text
             .lines()
             .map(|line| line.split_whitespace().collect())

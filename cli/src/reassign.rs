@@ -6,16 +6,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, Subcommand};
+use klamm_admin_api::cluster::{Reassignment, Reassignments};
 use serde_json::{Value, json};
 use ureq::http::Method;
 
-use self::plan::Plan;
-use crate::admin::Admin;
+use self::plan::{Plan, items};
+use crate::admin::{Admin, Received};
 use crate::error::CliError;
 use crate::files;
+use crate::operate::size;
 use crate::operate::waiting::{Step, Wait, Work};
-use crate::operate::{items, size};
-use crate::output::{Column, Printer, note};
+use crate::output::{Printer, TypedColumn, cell, note};
 use crate::topic::TWO_REPLICAS;
 
 /// `klamm reassign`.
@@ -85,14 +86,17 @@ fn topic(name: &str) -> Result<String, String> {
 
 const PATH: &str = "/cluster/reassignments";
 
-const COLUMNS: &[Column] = &[
-    ("TOPIC", "topic"),
-    ("PARTITION", "partition"),
-    ("FROM", "from"),
-    ("TO", "to"),
-    ("LEFT", "left"),
-    ("WAITS BECAUSE", "waits_because"),
+const COLUMNS: &[TypedColumn<Reassignment>] = &[
+    ("TOPIC", |it| cell(&it.topic)),
+    ("PARTITION", |it| cell(it.partition)),
+    ("FROM", |it| cell(&it.from)),
+    ("TO", |it| cell(&it.to)),
+    ("LEFT", |it| cell(size(it.bytes_left))),
+    ("WAITS BECAUSE", |it| cell(&it.waits_because)),
 ];
+
+/// The reassignments in progress, each with its JSON.
+type State = Reassignments<Received<Reassignment>>;
 
 impl Reassign {
     pub(crate) fn run(self) -> Result<(), CliError> {
@@ -102,23 +106,22 @@ impl Reassign {
             (Some(_), ..) if self.from_factor.is_some() => {
                 usage("`list` and `cancel` take no --from-factor")
             }
-            (Some(Action::List), None, None) => list(printer, &admin.query(PATH)?),
+            (Some(Action::List), None, None) => {
+                let running = &admin.query::<State>(PATH)?.reassignments;
+                printer.rows(COLUMNS, running, "no reassignment is in progress")
+            }
             (Some(Action::Cancel { topic }), None, None) => {
                 let query = topic.as_ref().map(|name| format!("?topic={name}"));
                 let path = PATH.to_owned() + &query.unwrap_or_default();
-                let is_meant =
-                    |one: &Value| topic.as_ref().is_none_or(|name| one["topic"] == **name);
-                let were_any = items(&admin.query(PATH)?["reassignments"])
-                    .iter()
-                    .any(is_meant);
-                let state = admin.operate(Method::DELETE, &path, "")?;
-                let sentence = match were_any {
-                    true => {
-                        "cancelled: the partitions return to their earlier replicas. Drains and repairs continue"
-                    }
-                    false => "no such reassignment was in progress",
+                let before = admin.query::<State>(PATH)?;
+                let mut topics = before.reassignments.iter().map(|one| &one.topic);
+                let sentence = if topics.any(|one| topic.as_ref().is_none_or(|name| name == one)) {
+                    "cancelled: the partitions return to their earlier replicas. Drains and repairs continue"
+                } else {
+                    "no such reassignment was in progress"
                 };
-                printer.say(&state, sentence)
+                let state = admin.operate::<State>(Method::DELETE, &path, "")?;
+                printer.say(&state.json, sentence)
             }
             (Some(_), ..) => usage("`list` and `cancel` come first, and take no --file"),
             (None, Some(_), _) if self.to.is_empty() && self.factor.is_none() => {
@@ -157,26 +160,20 @@ impl Reassign {
         }
         let named = items(&request["partitions"]).iter().chain([request]);
         let topics: BTreeSet<_> = named.filter_map(|one| one["topic"].as_str()).collect();
-        let judge = |state: &Value| {
-            let is_ours = |one: &&Value| match self.from_factor {
-                Some(factor) => items(&one["from"]).len() == usize::from(factor),
-                None => one["topic"].as_str().is_some_and(|t| topics.contains(t)),
-            };
-            let ours: Vec<_> = items(&state["reassignments"])
-                .iter()
-                .filter(is_ours)
-                .collect();
-            let causes = ours.iter().filter_map(|one| one["waits_because"].as_str());
-            Ok(match ours.is_empty() {
-                true => Step::Done,
-                false => Step::Left {
-                    partitions: ours.len() as u64,
-                    bytes: ours
-                        .iter()
-                        .filter_map(|one| one["bytes_left"].as_u64())
-                        .sum(),
-                    causes: causes.map(str::to_owned).collect(),
-                },
+        let judge = |state: &State| {
+            let all = state.reassignments.iter();
+            let ours = Vec::from_iter(all.filter(|one| match self.from_factor {
+                Some(factor) => one.from.len() == usize::from(factor),
+                None => topics.contains(one.topic.as_str()),
+            }));
+            if ours.is_empty() {
+                return Ok(Step::Done);
+            }
+            let causes = ours.iter().filter_map(|one| one.waits_because.clone());
+            Ok(Step::Left {
+                partitions: ours.len() as u64,
+                bytes: ours.iter().map(|one| one.bytes_left).sum(),
+                causes: causes.collect(),
             })
         };
         let work = Work {
@@ -205,12 +202,4 @@ fn read_plan(file: &Path) -> Result<Value, CliError> {
         );
     }
     Ok(plan.request)
-}
-
-fn list(printer: &mut Printer, state: &Value) -> Result<(), CliError> {
-    let mut rows = items(&state["reassignments"]).to_vec();
-    for row in rows.iter_mut().filter(|_| !printer.is_json()) {
-        row["left"] = json!(size(&row["bytes_left"]));
-    }
-    printer.rows(COLUMNS, &rows, "no reassignment is in progress")
 }

@@ -4,14 +4,20 @@
 use std::time::Duration;
 
 use clap::Args;
+use klamm_admin_api::recovery::{
+    ArchiveLocation, DeletedTopic, DeletedTopics, GroupPosition, RecoveryReport, RestoredPartition,
+    RestoredTopic, UsersState,
+};
+use serde::Deserialize as _;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::admin::Admin;
+use crate::admin::{Admin, Received};
 use crate::cluster::{Cluster, Partition};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::group;
-use crate::output::{Column, Printer, note, printable};
+use crate::output::{Column, Printer, TypedColumn, cell, note, printable};
 
 /// `klamm undelete`.
 #[derive(Debug, Args)]
@@ -93,14 +99,14 @@ const COLUMNS: &[Column] = &[
     ("TROUBLE", "trouble"),
 ];
 
-const DELETED: &[Column] = &[
-    ("TOPIC", "topic"),
-    ("ID", "id"),
-    ("DELETED", "deleted"),
-    ("PARTITIONS", "partitions"),
-    ("RECORDS", "records"),
-    ("NEWEST RECORD", "newest"),
-    ("KEPT UNTIL", "kept_until"),
+const DELETED: &[TypedColumn<DeletedTopic>] = &[
+    ("TOPIC", |it| cell(&it.topic)),
+    ("ID", |it| cell(&it.id)),
+    ("DELETED", |it| cell(time_of(it.deleted))),
+    ("PARTITIONS", |it| cell(it.partitions)),
+    ("RECORDS", |it| cell(it.records)),
+    ("NEWEST RECORD", |it| cell(time_of(it.newest))),
+    ("KEPT UNTIL", |it| cell(time_of(it.kept_until))),
 ];
 
 impl Recover {
@@ -108,8 +114,8 @@ impl Recover {
         let admin = Admin::at(self.admin.clone(), &self.connection)?;
         if self.keep_disks {
             let query = format!("keep_disks=true&accept_loss={}", self.accept_loss);
-            let report = order(&admin, &query)?;
-            let archive = report["archive"].as_str().unwrap_or("the archive");
+            let report: ArchiveLocation = order(&admin, &query)?;
+            let archive = report.archive.as_deref().unwrap_or("the archive");
             note(&format!(
                 "{archive} now follows the disks; `klamm tier status` shows the progress"
             ));
@@ -121,8 +127,8 @@ impl Recover {
             return Ok(());
         }
         if self.start_fresh {
-            let report = order(&admin, "fresh=true")?;
-            if let Some(archive) = report["archive"].as_str() {
+            let report: ArchiveLocation = order(&admin, "fresh=true")?;
+            if let Some(archive) = report.archive {
                 note(&format!(
                     "the cluster starts empty, and {archive} stays as it is; to archive topics, set klamm.archive.url to \
                      another location"
@@ -130,21 +136,23 @@ impl Recover {
             }
             return Ok(());
         }
-        let report = &order(&admin, &format!("trial={}", self.dry_run))?;
+        let report = &order::<RecoveryReport>(&admin, &format!("trial={}", self.dry_run))?;
         let rows = rows(report);
         let mut printer = Printer::new(self.connection.output);
         printer.rows(COLUMNS, &rows, "the archive has nothing to restore")?;
         if let Some(loss) = loss(report) {
             note(&loss);
         }
-        if let Some(time) = time_of(&report["written"]).as_str() {
+        if let Some(time) = time_of(report.written) {
             note(&format!(
                 "the archive has topics, settings, users and ACLs as of {time}: repeat later changes, such as revocations"
             ));
         }
         note_moved(report);
-        positions(report).iter().for_each(|line| note(line));
-        if report["users"] == "other_secret" {
+        if let Some(positions) = &report.positions {
+            note_positions(positions);
+        }
+        if report.users == Some(UsersState::OtherSecret) {
             note(
                 "users cannot be restored: the archive has them encrypted with another klamm.cluster.secret",
             );
@@ -153,25 +161,19 @@ impl Recover {
             note("nothing was changed; run the command without --dry-run to restore");
             return Ok(());
         }
-        let restored = report["restored_groups"].as_array().map_or(0, Vec::len);
-        let moved = self.move_groups(report)?;
+        let groups = report.restored_groups.len() + self.move_groups(report)?;
         note(&format!(
-            "{} consumer groups have their committed offsets again",
-            restored + moved
+            "{groups} consumer groups have their committed offsets again"
         ));
         Ok(())
     }
 
     /// Commits the offsets of groups that the broker has not restored itself. Offsets beyond the
     /// end of a partition are lowered to its end.
-    fn move_groups(&self, report: &Value) -> Result<usize, CliError> {
-        let restored = report["restored_groups"].as_array();
-        let is_restored = |name: &str| {
-            let mut restored = restored.into_iter().flatten();
-            restored.any(|restored| restored == name)
-        };
-        let groups = report["groups"].as_object().into_iter().flatten();
-        let groups: Vec<_> = groups.filter(|(name, _)| !is_restored(name)).collect();
+    fn move_groups(&self, report: &RecoveryReport) -> Result<usize, CliError> {
+        let groups = report.groups.iter();
+        let groups =
+            Vec::from_iter(groups.filter(|(name, _)| !report.restored_groups.contains(name)));
         if groups.is_empty() {
             return Ok(0);
         }
@@ -194,19 +196,22 @@ impl Undelete {
         let topic = self.topic.map(|topic| format!("&topic={topic}"));
         let topic = topic.unwrap_or_default();
         if self.list {
-            let report = order(&self.admin, &format!("deleted=true{topic}"))?;
-            let deleted = report["deleted"].as_array().into_iter().flatten();
-            let deleted: Vec<_> = deleted.map(deleted_row).collect();
+            let query = format!("deleted=true{topic}");
+            let report: DeletedTopics<_> = order(&self.admin, &query)?;
+            let deleted: Vec<_> = report
+                .deleted
+                .into_iter()
+                .map(with_readable_times)
+                .collect();
             return printer.rows(DELETED, &deleted, "no deleted topic can be restored");
         }
         let id = self.id.map(|id| format!("&id={id}"));
         let at = self.at.map(|at| format!("&at={at}"));
         let which = [topic, id.unwrap_or_default(), at.unwrap_or_default()].concat();
-        let report = order(&self.admin, which.trim_start_matches('&'))?;
+        let report: RecoveryReport = order(&self.admin, which.trim_start_matches('&'))?;
         printer.rows(COLUMNS, &rows(&report), "the topic has no partitions")?;
         note_moved(&report);
-        let topics = report["topics"].as_array().into_iter().flatten();
-        for ms in topics.filter_map(|topic| topic["retention_ms"].as_i64()) {
+        for ms in report.topics.iter().filter_map(|topic| topic.retention_ms) {
             note(&format!(
                 "retention.ms is now {ms}: it was raised by the time since the deletion, so that no record expires early"
             ));
@@ -216,39 +221,32 @@ impl Undelete {
 }
 
 /// Says which work the consumer groups repeat or may skip, and how to move them.
-fn positions(report: &Value) -> Vec<String> {
-    let groups = report["positions"].as_array().into_iter().flatten();
-    let lines = groups.filter_map(|group| {
-        let (name, repeated) = (printable(group["group"].as_str()?), group["repeated"].as_i64()?);
-        let place = match time_of(&group["as_of"]).as_str() {
+fn note_positions(positions: &[GroupPosition]) {
+    for position in positions {
+        let (name, repeated) = (printable(&position.group), position.repeated);
+        let place = match time_of(position.as_of) {
             Some(time) => format!("its offsets of {time}"),
             None => "the beginning of its partitions".to_owned(),
         };
-        if group["may_skip"] == true {
-            return Some(format!(
+        if position.may_skip {
+            note(&format!(
                 "group {name} continues at {place}, and may skip work whose results are lost: an earlier version saved no older offsets"
             ));
+        } else if repeated > 0 {
+            note(&format!(
+                "group {name} continues at {place}, so that it skips no work whose results are lost; records that it reads again: at least {repeated}"
+            ));
         }
-        (repeated > 0).then(|| {
-            format!("group {name} continues at {place}, so that it skips no work whose results are lost; records that it reads again: at least {repeated}")
-        })
-    });
-    let mut lines: Vec<_> = lines.collect();
-    if report["positions"].is_array() {
-        lines.push(
-            "consumers repeat what they did after their offsets were saved, also exactly-once applications; to move a \
-             group, stop it and run `klamm group reset GROUP --topic TOPIC --to TIME --execute`"
-                .to_owned(),
-        );
     }
-    lines
+    note(
+        "consumers repeat what they did after their offsets were saved, also exactly-once applications; to move a \
+         group, stop it and run `klamm group reset GROUP --topic TOPIC --to TIME --execute`",
+    );
 }
 
 /// Lists the files that are moved out of tables.
-fn note_moved(report: &Value) {
-    let topics = report["topics"].as_array().into_iter().flatten();
-    let files = topics.flat_map(|topic| topic["moved_files"].as_array().into_iter().flatten());
-    for file in files.filter_map(Value::as_str) {
+fn note_moved(report: &RecoveryReport) {
+    for file in report.topics.iter().flat_map(|topic| &topic.moved_files) {
         note(&format!(
             "writing a table was interrupted: rows of records that were not archived are now only in the archive's \
              file {file}"
@@ -257,46 +255,41 @@ fn note_moved(report: &Value) {
 }
 
 /// Starts a recovery job on the controller, and waits for its report.
-fn order(admin: &Admin, query: &str) -> Result<Value, CliError> {
+fn order<T: DeserializeOwned>(admin: &Admin, query: &str) -> Result<T, CliError> {
     let (port, answer) = admin.post_to_controller(&format!("/recovery?{query}"), "")?;
-    admin.await_job(&port, "/recovery", &answer)
+    Received::of(admin.await_job(&port, "/recovery", &answer)?).map(Received::into_fields)
 }
 
-fn deleted_row(topic: &Value) -> Value {
-    let mut row = topic.clone();
-    for name in ["deleted", "newest", "kept_until"] {
-        row[name] = time_of(&topic[name]);
-    }
-    row
+fn with_readable_times(mut topic: Received<DeletedTopic>) -> Received<DeletedTopic> {
+    topic.json["deleted"] = time_of(topic.deleted).into();
+    topic.json["newest"] = time_of(topic.newest).into();
+    topic.json["kept_until"] = time_of(topic.kept_until).into();
+    topic
 }
 
 /// Converts `[topic, partition, offset]`, with the offset limited to the end of the partition.
 /// `None` if there is no such partition.
-fn clamped(report: &Value, offset: &Value) -> Option<(Partition, i64)> {
-    let topic = offset[0].as_str()?;
-    let partition = offset[1].as_i64()?;
-    let mut topics = report["topics"].as_array()?.iter();
-    let found = topics.find(|found| found["topic"] == topic)?;
-    let found = found["partitions"].get(usize::try_from(partition).ok()?)?;
-    let end = found["next"].as_i64().or(found["end"].as_i64())?;
-    let partition = (topic.to_owned(), i32::try_from(partition).ok()?);
-    Some((partition, offset[2].as_i64()?.min(end)))
+fn clamped(report: &RecoveryReport, entry: &Value) -> Option<(Partition, i64)> {
+    let (topic, partition, offset) = <(String, i32, i64)>::deserialize(entry).ok()?;
+    let found = report.topics.iter().find(|found| found.topic == topic)?;
+    let found = found.partitions.get(usize::try_from(partition).ok()?)?;
+    let end = found.next.unwrap_or(found.end);
+    Some(((topic, partition), offset.min(end)))
 }
 
-fn rows(report: &Value) -> Vec<Value> {
-    let topics = report["topics"].as_array().into_iter().flatten();
-    let rows = topics.flat_map(|topic| {
-        let partitions = topic["partitions"].as_array().into_iter().flatten();
-        partitions.enumerate().map(|(number, partition)| {
+fn rows(report: &RecoveryReport) -> Vec<Value> {
+    let rows = report.topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter().enumerate();
+        partitions.map(|(number, partition)| {
             json!({
-                "topic": topic["topic"],
+                "topic": topic.topic,
                 "partition": number,
-                "start": partition["start"],
-                "end": partition["end"],
-                "newest": time_of(&partition["newest"]),
-                "complete_until": time_of(&partition["complete_until"]),
+                "start": partition.start,
+                "end": partition.end,
+                "newest": time_of(partition.newest),
+                "complete_until": time_of(partition.complete_until),
                 "missing": missing(topic, partition),
-                "trouble": topic["trouble"],
+                "trouble": topic.trouble,
             })
         })
     });
@@ -304,34 +297,27 @@ fn rows(report: &Value) -> Vec<Value> {
 }
 
 /// Describes which records of a partition may be lost.
-fn missing(topic: &Value, partition: &Value) -> String {
-    if topic["archived"] == false && partition["start"] == partition["end"] {
+fn missing(topic: &RestoredTopic, partition: &RestoredPartition) -> String {
+    if !topic.archived && partition.start == partition.end {
         return "all: it was not archived".to_owned();
     }
-    let complete = time_of(&partition["complete_until"]);
-    if let Some(complete) = complete.as_str() {
-        return format!("written after {complete}");
-    }
-    match partition["newest"].as_i64() {
-        Some(0..) => "written after the newest".to_owned(),
-        _ => "all".to_owned(),
+    match (time_of(partition.complete_until), partition.newest) {
+        (Some(complete), _) => format!("written after {complete}"),
+        (None, Some(0..)) => "written after the newest".to_owned(),
+        (None, _) => "all".to_owned(),
     }
 }
 
 /// Describes which records of archived topics may be lost.
-fn loss(report: &Value) -> Option<String> {
-    let topics = report["topics"].as_array()?.iter();
-    let archived = topics.filter(|topic| topic["archived"] == true);
-    let partitions =
-        archived.flat_map(|topic| topic["partitions"].as_array().into_iter().flatten());
-    let complete: Option<Vec<i64>> = partitions
-        .map(|partition| partition["complete_until"].as_i64())
-        .collect();
-    Some(match complete {
-        Some(complete) => format!(
+fn loss(report: &RecoveryReport) -> Option<String> {
+    let archived = report.topics.iter().filter(|topic| topic.archived);
+    let partitions = archived.flat_map(|topic| &topic.partitions);
+    // An unknown time is less than any other.
+    Some(match partitions.map(|it| it.complete_until).min()? {
+        complete @ Some(_) => format!(
             "archived topics are complete up to {}; later records are missing if they had not \
             been archived",
-            time_of(&(*complete.iter().min()?).into()).as_str()?
+            time_of(complete)?
         ),
         None => {
             "records written after the newest archived record of a partition are missing".to_owned()
@@ -340,9 +326,7 @@ fn loss(report: &Value) -> Option<String> {
 }
 
 /// A time in ms since 1970, in a readable format.
-fn time_of(ms: &Value) -> Value {
-    ms.as_u64().map_or(Value::Null, |ms| {
-        let time = std::time::UNIX_EPOCH + Duration::from_millis(ms);
-        humantime::format_rfc3339_millis(time).to_string().into()
-    })
+fn time_of(ms: Option<i64>) -> Option<String> {
+    let time = std::time::UNIX_EPOCH + Duration::from_millis(ms?.try_into().ok()?);
+    Some(humantime::format_rfc3339_millis(time).to_string())
 }

@@ -4,11 +4,12 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use klamm_admin_api::job::{PartitionResult, Redrive};
 
 use crate::admin::Admin;
 use crate::error::CliError;
 use crate::files;
-use crate::output::{Column, Printer, note};
+use crate::output::{Printer, TypedColumn, cell, note};
 
 /// See [`BinaryHooks`](crate::BinaryHooks).
 type Import = fn(&str, Option<&str>) -> Result<String, String>;
@@ -70,15 +71,15 @@ enum Engine {
     Trino,
 }
 
-const COLUMNS: &[Column] = &[
-    ("PARTITION", "partition"),
-    ("ARE ROWS NOW", "redriven"),
-    ("STILL ERRORS", "left"),
+const COLUMNS: &[TypedColumn<PartitionResult<Redrive>>] = &[
+    ("PARTITION", |it| cell(it.partition)),
+    ("ARE ROWS NOW", |it| cell(it.result.redriven)),
+    ("STILL ERRORS", |it| cell(it.result.left)),
 ];
 
 /// Retries the records on each broker, which handles the partitions that it leads.
 fn redrive(admin: &Admin, topic: &str) -> Result<(), CliError> {
-    admin.run_on_leaders("/tables/redriving", topic, |rows| {
+    admin.run_on_leaders::<Redrive>("/tables/redriving", topic, |rows| {
         let none = "these brokers lead no partition that has a table";
         Printer::new(admin.options.output).rows(COLUMNS, &rows, none)
     })

@@ -1,13 +1,17 @@
 //! `klamm tier`: shows how far topics are archived.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use klamm_admin_api::archive::{
+    ArchiveStatus, Bill, DiskPressure, PartitionStatus, RowCounts, TaskProgress,
+};
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, parse, verdict};
+use crate::admin::{Admin, Received, parse, verdict};
 use crate::error::CliError;
-use crate::output::{Column, Printer};
+use crate::output::{Column, Printer, TypedColumn, cell};
 
 /// `klamm tier`.
 #[derive(Debug, Args)]
@@ -34,16 +38,18 @@ enum Action {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("TOPIC", "topic"),
-    ("PARTITION", "partition"),
-    ("FROM", "start"),
-    ("ON DISK FROM", "local_start"),
-    ("ARCHIVED TO", "archived"),
-    ("ROWS TO", "rows"),
-    ("END", "log_end"),
-    ("WAITS", "waits"),
-    ("TROUBLE", "trouble"),
+const COLUMNS: &[TypedColumn<PartitionStatus>] = &[
+    ("TOPIC", |it| cell(&it.topic)),
+    ("PARTITION", |it| cell(it.partition)),
+    ("FROM", |it| cell(it.start)),
+    ("ON DISK FROM", |it| cell(it.local_start)),
+    ("ARCHIVED TO", |it| cell(it.log.end)),
+    ("ROWS TO", |it| {
+        cell(it.table.as_ref().map(|it| it.task.end))
+    }),
+    ("END", |it| cell(it.log_end)),
+    ("WAITS", |it| cell(delay(it))),
+    ("TROUBLE", |it| cell(trouble(it))),
 ];
 
 const TABLES: &[Column] = &[
@@ -82,27 +88,20 @@ impl Tier {
                 printer.say(&status, "")?;
                 continue;
             }
+            let status = Received::<ArchiveStatus>::of(status)?.into_fields();
             printer.title(&headline(&status))?;
-            partitions.extend(
-                status["partitions"]
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .cloned(),
-            );
-            let billed = status["topics"].as_array().into_iter().flatten();
-            costs.extend(billed.map(|topic| cost(&status, topic)));
+            costs.extend(status.topics.iter().map(|bill| cost(status.broker, bill)));
+            partitions.extend(status.partitions);
         }
         let total = ports.len();
         let is_whole = silent.len() < total && self.admin.covers_cluster() && silent.is_empty();
         if silent.len() < total && !printer.is_json() {
-            let rows: Vec<_> = partitions.iter().map(row).collect();
             let none = match (is_whole, topics.is_empty()) {
                 (true, true) => "no partition that has a leader is archived",
                 (true, false) => "no partition of these topics is archived and has a leader",
                 (false, _) => "the brokers that have answered lead no such partition",
             };
-            printer.rows(COLUMNS, &rows, none)?;
+            printer.rows(COLUMNS, &partitions, none)?;
             let tables = tables(&partitions, silent.is_empty());
             if !tables.is_empty() {
                 printer.title("tables, in these partitions:")?;
@@ -128,127 +127,82 @@ fn leave_out_others(status: &mut Value, topics: &[String]) {
 
 /// Summarizes a broker in one line: the archive's location and errors, the state of the disk, and
 /// the cost of requests.
-fn headline(status: &Value) -> String {
-    let text = |field: &str| status[field].as_str().map(str::to_owned);
-    let place = text("archive").unwrap_or_else(|| "no archive".to_owned());
-    let trouble = text("trouble").map_or_else(String::new, |why| format!(", not available: {why}"));
-    let disk = match status["disk"].as_str() {
-        Some("tight") => ", its disk is filling up",
-        Some("slow") => ", its disk is filling up: producers are slowed down",
-        Some("full") => ", its disk is nearly full: producers are rejected",
-        _ => "",
+fn headline(status: &ArchiveStatus) -> String {
+    let place = status.archive.as_deref().unwrap_or("no archive");
+    let trouble = status.trouble.as_ref();
+    let trouble = trouble.map_or_else(String::new, |why| format!(", not available: {why}"));
+    let disk = match status.disk {
+        DiskPressure::Tight => ", its disk is filling up",
+        DiskPressure::Slow => ", its disk is filling up: producers are slowed down",
+        DiskPressure::Full => ", its disk is nearly full: producers are rejected",
+        DiskPressure::None | DiskPressure::Other(_) => "",
     };
-    let requests = &status["requests"];
-    let costs = match Rate::of(requests) {
-        Some(Rate {
-            hours,
-            requests,
-            dollars,
-        }) => format!(
+    let bill = &status.requests;
+    let (requests, dollars) = (bill.requests_per_hour, bill.dollars_per_month);
+    let costs = match bill.measured_hours as u64 {
+        0 => format!("{requests:.0} requests so far in its first hour"),
+        hours => format!(
             "{requests:.0} requests an hour over the last {hours} h, about {dollars:.2} dollars a month"
         ),
-        None => format!(
-            "{:.0} requests so far in its first hour",
-            requests["requests_per_hour"].as_f64().unwrap_or_default()
-        ),
     };
-    format!(
-        "broker {}: {place}{trouble}{disk}; {costs}",
-        status["broker"]
-    )
+    format!("broker {}: {place}{trouble}{disk}; {costs}", status.broker)
 }
 
-/// Average request rate to the object store over the last complete hours.
-struct Rate {
-    hours: u64,
-    /// Requests per hour.
-    requests: f64,
-    /// Cost per month, for requests alone.
-    dollars: f64,
-}
-
-impl Rate {
-    /// Reads the rate of a broker or topic. `None` during the broker's first hour.
-    fn of(bill: &Value) -> Option<Self> {
-        let number = |field: &str| bill[field].as_f64();
-        let hours = number("measured_hours")? as u64;
-        (hours > 0).then_some(Self {
-            hours,
-            requests: number("requests_per_hour")?,
-            dollars: number("dollars_per_month")?,
-        })
-    }
-}
-
-/// A row of [`COSTS`] for one topic on the broker of `status`.
-fn cost(status: &Value, topic: &Value) -> Value {
-    let rate = Rate::of(topic);
+/// A row of [`COSTS`]. There are no rates during the broker's first hour.
+fn cost(broker: i32, bill: &Bill) -> Value {
+    let is_measured = bill.measured_hours >= 1.0;
     json!({
-        "topic": topic["topic"],
-        "broker": status["broker"],
-        "requests": rate.as_ref().map(|rate| rate.requests.round()),
-        "dollars": rate.map(|rate| format!("{:.2}", rate.dollars)),
+        "topic": bill.topic,
+        "broker": broker,
+        "requests": is_measured.then(|| bill.requests_per_hour.round()),
+        "dollars": is_measured.then(|| format!("{:.2}", bill.dollars_per_month)),
     })
 }
 
-/// A row of [`COLUMNS`]: the longer delay of log and table, and the first error of either or of
-/// reads.
-fn row(partition: &Value) -> Value {
-    let (log, table) = (&partition["log"], &partition["table"]);
-    let waits = [log, table].map(|task| task["waits_ms"].as_u64().unwrap_or(0));
-    let waits = waits.into_iter().max().unwrap_or(0);
-    let trouble = [log, table, &partition["reading"]]
-        .into_iter()
-        .find_map(|task| task["trouble"].as_str());
-    let seconds = humantime::format_duration(std::time::Duration::from_secs(waits / 1000));
-    json!({
-        "topic": partition["topic"],
-        "partition": partition["partition"],
-        "start": partition["start"],
-        "local_start": partition["local_start"],
-        "archived": log["end"],
-        "rows": table["end"],
-        "log_end": partition["log_end"],
-        "waits": seconds.to_string(),
-        "trouble": trouble,
-    })
+/// The progress of the log, and of the table if there is one.
+fn tasks(partition: &PartitionStatus) -> impl Iterator<Item = &TaskProgress> {
+    let table = partition.table.iter().map(|table| &table.task);
+    std::iter::once(&partition.log).chain(table)
+}
+
+/// The longer delay of log and table.
+fn delay(partition: &PartitionStatus) -> String {
+    let millis = tasks(partition).map(|task| task.waits_ms).max();
+    humantime::format_duration(Duration::from_secs(millis.unwrap_or(0) / 1000)).to_string()
+}
+
+/// The first error of the log, the table, or reads.
+fn trouble(partition: &PartitionStatus) -> Option<&String> {
+    let of_reads = partition.reading.as_ref().map(|record| &record.trouble);
+    tasks(partition)
+        .find_map(|task| task.trouble.as_ref())
+        .or(of_reads)
 }
 
 /// The rows of [`TABLES`]. `has_all` is whether all brokers have answered.
-fn tables(partitions: &[Value], has_all: bool) -> Vec<Value> {
+fn tables(partitions: &[PartitionStatus], has_all: bool) -> Vec<Value> {
+    let unknown = RowCounts::default();
     let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for partition in partitions.iter().filter(|it| it["table"].is_object()) {
-        let counts = (&partition["partition"], &partition["table"]["counts"]);
-        topics
-            .entry(partition["topic"].as_str())
-            .or_default()
-            .push(counts);
+    for partition in partitions {
+        if let Some(table) = &partition.table {
+            let counts = table.counts.as_ref().unwrap_or(&unknown);
+            let parts = topics.entry(&partition.topic).or_default();
+            parts.push((partition.partition, counts));
+        }
     }
-    let row = |(topic, parts): (Option<&str>, Vec<(&Value, &Value)>)| {
-        let is_complete = has_all
-            && parts
-                .iter()
-                .all(|(_, counts)| counts["is_complete"] == true);
-        let sum = |field: &str| {
-            let sum: u64 = parts
-                .iter()
-                .filter_map(|(_, counts)| counts[field].as_u64())
-                .sum();
-            if is_complete {
-                sum.to_string()
-            } else {
-                format!("at least {sum}")
-            }
+    let row = |(topic, parts): (&String, Vec<(i32, &RowCounts)>)| {
+        let is_complete = has_all && parts.iter().all(|(_, counts)| counts.is_complete);
+        let doubt = if is_complete { "" } else { "at least " };
+        let sum = |of: fn(&RowCounts) -> u64| {
+            let sum: u64 = parts.iter().map(|(_, counts)| of(counts)).sum();
+            format!("{doubt}{sum}")
         };
-        let errors = parts
-            .iter()
-            .map(|(partition, counts)| (partition, &counts["last_error"]));
-        let last = errors.max_by_key(|(_, error)| error["timestamp"].as_i64());
-        let last_error = last.and_then(|(partition, error)| {
-            let (offset, message) = (&error["offset"], error["message"].as_str()?);
-            Some(format!("partition {partition}, offset {offset}: {message}"))
-        });
-        json!({"topic": topic, "rows": sum("rows"), "errors": sum("errors"), "last_error": last_error})
+        let errors = parts.iter();
+        let errors = errors.filter_map(|(at, counts)| Some((at, counts.last_error.as_ref()?)));
+        let last = errors.max_by_key(|(_, error)| error.timestamp);
+        let last =
+            last.map(|(at, it)| format!("partition {at}, offset {}: {}", it.offset, it.message));
+        json!({"topic": topic, "rows": sum(|it| it.rows), "errors": sum(|it| it.errors), "last_error": last})
     };
     topics.into_iter().map(row).collect()
 }
@@ -257,13 +211,19 @@ fn tables(partitions: &[Value], has_all: bool) -> Vec<Value> {
 mod tests {
     use super::*;
 
+    fn read<T: serde::de::DeserializeOwned>(json: Value) -> T {
+        Received::<T>::of(json).unwrap().into_fields()
+    }
+
     #[test]
     fn costs_are_based_on_whole_hours() {
         let line = |hours: u64| {
             let requests = json!({
                 "measured_hours": hours, "requests_per_hour": 250.4, "dollars_per_month": 0.91,
             });
-            headline(&json!({"broker": 1, "archive": "dir:/a", "requests": requests}))
+            headline(&read(
+                json!({"broker": 1, "archive": "dir:/a", "requests": requests}),
+            ))
         };
         let first = "broker 1: dir:/a; 250 requests so far in its first hour";
         assert_eq!(line(0), first);
@@ -276,7 +236,7 @@ mod tests {
     fn unreadable_records_are_reported() {
         let partition =
             json!({"log": {"trouble": null}, "reading": {"offset": 5, "trouble": "damaged"}});
-        assert_eq!(row(&partition)["trouble"], "damaged");
+        assert_eq!(trouble(&read(partition)).unwrap(), "damaged");
     }
 
     #[test]
@@ -285,13 +245,16 @@ mod tests {
             let last_error = json!({"offset": 7, "timestamp": 100 - partition, "message": "why"});
             let counts =
                 json!({"rows": 5, "errors": 1, "is_complete": true, "last_error": last_error});
-            json!({"topic": "t", "partition": partition, "table": {"counts": counts}})
+            read(json!({"topic": "t", "partition": partition, "table": {"counts": counts}}))
         };
         let expected = json!({"topic": "t", "rows": "10", "errors": "2", "last_error": "partition 0, offset 7: why"});
         assert_eq!(tables(&[of(0), of(1)], true), [expected]);
         assert_eq!(tables(&[of(0)], false)[0]["errors"], "at least 1");
         let unknown = json!({"topic": "t", "partition": 1, "table": {"counts": null}});
-        assert_eq!(tables(&[of(0), unknown], true)[0]["rows"], "at least 5");
+        assert_eq!(
+            tables(&[of(0), read(unknown)], true)[0]["rows"],
+            "at least 5"
+        );
     }
 
     #[test]

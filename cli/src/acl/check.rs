@@ -5,15 +5,16 @@
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
+use klamm_admin_api::access::AclDecision;
 
 use super::binding::{CLUSTER_NAME, Operation, Resource, label};
 use super::terms::principal;
-use crate::admin::{Admin, parse, with_query};
+use crate::admin::{Admin, Received, with_query};
 use crate::connection::Connection;
 use crate::error::{CliError, FAILED};
 use crate::output::{Printer, printable};
 
-/// See the [module](self).
+/// `klamm acl check`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("resource").required(true))]
 pub(super) struct Check {
@@ -57,21 +58,25 @@ impl Check {
         printer: &mut Printer,
     ) -> Result<(), CliError> {
         let path = self.path()?;
-        let answer = parse(&Admin::at(self.admin.clone(), connection)?.get(&path)?)?;
-        let is_allowed = answer["allowed"] == true;
-        let verdict = if is_allowed { "allowed" } else { "denied" };
-        let rule = printable(answer["rule"].as_str().unwrap_or_default());
-        printer.say(&answer, &format!("{verdict}: {rule}"))?;
-        match is_allowed {
-            true => Ok(()),
-            false => Err(CliError::rejected(
-                FAILED,
-                format!(
-                    "{} is not allowed to do this",
-                    printable(&principal(&self.user))
-                ),
-            )),
+        let answer = Admin::at(self.admin.clone(), connection)?.get(&path)?;
+        let decision = Received::<AclDecision>::parse(&answer)?;
+        let verdict = if decision.allowed {
+            "allowed"
+        } else {
+            "denied"
+        };
+        printer.say(
+            &decision.json,
+            &format!("{verdict}: {}", printable(&decision.rule)),
+        )?;
+        if decision.allowed {
+            return Ok(());
         }
+        let user = printable(&principal(&self.user));
+        Err(CliError::rejected(
+            FAILED,
+            format!("{user} is not allowed to do this"),
+        ))
     }
 
     fn path(&self) -> Result<String, CliError> {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use klamm_admin_api::access::{AuditEntry, AuditOmission};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::binding::{Operation, Resource, label};
@@ -11,7 +13,7 @@ use crate::error::CliError;
 use crate::output::{Column, Printer, note, quoted};
 use crate::{files, text};
 
-/// See the [module](self).
+/// `klamm acl report`.
 #[derive(Debug, Args)]
 pub(super) struct Report {
     /// The audit log of a broker (`klamm.audit.log`), or its normal log without one; '-' for standard
@@ -85,26 +87,30 @@ impl Refusals {
         let Some(line) = object.and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
             return;
         };
-        self.omitted += line["omitted"].as_u64().unwrap_or(0);
-        let text = |field: &str| line[field].as_str().map(str::to_owned);
-        // A failed login has no operation.
-        let (false, Some(principal), Some(resource), Some(operation)) = (
-            line["allowed"].as_bool().unwrap_or(true),
-            text("principal"),
-            text("resource"),
-            text("operation"),
-        ) else {
+        self.omitted += AuditOmission::deserialize(&line).map_or(0, |it| it.omitted);
+        // A failed login has no resource.
+        let Ok(AuditEntry {
+            allowed: Some(false),
+            principal: Some(principal),
+            resource: Some(resource),
+            operation: Some(operation),
+            rule,
+            count,
+            time,
+            ..
+        }) = AuditEntry::deserialize(&line)
+        else {
             return;
         };
         let refusal = Refusal {
             principal,
             resource,
             operation,
-            rule: text("rule").unwrap_or_default(),
+            rule,
         };
         let times = self.found.entry(refusal).or_default();
-        times.count += line["count"].as_u64().unwrap_or(1);
-        times.last = text("time").max(times.last.take());
+        times.count += count.unwrap_or(1);
+        times.last = time.max(times.last.take());
     }
 }
 

@@ -1,34 +1,36 @@
 //! Requests under `/cluster`. Any broker answers them, in JSON, and with reasons if it rejects them.
 
+use klamm_admin_api::cluster::Findings;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::header::AUTHORIZATION;
 use ureq::http::{Method, Request, StatusCode};
 
 use super::client::url;
-use super::{Admin, receive, refusal};
+use super::{Admin, Received, receive, refusal, unreachable};
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::output::printable;
 
 /// The response of a broker.
 pub(crate) struct Reply {
     status: StatusCode,
-    pub(crate) body: Value,
+    pub(crate) body: Received<Findings>,
 }
 
 impl Admin {
     /// Asks a question, and returns the answer.
-    pub(crate) fn query(&self, path: &str) -> Result<Value, CliError> {
+    pub(crate) fn query<T: DeserializeOwned>(&self, path: &str) -> Result<Received<T>, CliError> {
         self.operate(Method::GET, path, "")
     }
 
     /// Sends a request, and returns the response if it is accepted.
-    pub(crate) fn operate(
+    pub(crate) fn operate<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: &str,
-    ) -> Result<Value, CliError> {
-        self.send(method, path, body)?.accepted()
+    ) -> Result<Received<T>, CliError> {
+        Received::of(self.send(method, path, body)?.accepted()?)
     }
 
     /// Sends a request to the first port that answers. Requests are idempotent, so it does no harm
@@ -45,14 +47,15 @@ impl Admin {
                 _ => request.body(body).map(|request| client.agent.run(request)),
             };
             let (status, text) = receive(port, answer.unwrap_or_else(|error| Err(error.into())))?;
-            match serde_json::from_str::<Value>(&text) {
+            let json =
+                serde_json::from_str(&text).map_err(|_| not_understood(port, status, &text))?;
+            match Received::<Findings>::of(json) {
                 Ok(body)
-                    if body["reasons"].is_array() || body.is_object() && status.is_success() =>
+                    if body.json.is_object() && (body.reasons.is_some() || status.is_success()) =>
                 {
                     Ok(Reply { status, body })
                 }
-                Ok(_) => Err(refusal(port, &text)),
-                _ => Err(not_understood(port, status, &text)),
+                _ => Err(refusal(port, &text)),
             }
         })
     }
@@ -62,10 +65,7 @@ impl Admin {
 fn not_understood(port: &str, status: StatusCode, text: &str) -> CliError {
     match status {
         StatusCode::NOT_FOUND => refusal(port, "it is too old for this command: upgrade it"),
-        StatusCode::SERVICE_UNAVAILABLE => CliError::Unreachable {
-            bootstrap: format!("the admin port {port}"),
-            why: text.trim_end().to_owned(),
-        },
+        StatusCode::SERVICE_UNAVAILABLE => unreachable(port, text.trim_end()),
         _ => refusal(port, text),
     }
 }
@@ -79,10 +79,10 @@ impl Reply {
     /// The content if the request was accepted, or else an error with one line for each reason.
     pub(crate) fn accepted(self) -> Result<Value, CliError> {
         if self.status.is_success() {
-            return Ok(self.body);
+            return Ok(self.body.json);
         }
-        let reasons = self.body["reasons"].as_array().into_iter().flatten();
-        let lines = reasons.filter_map(|reason| reason["text"].as_str().map(printable));
+        let reasons = self.body.reasons.iter().flatten();
+        let lines = reasons.map(|reason| printable(&reason.text));
         let code = if self.is_transient() {
             UNREACHABLE
         } else {

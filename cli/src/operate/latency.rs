@@ -1,9 +1,9 @@
 //! `klamm cluster latency`: the percentiles of the last hour. Each broker knows only its own.
 
+use klamm_admin_api::latency::{Latencies, LatencySeries};
 use serde_json::{Value, json};
 
-use super::items;
-use crate::admin::{Admin, parse, verdict};
+use crate::admin::{Admin, Received, parse, verdict};
 use crate::error::CliError;
 use crate::output::{Column, Printer};
 
@@ -23,7 +23,7 @@ pub(super) fn run(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> 
         match admin.get_from(port, "/latency") {
             Err(error @ CliError::Unreachable { .. }) => silent.push(error),
             answer if printer.is_json() => all.push(parse(&answer?)?),
-            answer => all.extend(rows(&parse(&answer?)?)),
+            answer => all.extend(rows(&*Received::parse(&answer?)?)),
         }
     }
     let total = ports.len();
@@ -35,24 +35,19 @@ pub(super) fn run(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> 
 }
 
 /// One row for each series of a broker.
-fn rows(response: &Value) -> Vec<Value> {
-    let row = |series: &Value| {
-        let hour = &series["hour"];
-        let millis = |name: &str| {
-            hour[name]
-                .as_f64()
-                .map(|millis| (millis * 1e3).round() / 1e3)
-        };
+fn rows(response: &Latencies) -> Vec<Value> {
+    let rounded = |millis: f64| (millis * 1e3).round() / 1e3;
+    let row = |LatencySeries { name, hour, .. }: &LatencySeries| {
         json!({
-            "broker": response["broker"],
-            "series": series["name"],
-            "count": hour["count"],
-            "p50": millis("p50"),
-            "p99": millis("p99"),
-            "p99.9": millis("p99.9"),
+            "broker": response.broker,
+            "series": name,
+            "count": hour.count,
+            "p50": hour.p50.map(rounded),
+            "p99": hour.p99.map(rounded),
+            "p99.9": hour.p99_9.map(rounded),
         })
     };
-    items(&response["series"]).iter().map(row).collect()
+    response.series.iter().map(row).collect()
 }
 
 #[cfg(test)]
@@ -64,6 +59,9 @@ mod tests {
         let hour = json!({"count": 3, "p50": 0.123_456, "p99": 2, "p99.9": null});
         let response = json!({"broker": 1, "series": [{"name": "fetch", "hour": hour}]});
         let expected = json!({"broker": 1, "series": "fetch", "count": 3, "p50": 0.123, "p99": 2.0, "p99.9": null});
-        assert_eq!(rows(&response), [expected]);
+        assert_eq!(
+            rows(&Received::<Latencies>::of(response).unwrap()),
+            [expected]
+        );
     }
 }

@@ -3,163 +3,143 @@
 use std::time::Duration;
 
 use indicatif::{DecimalBytes, HumanDuration};
-use serde_json::{Value, json};
+use klamm_admin_api::cluster::{
+    BalancePlan, Broker, BrokerState, BrokerVersion, MovesLeft, PlannedMove, Status, Version,
+};
+use serde_json::Value;
 
-use super::items;
+use crate::admin::Received;
 use crate::error::CliError;
-use crate::output::{Column, Printer, printable};
+use crate::output::{Printer, TypedColumn, cell, printable};
 
-const BROKERS: &[Column] = &[
-    ("BROKER", "broker"),
-    ("DUTY", "duty"),
-    ("STATE", "state"),
-    ("ADDRESS", "address"),
-    ("RACK", "rack"),
-    ("VERSION", "version"),
-    ("LEADS", "leads"),
-    ("REPLICAS", "replicas"),
-    ("FREE", "free"),
-    ("10-MIN IN", "in"),
-    ("10-MIN OUT", "out"),
-    ("NOTE", "note"),
+const BROKERS: &[TypedColumn<Broker>] = &[
+    ("BROKER", |it| cell(it.broker)),
+    ("DUTY", |it| cell(&it.duty)),
+    ("STATE", |it| cell(&it.state)),
+    ("ADDRESS", |it| cell(&it.address)),
+    ("RACK", |it| cell(&it.rack)),
+    ("VERSION", |it| cell(&it.version)),
+    ("LEADS", |it| cell(it.leads)),
+    ("REPLICAS", |it| cell(it.replicas)),
+    ("FREE", |it| cell(space(it))),
+    ("10-MIN IN", |it| cell(it.in_bytes_per_second.map(rate))),
+    ("10-MIN OUT", |it| cell(it.out_bytes_per_second.map(rate))),
+    ("NOTE", |it| cell(notes(it))),
 ];
-
-/// A string without its quotes, or any other value as in JSON.
-fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), printable)
-}
 
 fn line(printer: &mut Printer, line: &str) -> Result<(), CliError> {
     printer.say(&Value::Null, line)
 }
 
-pub(crate) fn size(bytes: &Value) -> Option<String> {
-    Some(DecimalBytes(bytes.as_u64()?).to_string())
+pub(crate) fn size(bytes: u64) -> String {
+    DecimalBytes(bytes).to_string()
+}
+
+fn rate(bytes_per_second: u64) -> String {
+    size(bytes_per_second) + "/s"
+}
+
+fn space(broker: &Broker) -> Option<String> {
+    let (free, total) = (size(broker.free_bytes?), size(broker.total_bytes?));
+    Some(format!("{free} of {total}"))
+}
+
+fn notes(broker: &Broker) -> String {
+    let reason = broker.duty_reason.clone().filter(|text| !text.is_empty());
+    let left = left(&broker.left).map(|left| format!("left: {left}"));
+    Vec::from_iter(reason.into_iter().chain(left)).join("; ")
 }
 
 /// `41 partitions, 18 GB, 5 minutes of copying at the limit`; `None` if nothing is left. The time is
 /// no estimate for the whole: each move takes some more, however small it is.
-fn left(moves: &Value) -> Option<String> {
-    let partitions = moves["replicas_left"].as_u64().filter(|left| *left > 0)?;
-    let noun = if partitions == 1 {
-        "partition"
-    } else {
-        "partitions"
-    };
-    let seconds = moves["seconds_left"]
-        .as_u64()
-        .filter(|seconds| *seconds > 1);
-    let time = seconds.map(|seconds| HumanDuration(Duration::from_secs(seconds)));
-    let time = time.map_or_else(String::new, |time| {
-        format!(", {time} of copying at the limit")
-    });
-    Some(format!(
-        "{partitions} {noun}, {}{time}",
-        size(&moves["bytes_left"])?
-    ))
+fn left(moves: &MovesLeft) -> Option<String> {
+    let partitions = moves.replicas_left.filter(|left| *left > 0)?;
+    let plural = if partitions == 1 { "" } else { "s" };
+    let mut text = format!("{partitions} partition{plural}, {}", size(moves.bytes_left));
+    if let Some(seconds @ 2..) = moves.seconds_left {
+        let time = HumanDuration(Duration::from_secs(seconds));
+        text += &format!(", {time} of copying at the limit");
+    }
+    Some(text)
 }
 
-pub(super) fn status(printer: &mut Printer, status: &Value) -> Result<(), CliError> {
+pub(super) fn status(printer: &mut Printer, status: &Received<Status>) -> Result<(), CliError> {
     if printer.is_json() {
-        return printer.say(status, "");
+        return printer.say(&status.json, "");
     }
-    let all = items(&status["brokers"]);
-    let is_reached = |broker: &&Value| broker["state"] != "away" && broker["state"] != "lost";
-    let controller = match &status["controller"] {
-        Value::Null => "no controller".to_owned(),
-        id => format!("controller {id}"),
+    let is_reached = |it: &&Broker| !matches!(it.state, BrokerState::Away | BrokerState::Lost);
+    let controller = match status.controller {
+        Some(id) => format!("controller {id}"),
+        None => "no controller".to_owned(),
     };
     printer.title(&format!(
         "cluster {} · {} of {} brokers reached · {controller} · metadata: {} of {} votes · klamm.version {}",
-        text(&status["cluster"]),
-        all.iter().filter(is_reached).count(),
-        all.len(),
-        items(&status["votes"]["reached"]).len(),
-        items(&status["votes"]["voters"]).len(),
-        status["levels"]["finalized"],
+        printable(status.cluster.as_deref().unwrap_or("null")),
+        status.brokers.iter().filter(is_reached).count(),
+        status.brokers.len(),
+        status.votes.reached.len(),
+        status.votes.voters.len(),
+        status.levels.finalized,
     ))?;
-    for (mark, field) in [("!", "reasons"), ("note:", "notes")] {
-        for reason in items(&status[field]) {
-            line(printer, &format!("{mark} {}", text(&reason["text"])))?;
+    for (mark, reasons) in [("!", &status.reasons), ("note:", &status.notes)] {
+        for reason in reasons {
+            line(printer, &format!("{mark} {}", printable(&reason.text)))?;
         }
     }
-    printer.table(BROKERS, &all.iter().map(row).collect::<Vec<_>>())?;
-    if let Some(left) = left(&status["moves"]) {
+    printer.table(BROKERS, &status.brokers)?;
+    if let Some(left) = left(&status.moves) {
         line(printer, &format!("left to move: {left}"))?;
     }
     printer.flush()
 }
 
-pub(super) fn brokers(printer: &mut Printer, brokers: &[Value]) -> Result<(), CliError> {
+pub(super) fn brokers(printer: &mut Printer, brokers: &[Received<Broker>]) -> Result<(), CliError> {
+    printer.rows(BROKERS, brokers, "")?;
     if printer.is_json() {
-        return printer.rows(BROKERS, brokers, "");
+        return Ok(());
     }
-    printer.rows(BROKERS, &brokers.iter().map(row).collect::<Vec<_>>(), "")?;
-    for waiting in brokers.iter().flat_map(|broker| items(&broker["waiting"])) {
-        let (partition, reason) = (text(&waiting["partition"]), text(&waiting["reason"]));
-        line(printer, &format!("{partition} waits: {reason}"))?;
+    for waiting in brokers.iter().flat_map(|broker| &broker.left.waiting) {
+        let text = format!("{} waits: {}", waiting.partition, waiting.reason);
+        line(printer, &printable(&text))?;
     }
     Ok(())
 }
 
-fn row(broker: &Value) -> Value {
-    let mut row = broker.clone();
-    let space = size(&broker["free_bytes"]).zip(size(&broker["total_bytes"]));
-    row["free"] = json!(space.map(|(free, total)| format!("{free} of {total}")));
-    for (column, field) in [
-        ("in", "in_bytes_per_second"),
-        ("out", "out_bytes_per_second"),
-    ] {
-        row[column] = json!(size(&broker[field]).map(|rate| rate + "/s"));
-    }
-    let reason = broker["duty_reason"]
-        .as_str()
-        .filter(|text| !text.is_empty());
-    let left = left(broker).map(|left| format!("left: {left}"));
-    let notes: Vec<_> = reason.map(str::to_owned).into_iter().chain(left).collect();
-    row["note"] = json!(notes.join("; "));
-    row
-}
-
-pub(super) fn plan(printer: &mut Printer, plan: &Value) -> Result<(), CliError> {
-    const COLUMNS: &[Column] = &[
-        ("PARTITION", "partition"),
-        ("FROM", "from"),
-        ("TO", "to"),
-        ("COPIES", "size"),
-        ("REASON", "goal"),
+pub(super) fn plan(printer: &mut Printer, plan: &Received<BalancePlan>) -> Result<(), CliError> {
+    const COLUMNS: &[TypedColumn<PlannedMove>] = &[
+        ("PARTITION", |it| cell(&it.partition)),
+        ("FROM", |it| cell(&it.from)),
+        ("TO", |it| cell(&it.to)),
+        ("COPIES", |it| cell(size(it.bytes))),
+        ("REASON", |it| cell(&it.goal)),
     ];
     if printer.is_json() {
-        return printer.say(plan, "");
+        return printer.say(&plan.json, "");
     }
-    let mut moves = items(&plan["moves"]).to_vec();
-    for step in &mut moves {
-        step["size"] = json!(size(&step["bytes"]));
-    }
-    printer.rows(COLUMNS, &moves, "no move would improve the balance")?;
-    if let Some(left) = left(plan) {
+    printer.rows(COLUMNS, &plan.moves, "no move would improve the balance")?;
+    if let Some(left) = left(&plan.left) {
         line(printer, &format!("in all: {left}"))?;
     }
-    let mut hints = items(&plan["hints"]).iter();
-    hints.try_for_each(|hint| line(printer, &format!("note: {}", text(hint))))
+    let mut hints = plan.hints.iter();
+    hints.try_for_each(|hint| line(printer, &format!("note: {}", printable(hint))))
 }
 
-pub(super) fn version(printer: &mut Printer, version: &Value) -> Result<(), CliError> {
-    const COLUMNS: &[Column] = &[
-        ("BROKER", "broker"),
-        ("VERSION", "version"),
-        ("SUPPORTS", "level"),
+pub(super) fn version(printer: &mut Printer, version: &Received<Version>) -> Result<(), CliError> {
+    const COLUMNS: &[TypedColumn<BrokerVersion>] = &[
+        ("BROKER", |it| cell(it.broker)),
+        ("VERSION", |it| cell(&it.version)),
+        ("SUPPORTS", |it| cell(it.level)),
     ];
     if printer.is_json() {
-        return printer.say(version, "");
+        return printer.say(&version.json, "");
     }
-    let (finalized, supported) = (&version["finalized"], &version["supported"]);
-    let outlook = match finalized.as_u64() < supported.as_u64() {
-        true => format!(
+    let (finalized, supported) = (version.levels.finalized, version.levels.supported);
+    let mut text = format!("klamm.version is {finalized}");
+    if finalized < supported {
+        text += &format!(
             ", and all brokers support {supported}: `klamm cluster version --finalize` raises it, and rules out a downgrade"
-        ),
-        false => String::new(),
-    };
-    line(printer, &format!("klamm.version is {finalized}{outlook}"))?;
-    printer.rows(COLUMNS, items(&version["brokers"]), "")
+        );
+    }
+    line(printer, &text)?;
+    printer.rows(COLUMNS, &version.brokers, "")
 }

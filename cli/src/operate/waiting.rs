@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::{DecimalBytes, ProgressBar, ProgressStyle};
-use serde_json::Value;
+use klamm_admin_api::cluster::MovesLeft;
+use serde::de::DeserializeOwned;
 
-use super::items;
-use crate::admin::Admin;
+use crate::admin::{Admin, Received};
 use crate::clock::{self, Deadline};
 use crate::connection::duration;
 use crate::error::{CliError, PARTLY, UNREACHABLE};
@@ -50,17 +50,14 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// Reads the fields that the brokers use for all unfinished moves.
-    pub(crate) fn of(is_done: bool, state: &Value) -> Self {
-        let waiting = items(&state["waiting"]).iter();
-        let causes = waiting.filter_map(|one| one["reason"].as_str());
-        match is_done {
-            true => Self::Done,
-            false => Self::Left {
-                partitions: state["replicas_left"].as_u64().unwrap_or(0),
-                bytes: state["bytes_left"].as_u64().unwrap_or(0),
-                causes: causes.map(str::to_owned).collect(),
-            },
+    pub(crate) fn of(is_done: bool, left: &MovesLeft) -> Self {
+        if is_done {
+            return Self::Done;
+        }
+        Self::Left {
+            partitions: left.replicas_left.unwrap_or(0),
+            bytes: left.bytes_left,
+            causes: left.waiting.iter().map(|one| one.reason.clone()).collect(),
         }
     }
 }
@@ -70,13 +67,13 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 impl Wait {
     /// Shows the progress of work whose first state is known, and prints its last state.
-    pub(crate) fn follow(
+    pub(crate) fn follow<T: DeserializeOwned>(
         &self,
         admin: &Admin,
         printer: &mut Printer,
         work: &Work,
-        mut state: Value,
-        judge: impl Fn(&Value) -> Result<Step, CliError>,
+        mut state: Received<T>,
+        judge: impl Fn(&T) -> Result<Step, CliError>,
     ) -> Result<(), CliError> {
         let interrupt = Interrupt::catch()?;
         let deadline = self.wait.map(Deadline::after);
@@ -91,18 +88,18 @@ impl Wait {
             };
             if let Some(sentence) = result {
                 progress.bar.finish_and_clear();
-                return printer.say(&state, sentence);
+                return printer.say(&state.json, sentence);
             }
             progress.show(step);
             if self.no_wait {
-                return printer.say(&state, &work.going_on);
+                return printer.say(&state.json, &work.going_on);
             }
             if interrupt.asked() {
                 return Err(CliError::Interrupted(work.going_on.clone()));
             }
             if deadline.is_some_and(Deadline::has_passed) {
                 if printer.is_json() {
-                    printer.say(&state, "")?;
+                    printer.say(&state.json, "")?;
                 }
                 return Err(CliError::rejected(PARTLY, work.going_on.clone()));
             }

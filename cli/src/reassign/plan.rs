@@ -5,8 +5,6 @@
 
 use serde_json::{Value, json};
 
-use crate::operate::items;
-
 /// A plan, as the brokers accept it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Plan {
@@ -46,6 +44,11 @@ impl Plan {
             has_log_dirs,
         })
     }
+}
+
+/// The items of a JSON array.
+pub(super) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 fn keep(object: &mut Value, names: &[&str]) {

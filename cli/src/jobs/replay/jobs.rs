@@ -1,19 +1,18 @@
 //! `klamm replay create`, `status`, `pause`, `resume` and `cancel`: replays that run on the
 //! brokers.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::{Value, json};
+use klamm_admin_api::replay::{Replay, ReplayState};
 
 use super::progress;
 use super::request::Request;
-use crate::admin::{Admin, parse};
+use crate::admin::{Admin, Received};
 use crate::clock::{self, Deadline};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
-use crate::output::{Column, Printer};
+use crate::output::{Printer, TypedColumn, cell};
 
 /// Interval for updating the progress of a replay.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -48,14 +47,14 @@ pub(super) struct Change {
     admin: Admin,
 }
 
-const COLUMNS: &[Column] = &[
-    ("NAME", "name"),
-    ("TOPIC", "topic"),
-    ("TO", "to"),
-    ("STATE", "state"),
-    ("LOOKED AT", "done"),
-    ("COPIED", "records"),
-    ("TROUBLE", "reason"),
+const COLUMNS: &[TypedColumn<Replay>] = &[
+    ("NAME", |it| cell(&it.name)),
+    ("TOPIC", |it| cell(&it.request["topic"])),
+    ("TO", |it| cell(&it.request["to"])),
+    ("STATE", |it| cell(&it.state)),
+    ("LOOKED AT", |it| cell(percent(it))),
+    ("COPIED", |it| cell(records(it))),
+    ("TROUBLE", |it| cell(&it.reason)),
 ];
 
 impl Create {
@@ -63,13 +62,11 @@ impl Create {
         let (_, answer) = self
             .admin
             .post_to_controller("/replays", &self.request.to_string())?;
-        let replay = parse(&answer)?;
-        let name = replay["name"].as_str().unwrap_or_default();
-        let sentence = format!(
-            "{name} is {}: `klamm replay status {name} --follow` shows its progress",
-            replay["state"].as_str().unwrap_or("known")
-        );
-        Printer::new(self.admin.options.output).say(&replay, &sentence)
+        let replay = Received::<Replay>::parse(&answer)?;
+        let Replay { name, state, .. } = &*replay;
+        let sentence =
+            format!("{name} is {state}: `klamm replay status {name} --follow` shows its progress");
+        Printer::new(self.admin.options.output).say(&replay.json, &sentence)
     }
 }
 
@@ -77,10 +74,9 @@ impl Change {
     pub(super) fn run(self, what: &str) -> Result<(), CliError> {
         let path = format!("/replays/{}/{what}", self.name);
         let (_, answer) = self.admin.post_to_controller(&path, "")?;
-        let replay = parse(&answer)?;
-        let state = replay["state"].as_str().unwrap_or_default();
-        let sentence = format!("{} is {state}", self.name);
-        Printer::new(self.admin.options.output).say(&replay, &sentence)
+        let replay = Received::<Replay>::parse(&answer)?;
+        let sentence = format!("{} is {}", self.name, replay.state);
+        Printer::new(self.admin.options.output).say(&replay.json, &sentence)
     }
 }
 
@@ -93,12 +89,7 @@ impl Status {
     }
 
     fn show(&self) -> Result<(), CliError> {
-        let known = self.known()?.into_values();
-        let is_wanted = |replay: &Value| {
-            let name = self.name.as_deref();
-            name.is_none_or(|name| replay["name"] == name)
-        };
-        let rows: Vec<_> = known.filter(is_wanted).map(row).collect();
+        let rows: Vec<_> = self.wanted()?.into_iter().map(row).collect();
         if let Some(name) = self.name.as_ref().filter(|_| rows.is_empty()) {
             return Err(CliError::Refused {
                 what: format!("replay {name}"),
@@ -108,14 +99,12 @@ impl Status {
         Printer::new(self.admin.options.output).rows(COLUMNS, &rows, "there are no replays")
     }
 
-    /// The replays by name.
-    fn known(&self) -> Result<BTreeMap<String, Value>, CliError> {
-        let answer = parse(&self.admin.get_available("/replays")?)?;
-        let replays = answer.as_array().into_iter().flatten();
-        let name = |replay: &Value| replay["name"].as_str().unwrap_or_default().to_owned();
-        Ok(replays
-            .map(|replay| (name(replay), replay.clone()))
-            .collect())
+    /// The replay with the name, or all replays. Brokers sort them by name.
+    fn wanted(&self) -> Result<Vec<Received<Replay>>, CliError> {
+        let answer = self.admin.get_available("/replays")?;
+        let mut replays = Received::<Vec<Received<Replay>>>::parse(&answer)?.into_fields();
+        replays.retain(|replay| self.name.as_ref().is_none_or(|name| replay.name == *name));
+        Ok(replays)
     }
 
     fn follow(&self, name: &str) -> Result<(), CliError> {
@@ -128,39 +117,34 @@ impl Status {
         let mut patience = Deadline::after(Duration::ZERO);
         while !interrupt.asked() {
             // The replay survives a change of controller, and so does this.
-            let mut known = match self.known() {
+            let mut wanted = match self.wanted() {
                 Err(CliError::Unreachable { .. }) if !patience.has_passed() => {
                     clock::sleep(PAUSE);
                     continue;
                 }
-                known => known?,
+                wanted => wanted?,
             };
             patience = Deadline::after(self.admin.options.timeout);
-            let replay = known
-                .remove(name)
+            let replay = wanted
+                .pop()
                 .ok_or_else(|| refused("there is no such replay"))?;
-            let progress = &replay["progress"];
-            if let (Some(position), Some(end)) =
-                (progress["position"].as_u64(), progress["end"].as_u64())
-            {
+            if let Some((position, end)) = position(&replay) {
                 bar.set_length(end);
                 bar.set_position(position);
             }
-            match replay["state"].as_str() {
-                Some("running") => clock::sleep(PAUSE),
-                Some("done") => {
+            match &replay.state {
+                ReplayState::Running => clock::sleep(PAUSE),
+                ReplayState::Done => {
                     bar.finish_and_clear();
-                    let printer = &mut Printer::new(self.admin.options.output);
-                    let copied = progress::records(progress).map(|all| format!(": {all} copied"));
-                    let trouble = replay["reason"].as_str().map(|text| format!("; {text}"));
-                    let (copied, trouble) =
-                        (copied.unwrap_or_default(), trouble.unwrap_or_default());
-                    return printer.say(&replay, &format!("{name} is done{copied}{trouble}"));
+                    let mut sentence = format!("{name} is done");
+                    sentence.extend(records(&replay).map(|all| format!(": {all} copied")));
+                    sentence.extend(replay.reason.as_ref().map(|text| format!("; {text}")));
+                    return Printer::new(self.admin.options.output).say(&replay.json, &sentence);
                 }
-                Some("failed") => {
-                    return Err(refused(replay["reason"].as_str().unwrap_or("it failed")));
+                ReplayState::Failed => {
+                    return Err(refused(replay.reason.as_deref().unwrap_or("it failed")));
                 }
-                state => return Err(refused(&format!("it is {}", state.unwrap_or("unknown")))),
+                state => return Err(refused(&format!("it is {state}"))),
             }
         }
         Err(CliError::Interrupted(format!(
@@ -169,18 +153,26 @@ impl Status {
     }
 }
 
-/// A row of the table, with the progress in percent.
-fn row(mut replay: Value) -> Value {
-    let request = replay["request"].clone();
+/// Adds the columns that the broker's JSON lacks.
+fn row(mut replay: Received<Replay>) -> Received<Replay> {
     for field in ["topic", "to"] {
-        replay[field] = request[field].clone();
+        replay.json[field] = replay.request[field].clone();
     }
-    let progress = &replay["progress"];
-    let counts = (progress["position"].as_u64(), progress["end"].as_u64());
-    replay["records"] = json!(progress::records(progress));
-    replay["done"] = match counts {
-        (Some(position), Some(end)) => json!(format!("{}%", 100 * position / end.max(1))),
-        _ => Value::Null,
-    };
+    replay.json["records"] = records(&replay).into();
+    replay.json["done"] = percent(&replay).into();
     replay
+}
+
+/// How many offsets the replay has passed, and how many there are.
+fn position(replay: &Replay) -> Option<(u64, u64)> {
+    let progress = replay.progress.as_ref()?;
+    progress.position.zip(progress.end)
+}
+
+fn percent(replay: &Replay) -> Option<String> {
+    position(replay).map(|(position, end)| format!("{}%", 100 * position / end.max(1)))
+}
+
+fn records(replay: &Replay) -> Option<String> {
+    progress::records(replay.progress.as_ref()?)
 }

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::{Value, json};
+use klamm_admin_api::replay::ReplayProgress;
+use klamm_admin_api::to_json;
 
 use super::source::Span;
 use super::target::Target;
@@ -15,7 +16,7 @@ use crate::output::{Output, Printer};
 /// Interval between two lines.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// See the [module](self).
+/// How far a replay is, and where that is shown.
 pub(super) struct Progress<'a> {
     /// Number of offsets in the whole replay.
     all: u64,
@@ -54,9 +55,12 @@ impl<'a> Progress<'a> {
             ProgressDisplay::Bar(bar) => bar.set_position(position),
             ProgressDisplay::Lines { next, target } if next.has_passed() => {
                 *next = Deadline::after(INTERVAL);
-                let mut line = copies(target);
-                (line["position"], line["end"]) = (position.into(), self.all.into());
-                Printer::new(Output::Json).say(&line, "")?;
+                let line = ReplayProgress {
+                    position: Some(position),
+                    end: Some(self.all),
+                    ..copies(target)
+                };
+                Printer::new(Output::Json).say(&to_json(&line), "")?;
             }
             ProgressDisplay::Lines { .. } => {}
         }
@@ -71,18 +75,23 @@ impl<'a> Progress<'a> {
 }
 
 /// The number of copies, as the broker shows it.
-pub(super) fn copies(target: &Target) -> Value {
+pub(super) fn copies(target: &Target) -> ReplayProgress {
     let (copied, is_lower_bound) = target.copied();
-    json!({"copied": copied, "is_lower_bound": is_lower_bound})
+    ReplayProgress {
+        copied: Some(copied),
+        is_lower_bound,
+        ..ReplayProgress::default()
+    }
 }
 
 /// `1400 records`, or `at least 1400 records`; `None` without a number of copies.
-pub(super) fn records(copies: &Value) -> Option<String> {
-    let doubt = match copies["is_lower_bound"] == true {
-        true => "at least ",
-        false => "",
+pub(super) fn records(progress: &ReplayProgress) -> Option<String> {
+    let doubt = if progress.is_lower_bound {
+        "at least "
+    } else {
+        ""
     };
-    Some(format!("{doubt}{} records", copies["copied"].as_u64()?))
+    Some(format!("{doubt}{} records", progress.copied?))
 }
 
 fn length(spans: &[Span]) -> u64 {

@@ -1,6 +1,7 @@
 //! `klamm replay run`: copies records in this process.
 
 use clap::Args;
+use klamm_admin_api::to_json;
 use rdkafka::message::BorrowedMessage;
 use serde_json::json;
 
@@ -168,11 +169,11 @@ impl Run {
             progress::copies(target),
         );
         if self.led {
-            in_all["trouble"] = trouble.into();
-            return printer.say(&in_all, "");
+            in_all.trouble = Some(trouble);
+            return printer.say(&to_json(&in_all), "");
         }
         let mut sentence = format!("{delivered} records of {topic} copied to {to}");
-        if let Some(all) = progress::records(&in_all).filter(|_| in_all["copied"] != delivered) {
+        if let Some(all) = progress::records(&in_all).filter(|_| in_all.copied != Some(delivered)) {
             sentence += &format!("; {all} with those of earlier runs");
         }
         let object = json!({"name": name, "topic": topic, "to": to, "copied": delivered});

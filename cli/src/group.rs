@@ -10,6 +10,7 @@ use klamm_view::assignment;
 use klamm_view::lag::Total;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::groups::{GroupInfo, GroupList, GroupMemberInfo};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::reset::Reset;
@@ -20,7 +21,7 @@ use crate::error::CliError;
 use crate::isolation;
 use crate::native::offsets;
 use crate::native::topics::Refusal;
-use crate::output::{Column, Printer, note};
+use crate::output::{Column, Printer, TypedColumn, cell, note};
 use crate::topic::tell;
 
 /// `klamm group`.
@@ -77,14 +78,14 @@ const LIST: &[Column] = &[
     ("MEMBERS", "members"),
     ("LAG", "lag"),
 ];
-const LAGS: &[Column] = &[
-    ("TOPIC", "topic"),
-    ("PARTITION", "partition"),
-    ("COMMITTED", "committed"),
-    ("END", "end"),
-    ("LAG", "lag"),
-    ("SECONDS", "lag_seconds"),
-    ("MEMBER", "member"),
+const LAGS: &[TypedColumn<PartitionLag>] = &[
+    ("TOPIC", |it| cell(&it.topic)),
+    ("PARTITION", |it| cell(it.partition)),
+    ("COMMITTED", |it| cell(it.committed)),
+    ("END", |it| cell(it.end)),
+    ("LAG", |it| cell(it.lag)),
+    ("SECONDS", |it| cell(it.lag_seconds)),
+    ("MEMBER", |it| cell(&it.member)),
 ];
 const MEMBERS: &[Column] = &[
     ("MEMBER", "member"),
@@ -261,11 +262,8 @@ fn describe(
     } = lags(cluster, name, &owners)?;
     let behind = lags
         .iter()
-        .filter(|row| row["lag"] != 0 && !row["end"].is_null());
-    let behind = behind.filter_map(|row| {
-        let partition = i32::try_from(row["partition"].as_i64()?).ok()?;
-        Some((row["topic"].as_str()?.to_owned(), partition))
-    });
+        .filter(|row| row.lag != Some(0) && row.end.is_some())
+        .map(|row| (row.topic.clone(), row.partition));
     let effect = "consumers with read_committed cannot read them yet";
     isolation::note_held(connection, &behind.collect::<Vec<_>>(), effect);
     let members: Vec<_> = group.members().iter().map(member).collect();
@@ -276,7 +274,7 @@ fn describe(
     object["lag_seconds_at_least"] = json!(seconds.at_least);
     if printer.is_json() {
         object["members"] = Value::Array(members);
-        object["partitions"] = Value::Array(lags);
+        object["partitions"] = json!(lags);
         return printer.say(&object, "");
     }
     let state = group.state();
@@ -331,13 +329,25 @@ fn owners(group: &GroupInfo) -> BTreeMap<Partition, String> {
 /// How far a group is behind.
 struct Lags {
     /// One for each partition of the topics that the group reads or has committed offsets for.
-    rows: Vec<Value>,
+    rows: Vec<PartitionLag>,
     /// Number of records in all partitions.
     total: Total,
     /// The largest lag in seconds among the partitions.
     seconds: Total,
     /// The same among the partitions with a committed offset, if it is known in all of them.
     seconds_of_committed: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct PartitionLag {
+    topic: String,
+    partition: i32,
+    committed: Option<i64>,
+    begin: Option<i64>,
+    end: Option<i64>,
+    lag: Option<i64>,
+    lag_seconds: Option<i64>,
+    member: Option<String>,
 }
 
 fn lags(
@@ -352,16 +362,16 @@ fn lags(
     let rows = shown.iter().map(|partition| {
         let committed = committed.get(partition).copied();
         let (begin, end) = bounds.get(partition).copied().unzip();
-        json!({
-            "topic": partition.0,
-            "partition": partition.1,
-            "committed": committed,
-            "begin": begin,
-            "end": end,
-            "lag": lag(committed, end),
-            "lag_seconds": ages.get(partition),
-            "member": owners.get(partition),
-        })
+        PartitionLag {
+            topic: partition.0.clone(),
+            partition: partition.1,
+            committed,
+            begin,
+            end,
+            lag: lag(committed, end),
+            lag_seconds: ages.get(partition).copied(),
+            member: owners.get(partition).cloned(),
+        }
     });
     let seconds = shown.iter().map(|partition| {
         let is_empty = bounds

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use rdkafka::metadata::MetadataTopic;
 use rdkafka::types::RDKafkaErrorCode;
 use rdkafka::{Offset, TopicPartitionList};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Partition};
@@ -13,7 +14,7 @@ use crate::config::{self, Resource};
 use crate::connection::{Connection, pair};
 use crate::error::{CliError, reason};
 use crate::native::topics::{self, Answer, NewTopic, Refusal};
-use crate::output::{Column, Printer, note};
+use crate::output::{Column, Printer, TypedColumn, cell, note};
 use crate::properties;
 
 /// The warning for a command that gives partitions two replicas.
@@ -114,12 +115,12 @@ struct Create {
     if_not_exists: bool,
 }
 
-const LIST: &[Column] = &[
-    ("TOPIC", "topic"),
-    ("PARTITIONS", "partitions"),
-    ("REPLICATION", "replication"),
-    ("UNDER-REPLICATED", "under_replicated"),
-    ("WITHOUT LEADER", "without_leader"),
+const LIST: &[TypedColumn<Summary>] = &[
+    ("TOPIC", |it| cell(&it.topic)),
+    ("PARTITIONS", |it| cell(it.partitions)),
+    ("REPLICATION", |it| cell(it.replication)),
+    ("UNDER-REPLICATED", |it| cell(it.under_replicated)),
+    ("WITHOUT LEADER", |it| cell(it.without_leader)),
 ];
 const PARTITIONS: &[Column] = &[
     ("PARTITION", "partition"),
@@ -186,9 +187,9 @@ fn list(cluster: &Cluster, internal: bool, printer: &mut Printer) -> Result<(), 
         .partition(|topic| internal || !is_internal(topic.name()));
     // Consumer groups depend on them, so their problems must not be hidden, too.
     for topic in hidden.into_iter().map(summary) {
-        let (behind, leaderless) = (&topic["under_replicated"], &topic["without_leader"]);
+        let (behind, leaderless) = (topic.under_replicated, topic.without_leader);
         if behind != 0 || leaderless != 0 {
-            let name = topic["topic"].as_str().unwrap_or_default();
+            let name = topic.topic;
             note(&format!(
                 "{name}: {behind} partitions are under-replicated, {leaderless} have no leader \
                  (see --internal)"
@@ -199,19 +200,29 @@ fn list(cluster: &Cluster, internal: bool, printer: &mut Printer) -> Result<(), 
     printer.rows(LIST, &rows, "there are no topics that this client may see")
 }
 
-fn summary(topic: &MetadataTopic) -> Value {
+#[derive(Serialize)]
+struct Summary {
+    topic: String,
+    partitions: usize,
+    replication: Option<usize>,
+    under_replicated: usize,
+    without_leader: usize,
+    internal: bool,
+}
+
+fn summary(topic: &MetadataTopic) -> Summary {
     let partitions = topic.partitions();
     let behind = partitions
         .iter()
         .filter(|one| one.isr().len() < one.replicas().len());
-    json!({
-        "topic": topic.name(),
-        "partitions": partitions.len(),
-        "replication": partitions.iter().map(|one| one.replicas().len()).max(),
-        "under_replicated": behind.count(),
-        "without_leader": partitions.iter().filter(|one| one.leader() < 0).count(),
-        "internal": is_internal(topic.name()),
-    })
+    Summary {
+        topic: topic.name().to_owned(),
+        partitions: partitions.len(),
+        replication: partitions.iter().map(|one| one.replicas().len()).max(),
+        under_replicated: behind.count(),
+        without_leader: partitions.iter().filter(|one| one.leader() < 0).count(),
+        internal: is_internal(topic.name()),
+    }
 }
 
 fn describe(cluster: &Cluster, topics: &[String], printer: &mut Printer) -> Result<(), CliError> {
@@ -229,7 +240,7 @@ fn describe(cluster: &Cluster, topics: &[String], printer: &mut Printer) -> Resu
             .map(config::row)
             .collect();
         if printer.is_json() {
-            let mut object = summary(topic);
+            let mut object = json!(summary(topic));
             object["partitions"] = Value::Array(partitions);
             object["configs"] = json!((!are_hidden).then_some(settings));
             printer.say(&object, "")?;

@@ -2,12 +2,14 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use klamm_admin_api::access::AclDecision;
+use klamm_admin_api::to_json;
 use klamm_data_plane::shard::Shard;
 use klamm_gateway::acl_names::{AclTerm, check_operation};
 use klamm_http::Parameters;
 use klamm_metadata::acl::{Authorizer, CLUSTER_NAME, Operation, Resource, ResourceType};
 use klamm_model::Principal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::call::{Call, Outcome, json, malformed};
 
@@ -54,7 +56,10 @@ impl Attempt {
 
     fn decide(&self, shard: &Shard) -> Value {
         let Some(config) = shard.authorizer() else {
-            return json!({ "allowed": true, "rule": "there is no authorizer" });
+            return to_json(&AclDecision {
+                allowed: true,
+                rule: "there is no authorizer".to_owned(),
+            });
         };
         let image = shard.image();
         let authorizer = Authorizer {
@@ -71,6 +76,9 @@ impl Attempt {
         } else {
             "; with klamm.authorizer.mode=report, the refusal is only reported"
         };
-        json!({ "allowed": verdict.is_allowed, "rule": format!("{}{remark}", verdict.rule) })
+        to_json(&AclDecision {
+            allowed: verdict.is_allowed,
+            rule: format!("{}{remark}", verdict.rule),
+        })
     }
 }

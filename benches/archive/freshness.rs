@@ -74,14 +74,11 @@ pub(crate) fn measure() -> MeasurementResult {
     Ok(())
 }
 
-/// Path of the Python with DuckDB that the tests in `tests/process/tables` have installed.
+/// Path of the Python with DuckDB that the tests of tables use.
 fn python() -> Result<String, String> {
-    let found = run(Command::new("find").arg(root().join("target/tmp")).args([
-        "-maxdepth",
-        "3",
-        "-path",
-        "*duckdb*/bin/python",
-    ]))?;
-    let first = found.lines().next().map(str::to_owned);
-    first.ok_or_else(|| "no DuckDB: run `cargo ci tables-short` first".to_owned())
+    let path = run(Command::new("python3")
+        .current_dir(root())
+        .arg("tests/runner")
+        .arg("tiering/table/tests/engines/requirements.txt"))?;
+    Ok(path.trim_end().to_owned())
 }

@@ -13,8 +13,8 @@ from .programs import ROOT, run
 HOME = ROOT / "target/test-tools"
 
 
-def enter_python(*requirements: Path) -> None:
-    """Restarts this program in a Python environment with the packages of these files, unless it already runs there.
+def python(*requirements: Path) -> Path:
+    """Returns the interpreter of an environment with the packages of these files.
 
     Each set of packages has its own environment, so that a short suite does not install those of a long one."""
     packages = sorted({line for file in requirements for line in file.read_text().split()})
@@ -24,9 +24,14 @@ def enter_python(*requirements: Path) -> None:
         # Compiling all modules takes longer than installing them, and few are used.
         run(folder / "bin/pip", "install", "-q", "--no-compile", "--only-binary", ":all:", *packages, limit=None)
 
-    folder = once(f"python-{digest(' '.join(packages))}", create)
-    if Path(sys.prefix) != folder:
-        os.execv(folder / "bin/python", [f"{folder}/bin/python", *sys.argv])
+    return once(f"python-{digest(' '.join(packages))}", create) / "bin/python"
+
+
+def enter_python(*requirements: Path) -> None:
+    """Restarts this program with the interpreter of `python`, unless it already runs there."""
+    interpreter = python(*requirements)
+    if Path(sys.prefix) != interpreter.parents[1]:
+        os.execv(interpreter, [str(interpreter), *sys.argv])
 
 
 def once(name: str, install: Callable[[Path], object]) -> Path:

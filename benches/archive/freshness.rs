@@ -3,7 +3,8 @@
 use std::process::{Command, Stdio};
 
 use crate::MeasurementResult;
-use crate::world::{World, root, run};
+use crate::world::{World, run};
+use klamm_test_support::root;
 use klamm_test_support::s3_server::{ACCESS_KEY, SECRET_KEY};
 
 /// A Python program that queries repeatedly, and prints the largest and the median age in seconds.

@@ -8,7 +8,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 
 use crate::MeasurementResult;
-use crate::world::{World, root, run};
+use crate::world::{World, run};
+use klamm_test_support::root;
 use klamm_test_support::s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY};
 
 /// Number of records of one kilobyte.

@@ -1,25 +1,22 @@
 //! A broker with an archive in a bucket, and functions that run commands against it.
 
-use std::fs::File;
-use std::net::TcpListener;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use klamm_test_support::cluster::{Cluster, Program};
+use klamm_test_support::s3_server::S3Server;
+use klamm_test_support::{release_binary, root};
 use serde_json::Value;
 
-use klamm_test_support::s3_server::S3Server;
-
-/// See the [module](self). When dropped, its processes end, but its folder stays.
+/// A broker and its store. When dropped, their processes end, but their folder stays.
 pub(crate) struct World {
-    folder: PathBuf,
     pub(crate) store: S3Server,
-    broker: Child,
+    broker: Cluster,
     address: String,
     admin: String,
 }
 
-/// Time limit for starting a broker and for similar operations.
+/// Time limit for anything that a measurement waits for.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 impl World {
@@ -31,25 +28,26 @@ impl World {
         std::fs::create_dir_all(&bucket).map_err(|error| error.to_string())?;
         let store = S3Server::start(&bucket, &[]);
         give_way(&store)?;
-        let (address, admin) = (free_address(), free_address());
-        let broker = spawn(
-            &folder,
-            "data",
-            (&address, &admin),
-            &store,
-            interval_seconds,
-        )?;
-        let world = Self {
-            folder,
+        let mut broker = Cluster::new(&Program::Klamm(release_binary()), &folder, 1);
+        let admin = format!("127.0.0.1:{}", broker.ports.add());
+        broker.set(&store.settings());
+        broker.set(&[
+            ("klamm.admin.listener", &*admin),
+            (
+                "klamm.archive.interval.ms",
+                &format!("{interval_seconds}000"),
+            ),
+            ("log.retention.check.interval.ms", "1000"),
+            ("log.initial.task.delay.ms", "0"),
+            ("log.segment.delete.delay.ms", "0"),
+        ]);
+        broker.start()?;
+        Ok(Self {
+            address: format!("127.0.0.1:{}", broker.nodes[0].port),
             store,
             broker,
-            address,
             admin,
-        };
-        world.eventually("the broker serves", |world| {
-            world.klamm(&["topic", "list"]).is_ok().then_some(())
-        })?;
-        Ok(world)
+        })
     }
 
     /// Starts the killed store again.
@@ -60,12 +58,10 @@ impl World {
 
     /// Kills the broker and starts a new one with an empty disk.
     pub(crate) fn lose_the_disk(&mut self) -> Result<(), String> {
-        let _ = self.broker.kill().and_then(|()| self.broker.wait());
-        let addresses = (&*self.address, &*self.admin);
-        self.broker = spawn(&self.folder, "new-data", addresses, &self.store, 1)?;
-        self.eventually("the new broker serves", |world| {
-            world.klamm(&["topic", "list"]).is_ok().then_some(())
-        })
+        let node = &mut self.broker.nodes[0];
+        node.kill();
+        std::fs::remove_dir_all(&node.data).map_err(|error| error.to_string())?;
+        self.broker.start()
     }
 
     pub(crate) fn address(&self) -> &str {
@@ -78,7 +74,7 @@ impl World {
     }
 
     pub(crate) fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(program());
+        let mut command = Command::new(release_binary());
         command.args(words).env("KLAMM_BOOTSTRAP", &self.address);
         command.env("KLAMM_ADMIN", &self.admin);
         command
@@ -124,13 +120,6 @@ impl World {
     }
 }
 
-impl Drop for World {
-    fn drop(&mut self) {
-        let _ = self.broker.kill();
-        let _ = self.broker.wait();
-    }
-}
-
 /// Gives all threads of the store the lowest priority, because a real store would use another
 /// machine.
 fn give_way(store: &S3Server) -> Result<(), String> {
@@ -144,41 +133,6 @@ fn give_way(store: &S3Server) -> Result<(), String> {
             .map(|thread| thread.file_name()),
     );
     run(&mut renice).map(drop)
-}
-
-fn spawn(
-    folder: &Path,
-    data: &str,
-    (address, admin): (&str, &str),
-    store: &S3Server,
-    interval_seconds: u64,
-) -> Result<Child, String> {
-    let settings = [
-        ("listeners", format!("PLAINTEXT://{address}")),
-        ("klamm.admin.listener", admin.to_owned()),
-        ("log.dirs", folder.join(data).display().to_string()),
-        (
-            "klamm.archive.interval.ms",
-            format!("{interval_seconds}000"),
-        ),
-        ("log.retention.check.interval.ms", "1000".to_owned()),
-        ("log.initial.task.delay.ms", "0".to_owned()),
-        ("log.segment.delete.delay.ms", "0".to_owned()),
-    ];
-    let mut command = Command::new(program());
-    command.arg("serve");
-    for (name, value) in settings.into_iter().chain(store.settings()) {
-        command.arg("--set").arg(format!("{name}={value}"));
-    }
-    let log =
-        File::create(folder.join(format!("{data}.log"))).map_err(|error| error.to_string())?;
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log);
-    command
-        .spawn()
-        .map_err(|error| format!("{}: {error}", program().display()))
 }
 
 pub(crate) fn run(command: &mut Command) -> Result<String, String> {
@@ -202,18 +156,4 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
 pub(crate) fn acknowledged(result: &Value, percent: &str) -> f64 {
     let latencies = &result["latency_ms"]["due_to_acknowledged"];
     latencies[percent].as_f64().unwrap_or(f64::NAN)
-}
-
-fn free_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("some port is free");
-    listener.local_addr().expect("it is bound").to_string()
-}
-
-pub(crate) fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().expect("it lies in the workspace").to_owned()
-}
-
-fn program() -> PathBuf {
-    root().join("target/release/klamm")
 }

@@ -9,7 +9,7 @@ use rdkafka::admin::{
 use rdkafka::client::DefaultClientContext;
 use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 
-use crate::contestant::Brokers;
+use crate::cluster::Brokers;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

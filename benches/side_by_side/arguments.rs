@@ -4,7 +4,9 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::contestant::{Contestant, root};
+use klamm_test_support::release_binary;
+
+use crate::contestant::Contestant;
 use crate::plan::{Part, Plan, Rate};
 
 const USAGE: &str = "\
@@ -28,7 +30,7 @@ usage: cargo bench-kafka [OPTION…]
   --throttle MIB       moving: MiB/s of replication from and to each broker (no limit);
                        draining: the same (64)
   --drained MIB        draining: size of the broker's replicas (2048)
-  --klamm FILE         the binary (target/release/klamm)
+  --klamm FILE         the binary (KLAMM_BINARY, or target/release/klamm)
 To reduce the influence of other processes, run: chrt -r 1 target/release/bench-kafka";
 
 /// Parses the arguments; the error is the text to print.
@@ -46,7 +48,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Plan,
         throttle_mib: None,
         drained_mib: 2_048,
         size_bytes: 200,
-        klamm: root().join("target/release/klamm"),
+        klamm: release_binary(),
     };
     while let Some(argument) = arguments.next() {
         let mut value = || {

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::contestant::{Broker, Contestant, PARTITIONS, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, PARTITIONS, Setting};
 use crate::latency::{self, Client, Load};
 use crate::{admin, filling, start};
 
@@ -26,7 +27,7 @@ const MIB: f64 = (1 << 20) as f64;
 /// Measures a fresh broker. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
     let (broker, _) = start::to_first_produce(contestant, setting)?;
-    let folder = setting.data(contestant);
+    let folder = broker.data();
     admin::create_topic(&broker, TOPIC, PARTITIONS, &[SEGMENT_BYTES])?;
     filling::fill(&broker, TOPIC, RECORDS, RECORD_BYTES, Some(KEYS))?;
     latency_of_another(&broker, WARM_UP, "")?;
@@ -37,14 +38,14 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         ("min.cleanable.dirty.ratio", "0.01"),
     ];
     admin::set_topic(&broker, TOPIC, &settings)?;
-    wait_until_compaction(&folder)?;
-    let before = log_bytes(&folder);
+    wait_until_compaction(folder)?;
+    let before = log_bytes(folder);
     figures.extend(latency_of_another(
         &broker,
         MEASURED,
         "beside a compaction",
     )?);
-    let compacted = before.saturating_sub(log_bytes(&folder));
+    let compacted = before.saturating_sub(log_bytes(folder));
     figures.push((
         "compacted away meanwhile, MiB".into(),
         compacted as f64 / MIB,
@@ -53,7 +54,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 }
 
 fn latency_of_another(
-    broker: &Broker,
+    broker: &Cluster,
     duration: Duration,
     when: &str,
 ) -> Result<Vec<(String, f64)>, String> {

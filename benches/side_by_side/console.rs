@@ -5,7 +5,8 @@ use std::net::TcpStream;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::contestant::{Broker, Contestant, Setting, free_port};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 use crate::filling;
 use crate::latency::{self, Client, Load, Timeline};
 use crate::statistics::median;
@@ -67,10 +68,9 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     if contestant != Contestant::Klamm {
         return Ok(Vec::new());
     }
-    let console = Console(format!("127.0.0.1:{}", free_port()));
-    let settings = format!("klamm.http.listeners={}\n", console.0);
-    let broker = setting.fresh_with(contestant, "PLAINTEXT", &settings)?;
-    let broker = broker.start()?;
+    let mut broker = Cluster::single(contestant, setting)?;
+    broker.run(0)?;
+    let console = Console(broker.setting("klamm.http.listeners").to_owned());
     filling::fill(&broker, "old", RECORDS, 200, Some(RECORDS))?;
     let name = format!("no load: search of {RECORDS} records for a text, s");
     let mut figures = vec![(name, console.search_seconds()?)];
@@ -86,7 +86,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 }
 
 fn under_load(
-    broker: &Broker,
+    broker: &Cluster,
     load: &Load,
     console: &Console,
 ) -> Result<Vec<(String, f64)>, String> {
@@ -111,7 +111,7 @@ fn under_load(
 
 /// Does `work` once the load has begun.
 fn beside<T>(
-    broker: &Broker,
+    broker: &Cluster,
     load: &Load,
     work: impl FnOnce() -> Result<T, String>,
 ) -> Result<(T, Timeline), String> {

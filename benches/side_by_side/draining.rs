@@ -30,7 +30,8 @@ pub(crate) fn run(
     throttle_mib: Option<u64>,
 ) -> Result<Vec<(String, f64)>, String> {
     let throttle_mib = throttle_mib.unwrap_or(THROTTLE_MIB);
-    let limit = format!("klamm.move.bytes.per.second={}\n", throttle_mib << 20);
+    let limit = (throttle_mib << 20).to_string();
+    let limit = [("klamm.move.bytes.per.second", &*limit)];
     let cluster = Cluster::start_with(contestant, setting, BROKERS + 1, &limit)?;
     let watcher = cluster.watcher()?;
     let ids = Ids::of(&cluster, &watcher)?;
@@ -83,7 +84,7 @@ struct Ids {
 
 impl Ids {
     /// The broker of the last node is drained.
-    fn of(cluster: &Cluster<'_>, watcher: &Watcher) -> Result<Self, String> {
+    fn of(cluster: &Cluster, watcher: &Watcher) -> Result<Self, String> {
         // The cluster starts with three brokers, and the fourth joins a moment later.
         let started = Instant::now();
         let mut brokers = watcher.brokers();
@@ -133,7 +134,7 @@ impl Ids {
 
 /// Creates and fills the topics. Returns the bytes to move.
 fn prepare(
-    cluster: &Cluster<'_>,
+    cluster: &Cluster,
     setting: &Setting,
     watcher: &Watcher,
     ids: &Ids,
@@ -156,12 +157,12 @@ fn prepare(
 }
 
 /// Drains one of Klamm's brokers, and waits until it is removed.
-fn drain(cluster: &Cluster<'_>, setting: &Setting, broker: i32) -> Result<(), String> {
+fn drain(cluster: &Cluster, setting: &Setting, broker: i32) -> Result<(), String> {
     let mut command = Command::new(setting.klamm());
     command
         .args(["cluster", "drain", &broker.to_string(), "--remove"])
         .args(["--wait", &format!("{}s", MOVE_LIMIT.as_secs())])
-        .args(["--admin", &cluster.admin_address_of(0)]);
+        .args(["--admin", cluster.setting("klamm.admin.listener")]);
     succeed(command)
 }
 

@@ -101,7 +101,7 @@ pub(crate) fn run(
 
 /// Kills the leader of a partition, waits until the other brokers have taken over, and starts it
 /// again.
-fn kill_leader(cluster: &mut Cluster<'_>, sender: &Sender, partition: i32) -> Result<Kill, String> {
+fn kill_leader(cluster: &mut Cluster, sender: &Sender, partition: i32) -> Result<Kill, String> {
     let watcher = cluster.watcher()?;
     let partitions = watcher.partitions(TOPIC);
     let leader = partitions.iter().find(|one| one.id == partition);
@@ -114,7 +114,7 @@ fn kill_leader(cluster: &mut Cluster<'_>, sender: &Sender, partition: i32) -> Re
     let led: Vec<_> = led.map(|one| one.id).collect();
 
     let at = sender.now();
-    cluster.kill(node)?;
+    cluster.kill(node);
     let killed = Instant::now();
     while !sender.all_acknowledge_since(at) && killed.elapsed() < GO_ON_LIMIT {
         cluster.check()?;
@@ -127,7 +127,7 @@ fn kill_leader(cluster: &mut Cluster<'_>, sender: &Sender, partition: i32) -> Re
     let others = cluster.watcher()?;
     let started = Instant::now();
     cluster.run(node)?;
-    wait_until_it_answers(cluster, node)?;
+    cluster.wait_until_it_answers(node)?;
     wait_until_in_sync(&others)?;
     let back_after = started.elapsed();
     println!(
@@ -141,19 +141,6 @@ fn kill_leader(cluster: &mut Cluster<'_>, sender: &Sender, partition: i32) -> Re
         led,
         back_after,
     })
-}
-
-fn wait_until_it_answers(cluster: &mut Cluster<'_>, node: usize) -> Result<(), String> {
-    let itself = Watcher::new(&format!("127.0.0.1:{}", cluster.port_of(node)))?;
-    let started = Instant::now();
-    while itself.brokers().is_empty() {
-        cluster.check()?;
-        if started.elapsed() > IN_SYNC_LIMIT {
-            return Err(format!("a broker does not answer after {IN_SYNC_LIMIT:?}"));
-        }
-        std::thread::sleep(POLL);
-    }
-    Ok(())
 }
 
 fn wait_until_in_sync(watcher: &Watcher) -> Result<(), String> {

@@ -6,7 +6,7 @@ use rdkafka::ClientConfig;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
-use crate::contestant::Brokers;
+use crate::cluster::Brokers;
 
 /// Time limit for the last records.
 const PATIENCE: Duration = Duration::from_secs(60);

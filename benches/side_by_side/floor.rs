@@ -13,13 +13,15 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, IoSlice, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
+use klamm_test_support::ports::Ports;
+use klamm_test_support::process::{Process, supervised};
 use parking_lot::Mutex;
+use rdkafka::ClientConfig;
 
 use self::protocol::{Fetch, Request, Response};
-use crate::contestant::{Brokers, free_port};
+use crate::cluster::Brokers;
 
 /// The first argument of the server process. The second one is the port, the third one the file.
 pub(crate) const ARGUMENT: &str = "serve-floor";
@@ -28,31 +30,28 @@ const READ_BYTES: usize = 256 << 10;
 
 /// The running server process; killed when dropped.
 pub(crate) struct Floor {
-    child: Child,
+    process: Process,
     port: u16,
+    _ports: Ports,
 }
 
 impl Floor {
     pub(crate) fn start(folder: &std::path::Path) -> Result<Self, String> {
-        let port = free_port();
+        let mut ports = Ports::default();
+        let port = ports.add();
         let this = std::env::current_exe().map_err(|error| error.to_string())?;
-        let mut command = Command::new(this);
+        let mut command = supervised(this);
         command.args([ARGUMENT, &port.to_string()]);
-        command.arg(folder.join("floor.log")).stdin(Stdio::null());
-        let child = command.spawn().map_err(|error| error.to_string())?;
-        let floor = Self { child, port };
+        command.arg(folder.join("floor.log"));
+        let floor = Self {
+            process: Process::logged(command, &folder.join("floor-output.log"))?,
+            port,
+            _ports: ports,
+        };
         while TcpStream::connect(floor.addresses()).is_err() {
             std::thread::yield_now();
         }
         Ok(floor)
-    }
-}
-
-impl Drop for Floor {
-    fn drop(&mut self) {
-        // The process may have ended already, which would have made the measurement fail.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -62,7 +61,13 @@ impl Brokers for Floor {
     }
 
     fn pids(&self) -> Vec<u32> {
-        vec![self.child.id()]
+        vec![self.process.id()]
+    }
+
+    fn client(&self) -> ClientConfig {
+        let mut client = ClientConfig::new();
+        client.set("bootstrap.servers", self.addresses());
+        client
     }
 }
 

@@ -12,7 +12,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::admin;
-use crate::contestant::{Broker, Contestant, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 use crate::latency::Schedule;
 use crate::machine;
 use crate::start;
@@ -73,7 +74,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 /// Produces at a fixed rate to all partitions in turn. Returns the broker's CPU time per message in
 /// µs.
 fn cpu_per_message(
-    broker: &Broker,
+    broker: &Cluster,
     topic: &str,
     partitions: i32,
     load: Load,
@@ -120,12 +121,12 @@ fn produce(
 struct Reader(Child);
 
 impl Reader {
-    fn start(broker: &Broker, setting: &Setting, topic: &str) -> Result<Self, String> {
+    fn start(broker: &Cluster, setting: &Setting, topic: &str) -> Result<Self, String> {
         let mut command: Command = setting.tool("org.apache.kafka.tools.ConsumerPerformance");
         command
             .args(["--topic", topic, "--timeout", "60000", "--hide-header"])
             .args(["--messages", "1000000000"])
-            .args(["--bootstrap-server", broker.address()])
+            .args(["--bootstrap-server", &broker.address()])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
@@ -152,7 +153,7 @@ struct Groups {
 }
 
 impl Groups {
-    fn start(broker: &Broker, topic: &str, count: usize) -> Result<Self, String> {
+    fn start(broker: &Cluster, topic: &str, count: usize) -> Result<Self, String> {
         let stop = Arc::new(AtomicBool::new(false));
         let (mut threads, mut consumed) = (Vec::new(), Vec::new());
         for number in 0..count {
@@ -194,7 +195,7 @@ impl Groups {
     }
 }
 
-fn consumer(broker: &Broker, topic: &str, number: usize) -> Result<BaseConsumer, String> {
+fn consumer(broker: &Cluster, topic: &str, number: usize) -> Result<BaseConsumer, String> {
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", broker.address())
         .set("group.id", format!("{topic}-{number}"))

@@ -11,7 +11,8 @@ use std::time::Duration;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-use crate::contestant::{Brokers as _, Contestant, Setting};
+use crate::cluster::Brokers as _;
+use crate::contestant::{Contestant, Setting};
 use crate::latency::{self, Client, Load, Outcome};
 use crate::tls::{self, Tls};
 use crate::{machine, start};

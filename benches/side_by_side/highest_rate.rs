@@ -8,7 +8,8 @@ mod loopback;
 
 use std::time::Duration;
 
-use crate::contestant::{Broker, Contestant, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 use crate::latency::{self, Client, Load};
 use crate::start;
 
@@ -52,7 +53,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 
 /// Returns each rate with the best share of its attempts, up to the first rate that misses even the
 /// lowest of [`SHARES`].
-fn reached(broker: &Broker, client: Client) -> Result<Vec<(u64, f64)>, String> {
+fn reached(broker: &Cluster, client: Client) -> Result<Vec<(u64, f64)>, String> {
     latency::run(broker, &load(client, 1_000), WARM_UP)?;
     let mut reached = Vec::new();
     for rate in RATES {
@@ -71,7 +72,7 @@ fn highest(reached: &[(u64, f64)], share: f64) -> u64 {
     enough.last().map_or(0, |(rate, _)| *rate)
 }
 
-fn best_share(broker: &Broker, load: &Load) -> Result<f64, String> {
+fn best_share(broker: &Cluster, load: &Load) -> Result<f64, String> {
     let mut best: f64 = 0.0;
     for _ in 0..TRIES {
         let share = latency::run(broker, load, MEASURED)?.share_within(WITHIN);

@@ -11,18 +11,17 @@ const CHANGES: usize = 1_000_000;
 
 /// Measures a fresh broker and its restart. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
-    let (broker, _) = start::to_first_produce(contestant, setting)?;
+    let (mut broker, _) = start::to_first_produce(contestant, setting)?;
     let topics: Vec<_> = (0..TOPICS).map(|nth| format!("changed-{nth}")).collect();
     for topic in &topics {
         admin::create_topic(&broker, topic, 1, &[])?;
     }
     let values = (0..CHANGES / TOPICS).map(|round| (1_000_000_000 + round).to_string());
     admin::set_topics_in_turn(&broker, &topics, "retention.ms", values)?;
-    let killed = broker.kill()?;
-    let log = mib_of_segments(&setting.data(contestant).join("__cluster_metadata-0"));
+    broker.kill(0);
+    let log = mib_of_segments(&broker.data().join("__cluster_metadata-0"));
     let log = log.map_err(|error| format!("the metadata's log: {error}"))?;
-    let prepared = setting.again(contestant, &killed)?;
-    let (broker, took) = start::from_start_to_produce(contestant, prepared)?;
+    let took = start::from_start_to_produce(&mut broker)?;
     let figures = [
         ("metadata log, MiB", log),
         ("start after kill -9, ms", took.as_secs_f64() * 1e3),

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use crate::admin;
-use crate::cluster::{BROKERS, Cluster};
-use crate::contestant::{Brokers as _, Contestant, Setting};
+use crate::cluster::{BROKERS, Brokers as _, Cluster};
+use crate::contestant::{Contestant, Setting};
 use crate::machine;
 use crate::statistics::median;
 use crate::watcher::{Partition, Watcher};
@@ -36,11 +36,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     Err(format!("not even {} partitions", PARTITIONS[2]))
 }
 
-fn prepare<'a>(
-    contestant: Contestant,
-    setting: &'a Setting,
-    partitions: i32,
-) -> Result<Cluster<'a>, String> {
+fn prepare(contestant: Contestant, setting: &Setting, partitions: i32) -> Result<Cluster, String> {
     let mut cluster = Cluster::start(contestant, setting)?;
     let started = Instant::now();
     for topic in 0..TOPICS {
@@ -63,7 +59,7 @@ fn wait_until_in_sync(watcher: &Watcher, partitions: i32) -> Result<(), String> 
     waited.map(|_| ())
 }
 
-fn measure(mut cluster: Cluster<'_>, partitions: i32) -> Result<Vec<(String, f64)>, String> {
+fn measure(mut cluster: Cluster, partitions: i32) -> Result<Vec<(String, f64)>, String> {
     std::thread::sleep(SETTLE);
     let pids = cluster.pids();
     let cpu_times = || -> Result<Vec<Duration>, String> {
@@ -104,7 +100,7 @@ fn measure(mut cluster: Cluster<'_>, partitions: i32) -> Result<Vec<(String, f64
 
 /// Kills a broker. Returns the time in milliseconds until metadata contains other leaders for all
 /// partitions.
-fn kill(cluster: &mut Cluster<'_>, node: usize, partitions: i32) -> Result<f64, String> {
+fn kill(cluster: &mut Cluster, node: usize, partitions: i32) -> Result<f64, String> {
     let brokers = cluster.watcher()?.brokers();
     let port = cluster.port_of(node);
     let id = brokers
@@ -113,7 +109,7 @@ fn kill(cluster: &mut Cluster<'_>, node: usize, partitions: i32) -> Result<f64, 
         .map(|(id, _)| *id);
     let id = id.ok_or(format!("the metadata has no broker at port {port}"))?;
     let killed = Instant::now();
-    cluster.kill(node)?;
+    cluster.kill(node);
     let led = |partition: &Partition| partition.leader >= 0 && partition.leader != id;
     let count = usize::try_from(partitions).expect("it is not negative");
     let watcher = cluster.watcher()?;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use crate::contestant::{Broker, Contestant, PARTITIONS, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, PARTITIONS, Setting};
 use crate::latency::{self, Client, Load};
 use crate::throughput::{self, RECORD_BYTES};
 use crate::{admin, start};
@@ -20,7 +21,7 @@ const MEASURED: Duration = Duration::from_secs(15);
 
 /// Measures a fresh broker and its restart. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
-    let (broker, _) = start::to_first_produce(contestant, setting)?;
+    let (mut broker, _) = start::to_first_produce(contestant, setting)?;
     admin::create_topic(&broker, TOPIC, PARTITIONS, &[])?;
     throughput::produce(&broker, setting, TOPIC, SMALL_RECORDS)?;
     let mut figures = latency_with("0.1 GiB", &broker)?;
@@ -28,9 +29,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     figures.extend(latency_with("10 GiB", &broker)?);
     let consumed = throughput::consume(&broker, setting, TOPIC, LARGE_RECORDS)?;
     figures.extend(consumed.figures("consume, 10 GiB from the beginning"));
-    let killed = broker.kill()?;
-    let prepared = setting.again(contestant, &killed)?;
-    let (_broker, took) = start::from_start_to_produce(contestant, prepared)?;
+    broker.kill(0);
+    let took = start::from_start_to_produce(&mut broker)?;
     figures.push((
         "start after kill -9 with 10 GiB, to the first acknowledged record, ms".into(),
         took.as_secs_f64() * 1e3,
@@ -38,7 +38,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     Ok(figures)
 }
 
-fn latency_with(what: &str, broker: &Broker) -> Result<Vec<(String, f64)>, String> {
+fn latency_with(what: &str, broker: &Cluster) -> Result<Vec<(String, f64)>, String> {
     let load = Load::single(Client::Bare, RATE, TOPIC);
     latency::run(broker, &load, WARM_UP)?;
     let outcome = latency::run(broker, &load, MEASURED)?;

@@ -15,7 +15,7 @@ mod schedule;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::contestant::Brokers;
+use crate::cluster::Brokers;
 use crate::machine::{self, InstructionCount, StealWatch};
 use crate::statistics::Latencies;
 pub(crate) use beside::{Timeline, run_beside};

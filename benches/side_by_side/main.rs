@@ -27,8 +27,8 @@
 //! The [`floor`] does the minimal work for transporting the same bytes. The CPU time per message is
 //! also given as a multiple of it.
 //!
-//! Start with [`plan`], which lists the measurements. [`contestant`] starts and stops one broker
-//! and [`cluster`] three of them, [`watcher`] reads their metadata, [`machine`] reads the kernel's
+//! Start with [`plan`], which lists the measurements. [`cluster`] starts the brokers of a
+//! [`contestant`], [`watcher`] reads their metadata, [`machine`] reads the kernel's
 //! counters, and [`report`] writes the table.
 #![forbid(unsafe_code)]
 #![expect(

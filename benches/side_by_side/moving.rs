@@ -35,8 +35,8 @@ pub(crate) fn run(
     throttle_mib: Option<u64>,
 ) -> Result<Vec<(String, f64)>, String> {
     // Klamm has a limit by default, Kafka has none. Kafka's throttle applies to both.
-    let unlimited = "klamm.move.bytes.per.second=-1\n";
-    let cluster = Cluster::start_with(contestant, setting, BROKERS, unlimited)?;
+    let unlimited = [("klamm.move.bytes.per.second", "-1")];
+    let cluster = Cluster::start_with(contestant, setting, BROKERS, &unlimited)?;
     admin::create_topic(&cluster, BESIDE, PARTITIONS, &[])?;
     admin::create_topic_with(&cluster, TOPIC, 1, 1, &[])?;
     filling::fill(&cluster, TOPIC, RECORDS, RECORD_BYTES, None)?;
@@ -62,14 +62,14 @@ pub(crate) fn run(
     Ok(figures)
 }
 
-fn load_beside(cluster: &Cluster<'_>, duration: Duration) -> Result<Outcome, String> {
+fn load_beside(cluster: &Cluster, duration: Duration) -> Result<Outcome, String> {
     let load = Load::single(Client::Librdkafka, RATE, BESIDE);
     latency::run(cluster, &load, duration)
 }
 
 /// Assigns a replica of the partition to every broker. The current leader stays the preferred one.
 fn assign_to_all(
-    cluster: &Cluster<'_>,
+    cluster: &Cluster,
     setting: &Setting,
     watcher: &Watcher,
     throttle_mib: Option<u64>,
@@ -84,7 +84,7 @@ fn assign_to_all(
 
 /// Returns the duration of the move and the load's results meanwhile. The move has begun shortly
 /// before this call, while Kafka's tool was still running, so it is slightly slower than measured.
-fn watch(cluster: &Cluster<'_>, watcher: &Watcher) -> Result<(Duration, Vec<Outcome>), String> {
+fn watch(cluster: &Cluster, watcher: &Watcher) -> Result<(Duration, Vec<Outcome>), String> {
     let is_over = AtomicBool::new(false);
     let begun = Instant::now();
     std::thread::scope(|scope| {

@@ -3,9 +3,8 @@
 use std::process::Command;
 use std::time::Duration;
 
-use rdkafka::ClientConfig;
-
-use crate::contestant::{Broker, Brokers, Contestant, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting, succeed};
 use crate::latency::{self, Client, Load};
 use crate::statistics::median;
 
@@ -20,11 +19,18 @@ const ACLS: usize = 10_000;
 const ACLS_AT_A_TIME: usize = 1_000;
 
 /// The load belongs to `alice`, who needs an ACL. `admin` creates it, and those for others.
-const SETTINGS: &str = "\
-    sasl.enabled.mechanisms=SCRAM-SHA-512\n\
-    klamm.initial.users=alice=SCRAM-SHA-512=[password=secret]\\nadmin=SCRAM-SHA-512=[password=secret]\n\
-    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
-    super.users=User:admin\n";
+const SETTINGS: [(&str, &str); 4] = [
+    ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+    (
+        "klamm.initial.users",
+        "alice=SCRAM-SHA-512=[password=secret]\nadmin=SCRAM-SHA-512=[password=secret]",
+    ),
+    (
+        "authorizer.class.name",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ),
+    ("super.users", "User:admin"),
+];
 
 /// Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
@@ -33,12 +39,17 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     }
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let open = setting.fresh_with(contestant, "PLAINTEXT", "")?.start()?;
+        let mut open = Cluster::single(contestant, setting)?;
+        open.run(0)?;
         without.push(cpu_per_message(&open)?);
         drop(open);
-        let restricted = setting.fresh_with(contestant, "SASL_PLAINTEXT", SETTINGS)?;
-        let restricted = SecuredBroker(restricted.start()?);
-        restricted.create_acls(setting)?;
+        let mut restricted =
+            Cluster::single_with(contestant, setting, "SASL_PLAINTEXT", &SETTINGS)?;
+        for (name, value) in login("alice") {
+            restricted.security.set(name, value);
+        }
+        restricted.run(0)?;
+        create_acls(&restricted, setting)?;
         with.push(cpu_per_message(&restricted)?);
     }
     let (without, with) = (median(&without), median(&with));
@@ -49,44 +60,16 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     ])
 }
 
-fn cpu_per_message(brokers: &dyn Brokers) -> Result<f64, String> {
+fn cpu_per_message(brokers: &Cluster) -> Result<f64, String> {
     let load = Load::single(Client::Librdkafka, RATE, "load");
     latency::run(brokers, &load, WARM_UP)?;
     Ok(latency::run(brokers, &load, MEASURED)?.cpu_per_message_us())
 }
 
-/// A broker where clients log in.
-struct SecuredBroker(Broker);
-
-impl Brokers for SecuredBroker {
-    fn addresses(&self) -> String {
-        self.0.addresses()
-    }
-
-    fn pids(&self) -> Vec<u32> {
-        self.0.pids()
-    }
-
-    fn client(&self) -> ClientConfig {
-        let mut client = self.0.client();
-        for (name, value) in login("alice") {
-            client.set(name, value);
-        }
-        client
-    }
-}
-
-impl SecuredBroker {
-    fn create_acls(&self, setting: &Setting) -> Result<(), String> {
-        self.add_acls(setting, "alice", &["load".to_owned()])?;
-        let others: Vec<_> = (0..ACLS).map(|number| format!("other-{number}")).collect();
-        let mut parts = others.chunks(ACLS_AT_A_TIME);
-        parts.try_for_each(|topics| self.add_acls(setting, "bob", topics))
-    }
-
-    fn add_acls(&self, setting: &Setting, user: &str, topics: &[String]) -> Result<(), String> {
+fn create_acls(broker: &Cluster, setting: &Setting) -> Result<(), String> {
+    let add = |user: &str, topics: &[String]| {
         let mut klamm = Command::new(setting.klamm());
-        klamm.args(["acl", "add", "--bootstrap", self.0.address()]);
+        klamm.args(["acl", "add", "--bootstrap", &broker.address()]);
         klamm.args(["--user", user, "--allow", "all", "--group", "*"]);
         for (name, value) in login("admin") {
             klamm.arg("-X").arg(format!("{name}={value}"));
@@ -94,12 +77,12 @@ impl SecuredBroker {
         for topic in topics {
             klamm.args(["--topic", topic]);
         }
-        let output = klamm.output().map_err(|error| error.to_string())?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
-        }
-    }
+        succeed(klamm)
+    };
+    add("alice", &["load".to_owned()])?;
+    let others: Vec<_> = (0..ACLS).map(|number| format!("other-{number}")).collect();
+    let mut parts = others.chunks(ACLS_AT_A_TIME);
+    parts.try_for_each(|topics| add("bob", topics))
 }
 
 /// The settings with which librdkafka logs in.

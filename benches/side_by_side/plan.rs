@@ -4,7 +4,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::contestant::{Broker, Contestant, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 use crate::floor::Floor;
 use crate::latency::{self, Client, Load};
 use crate::machine;
@@ -330,7 +331,7 @@ impl Plan {
 
     fn measure_latency(
         &self,
-        broker: &Broker,
+        broker: &Cluster,
         setting: &Setting,
         record: &mut dyn FnMut(String, f64),
     ) -> Result<(), String> {

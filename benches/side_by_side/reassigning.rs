@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::contestant::{Brokers as _, Setting, succeed};
+use crate::cluster::{Brokers as _, Cluster};
+use crate::contestant::{Setting, succeed};
 use crate::watcher::Assignment;
 
 /// Starts to move partitions, at no more than `throttle_mib` MiB/s from and to each broker.
 pub(crate) fn start(
-    cluster: &Cluster<'_>,
+    cluster: &Cluster,
     setting: &Setting,
     wanted: &Assignment,
     throttle_mib: Option<u64>,

@@ -89,7 +89,7 @@ fn lingers(rates: &[Rate]) -> Vec<f64> {
 }
 
 fn at_rates(
-    cluster: &Cluster<'_>,
+    cluster: &Cluster,
     topic: &Topic,
     wanted: &ReplicatedOptions<'_>,
     linger_ms: f64,
@@ -118,7 +118,7 @@ fn at_rates(
 }
 
 fn highest(
-    cluster: &Cluster<'_>,
+    cluster: &Cluster,
     topic: &Topic,
     wanted: &ReplicatedOptions<'_>,
     linger_ms: f64,
@@ -155,7 +155,7 @@ fn highest(
 }
 
 /// Returns the first attempt that leaves enough of the machine idle, or else the last one.
-fn most_idle(cluster: &Cluster<'_>, load: &Load) -> Result<Outcome, String> {
+fn most_idle(cluster: &Cluster, load: &Load) -> Result<Outcome, String> {
     latency::run(cluster, load, SEARCH_WARM_UP)?;
     let mut outcome = latency::run(cluster, load, SEARCH_MEASURED)?;
     for _ in 1..SEARCH_TRIES {

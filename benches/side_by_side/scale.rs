@@ -6,7 +6,8 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::admin;
-use crate::contestant::{Broker, Contestant, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 use crate::latency::{self, Client, Load};
 use crate::machine;
 use crate::start;
@@ -55,14 +56,14 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     Ok(figures)
 }
 
-fn p99(broker: &Broker) -> Result<f64, String> {
+fn p99(broker: &Cluster) -> Result<f64, String> {
     let load = Load::single(Client::Bare, RATE, "scale");
     let outcome = latency::run(broker, &load, MEASURED)?;
     Ok(outcome.percentile_ms(99.0))
 }
 
 /// Opens connections and sends ApiVersions once on each, like every client.
-fn connect(broker: &Broker, count: usize) -> Result<Vec<TcpStream>, String> {
+fn connect(broker: &Cluster, count: usize) -> Result<Vec<TcpStream>, String> {
     (0..count)
         .map(|number| {
             connect_one(broker).map_err(|error| format!("connection {number} of {count}: {error}"))
@@ -70,7 +71,7 @@ fn connect(broker: &Broker, count: usize) -> Result<Vec<TcpStream>, String> {
         .collect()
 }
 
-fn connect_one(broker: &Broker) -> std::io::Result<TcpStream> {
+fn connect_one(broker: &Cluster) -> std::io::Result<TcpStream> {
     // Length, ApiVersions version 0, correlation ID 1, no client ID.
     const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
     let mut stream = TcpStream::connect(broker.address())?;

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
-use crate::contestant::{Broker, Contestant, PreparedBroker, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 
 /// Time limit for the start.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -21,18 +22,17 @@ const TOPIC: &str = "first";
 pub(crate) fn to_first_produce(
     contestant: Contestant,
     setting: &Setting,
-) -> Result<(Broker, Duration), String> {
-    from_start_to_produce(contestant, setting.fresh(contestant)?)
+) -> Result<(Cluster, Duration), String> {
+    let mut broker = Cluster::single(contestant, setting)?;
+    let took = from_start_to_produce(&mut broker)?;
+    Ok((broker, took))
 }
 
-/// Like [`to_first_produce`], for a prepared broker that may already have data.
-pub(crate) fn from_start_to_produce(
-    contestant: Contestant,
-    prepared: PreparedBroker,
-) -> Result<(Broker, Duration), String> {
+/// Like [`to_first_produce`], for a broker that is not running and may already have data.
+pub(crate) fn from_start_to_produce(broker: &mut Cluster) -> Result<Duration, String> {
     // The client retries immediately, because otherwise its own delays would be measured.
-    let producer: BaseProducer = prepared
-        .client()
+    let producer: BaseProducer = (broker.security.clone())
+        .set("bootstrap.servers", broker.address())
         .set("reconnect.backoff.ms", "1")
         .set("reconnect.backoff.max.ms", "2")
         .set("retry.backoff.ms", "1")
@@ -44,17 +44,12 @@ pub(crate) fn from_start_to_produce(
         .map_err(|error| error.to_string())?;
 
     let started = Instant::now();
-    let mut broker = prepared.start()?;
-    let mut watch = || match () {
-        () if broker.has_ended() => {
-            let log = format!("target/bench/run-{contestant:?}/output.log");
-            Err(format!("{} ended, see {log}", contestant.name()))
+    broker.run(0)?;
+    let mut watch = || {
+        if started.elapsed() > LIMIT {
+            return Err(format!("nothing was acknowledged within {LIMIT:?}"));
         }
-        () if started.elapsed() > LIMIT => Err(format!(
-            "{} acknowledged nothing within {LIMIT:?}",
-            contestant.name()
-        )),
-        () => Ok(()),
+        broker.check()
     };
     // Request the metadata repeatedly: librdkafka itself asks only once per second while a topic is
     // being created.
@@ -72,7 +67,7 @@ pub(crate) fn from_start_to_produce(
         watch()?;
         producer.poll(POLL);
     }
-    Ok((broker, started.elapsed()))
+    Ok(started.elapsed())
 }
 
 /// Whether the broker responds and the first partition of the topic has a leader.

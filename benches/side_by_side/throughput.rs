@@ -3,7 +3,8 @@
 
 use std::process::{Command, Stdio};
 
-use crate::contestant::{Broker, Contestant, Setting};
+use crate::cluster::Cluster;
+use crate::contestant::{Contestant, Setting};
 use crate::{machine, start};
 
 /// Size of a record in bytes.
@@ -47,7 +48,7 @@ impl ToolThroughput {
 
 /// Produces this number of records of [`RECORD_BYTES`] at full speed.
 pub(crate) fn produce(
-    broker: &Broker,
+    broker: &Cluster,
     setting: &Setting,
     topic: &str,
     records: u64,
@@ -73,7 +74,7 @@ pub(crate) fn produce(
 
 /// Consumes this number of records of [`RECORD_BYTES`] from the beginning at full speed.
 pub(crate) fn consume(
-    broker: &Broker,
+    broker: &Cluster,
     setting: &Setting,
     topic: &str,
     records: u64,
@@ -82,7 +83,7 @@ pub(crate) fn consume(
     command
         .args(["--topic", topic, "--timeout", "60000", "--hide-header"])
         .args(["--messages", &records.to_string()])
-        .args(["--bootstrap-server", broker.address()]);
+        .args(["--bootstrap-server", &broker.address()]);
     if let Some(tls) = setting.tls() {
         command.arg("--consumer.config").arg(tls.java_client());
     }
@@ -95,7 +96,7 @@ pub(crate) fn consume(
 
 /// Runs a tool and reads the rate from its output.
 fn measure(
-    broker: &Broker,
+    broker: &Cluster,
     mut command: Command,
     records: u64,
     rate: impl Fn(&str) -> Option<f64>,

@@ -31,12 +31,15 @@ impl Tls {
             java_client: folder.join("client.properties"),
         };
         let (authority, keystore) = certificates().map_err(|error| error.to_string())?;
+        let trusted = text(&tls.authority);
         let files = [
             (&tls.authority, authority),
             (&tls.keystore, keystore),
             (
                 &tls.java_client,
-                format!("security.protocol=SSL\n{}", tls.trust()),
+                format!(
+                    "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={trusted}\n"
+                ),
             ),
         ];
         for (path, text) in files {
@@ -47,10 +50,13 @@ impl Tls {
     }
 
     /// The settings of a broker, with the names that both products understand.
-    pub(crate) fn of_broker(&self) -> String {
-        let keystore = self.keystore.display();
-        let trust = self.trust();
-        format!("ssl.keystore.type=PEM\nssl.keystore.location={keystore}\n{trust}")
+    pub(crate) fn of_broker(&self) -> [(&str, &str); 4] {
+        [
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.location", text(&self.keystore)),
+            ("ssl.truststore.type", "PEM"),
+            ("ssl.truststore.location", text(&self.authority)),
+        ]
     }
 
     /// The file with the settings for Kafka's tools.
@@ -61,18 +67,17 @@ impl Tls {
     /// Adds the settings for librdkafka.
     pub(crate) fn configure(&self, client: &mut KafkaClientConfig) {
         client.set("security.protocol", "ssl");
-        client.set("ssl.ca.location", self.authority.to_string_lossy());
-    }
-
-    fn trust(&self) -> String {
-        let authority = self.authority.display();
-        format!("ssl.truststore.type=PEM\nssl.truststore.location={authority}\n")
+        client.set("ssl.ca.location", text(&self.authority));
     }
 
     /// The certificate that clients trust.
     pub(crate) fn authority(&self) -> &Path {
         &self.authority
     }
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("cargo's paths are text")
 }
 
 /// A client that trusts this certificate, and performs the full handshake each time.

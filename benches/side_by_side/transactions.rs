@@ -12,8 +12,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::cluster::Cluster;
-use crate::contestant::{Broker, Brokers, Contestant, PARTITIONS, Setting};
+use crate::cluster::{Brokers, Cluster};
+use crate::contestant::{Contestant, PARTITIONS, Setting};
 use crate::statistics::{Latencies, median};
 use crate::{admin, machine};
 
@@ -37,7 +37,8 @@ type Figures = Vec<(String, f64)>;
 
 /// Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Figures, String> {
-    let broker = setting.fresh(contestant)?.start()?;
+    let mut broker = Cluster::single(contestant, setting)?;
+    broker.run(0)?;
     let mut figures = commits(&broker, "one broker")?;
     figures.extend(bare_commits(&broker).map_err(|error| error.to_string())?);
     figures.extend(reading(&broker)?);
@@ -62,7 +63,7 @@ fn commits(brokers: &dyn Brokers, where_: &str) -> Result<Figures, String> {
 }
 
 /// Commits with bare clients of one broker: one at a time, and many at the same time.
-fn bare_commits(broker: &Broker) -> std::io::Result<Figures> {
+fn bare_commits(broker: &Cluster) -> std::io::Result<Figures> {
     let mut figures = Vec::new();
     for span in SPANS {
         let partitions = (0..span).collect();
@@ -105,7 +106,7 @@ fn transact_until(producer: &mut bare::Producer, end: Instant) -> std::io::Resul
 
 /// Returns how many transactions many producers commit per second, and the broker's CPU time for
 /// each.
-fn crowd(broker: &Broker) -> std::io::Result<(f64, Duration)> {
+fn crowd(broker: &Cluster) -> std::io::Result<(f64, Duration)> {
     let address = broker.addresses();
     let (span, topic) = (SPANS[1], format!("span-{}", SPANS[1]));
     let producers = (0..CROWD).map(|number| {

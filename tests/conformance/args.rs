@@ -115,7 +115,7 @@ impl Args {
             brokers: 1,
             jobs: JOBS,
             keep: false,
-            binary: std::env::var("KLAMM_BINARY").ok().map(PathBuf::from),
+            binary: None,
             filters: Vec::new(),
         })
     }

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use klamm_test_support::process::tail;
+
 use crate::process::Invocation;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -131,7 +133,7 @@ impl Certificates {
     fn run(&self, tool: Invocation) -> Result<(), String> {
         let log = self.dir.join("certificates.log");
         let made = tool.run(&log, LIMIT);
-        made.map_err(|message| format!("{message}\n{}", crate::client::tail(&log)))
+        made.map_err(|message| format!("{message}\n{}", tail(&log)))
     }
 
     fn read(&self, name: &str) -> Result<String, String> {

@@ -6,8 +6,10 @@ use std::process::{ChildStdin, ChildStdout};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
+use klamm_test_support::process::{Process, tail};
+
 use crate::broker::Broker;
-use crate::process::{Invocation, Output, Process};
+use crate::process::Invocation;
 use crate::protocol::Line;
 use crate::report::Report;
 
@@ -21,21 +23,23 @@ const LINES: usize = 1024;
 /// Runs the program of a group. Standard error and other output go to `log`.
 pub(crate) fn run(
     group: &str,
-    mut program: Invocation,
+    program: Invocation,
     broker: &mut Broker,
     log: &Path,
     report: &mut Report,
 ) {
     let started = Instant::now();
-    let mut process = match Process::start(&mut program, log, Output::Piped) {
-        Ok(process) => process,
-        Err(error) => {
-            let message = Err(format!("the client does not start error={error}"));
-            report.case(&format!("{group}/completes"), started.elapsed(), message);
+    let (mut process, stdin, stdout) = match Process::piped(program.0, log) {
+        Ok(started) => started,
+        Err(message) => {
+            report.case(
+                &format!("{group}/completes"),
+                started.elapsed(),
+                Err(message),
+            );
             return;
         }
     };
-    let (stdin, stdout) = process.take_pipes();
     let lines = read_lines(stdout, log);
     let mut session = Session {
         group,
@@ -137,7 +141,7 @@ impl Session<'_> {
 }
 
 fn ended(process: &mut Process) -> Result<(), String> {
-    match process.wait(EXIT_LIMIT) {
+    match process.try_wait(EXIT_LIMIT) {
         Some(status) if status.success() => Ok(()),
         Some(status) => Err(format!("the client failed {status}")),
         None => Err(format!(
@@ -167,13 +171,4 @@ fn read_lines(stdout: ChildStdout, log: &Path) -> Receiver<String> {
         }
     });
     receiver
-}
-
-/// The last lines of a log, for the report of a failure.
-pub(crate) fn tail(log: &Path) -> String {
-    const LINES: usize = 15;
-    let text = std::fs::read(log).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LINES)..].join("\n")
 }

@@ -33,7 +33,6 @@ use self::transcript::Transcript;
 use self::verdict::Verdict;
 use crate::args::{Args, Target};
 use crate::broker::{Broker, Setup};
-use crate::client::tail;
 use crate::install::Part;
 use crate::permissions::connection::Schemas;
 use crate::places::RunnerPaths;
@@ -176,10 +175,7 @@ impl Sides {
                 settings: &SETTINGS,
                 ..Setup::PLAIN
             };
-            match Broker::start(&args, places, &dir, setup) {
-                Ok(broker) => Ok(Side { name, broker }),
-                Err(message) => Err(format!("{message}\n{}", tail(&dir.join("broker.log")))),
-            }
+            Broker::start(&args, places, &dir, setup).map(|broker| Side { name, broker })
         };
         let apis = APIS.iter().map(|api| (api.key.code(), api.key.name()));
         Ok(Self {

@@ -7,6 +7,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use klamm_test_support::process::tail;
+
 use crate::places::RunnerPaths;
 use crate::process::Invocation;
 
@@ -173,7 +175,7 @@ fn python(places: &RunnerPaths) -> Result<bool, String> {
             .args(["-m", "venv"])
             .arg(&output)
             .run(log, LIMIT)?;
-        Invocation::new(output.join("bin/pip").to_string_lossy())
+        Invocation::new(output.join("bin/pip"))
             .args([
                 "install",
                 "--quiet",
@@ -217,7 +219,7 @@ fn go_suites(places: &RunnerPaths) -> Result<bool, String> {
     let output = places.cache.join("go-suites");
     once(places, "go-suites", &[&source], |log| {
         go_build(&source, "./suites", &output, log)?;
-        Invocation::new(output.join("suites").to_string_lossy())
+        Invocation::new(output.join("suites"))
             .arg("install")
             .dir(&source)
             .run(log, LIMIT)
@@ -266,7 +268,7 @@ fn once(
         return Ok(false);
     }
     let _ = std::fs::remove_file(&log);
-    make(&log).map_err(|message| format!("{message}\n{}", crate::client::tail(&log)))?;
+    make(&log).map_err(|message| format!("{message}\n{}", tail(&log)))?;
     std::fs::write(&stamp, wanted).map_err(|error| error.to_string())?;
     Ok(true)
 }

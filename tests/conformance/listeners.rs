@@ -1,7 +1,8 @@
 //! The listeners of a broker under test: one for client programs, and one for the test runner, which
 //! uses neither TLS nor a login.
 
-use crate::ports::Ports;
+use klamm_test_support::ports::Ports;
+
 use crate::security::Protocol;
 
 /// The host name in the broker's certificate.
@@ -19,10 +20,10 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub(crate) fn add(ports: &mut Ports, protocol: Protocol) -> Self {
-        let clients = ports.add();
-        let plaintext = match protocol {
-            Protocol::Plaintext => clients,
+    /// Reserves a port for client programs, unless they can use `plaintext`.
+    pub(crate) fn add(plaintext: u16, ports: &mut Ports, protocol: Protocol) -> Self {
+        let clients = match protocol {
+            Protocol::Plaintext => plaintext,
             _ => ports.add(),
         };
         Self {

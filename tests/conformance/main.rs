@@ -38,7 +38,6 @@ mod upstream;
 use std::process::ExitCode;
 
 use args::{Args, Command};
-use klamm_test_support::ports;
 use places::RunnerPaths;
 
 fn main() -> ExitCode {

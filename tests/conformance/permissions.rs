@@ -90,7 +90,7 @@ fn exchanges_in(
     let mut kafka = Broker::start(Target::Kafka, world, places, &dir.join("kafka"))?;
     let mut tested = Broker::start(target, world, places, &dir.join("tested"))?;
     let run = |broker: &mut Broker| {
-        broker.await_start()?;
+        broker.cluster.start()?;
         session::run(schemas, &versions, world, broker.port)
     };
     std::thread::scope(|scope| {

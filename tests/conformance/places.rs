@@ -3,7 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_test_support::cluster::Program;
+use klamm_test_support::release_binary;
+
 use crate::args::{Args, Target};
+use crate::process::QUICK_JVM;
+
+/// Without a configuration file, which Kafka's start scripts name, it would log only errors.
+pub(crate) const KAFKA_LOGS: &str = "-Dlog4j2.level=INFO";
 
 /// All paths that the test runner uses.
 pub(crate) struct RunnerPaths {
@@ -25,10 +32,7 @@ impl RunnerPaths {
             clients: tests.join("conformance/clients"),
             cache: cache_home().join("klamm-tests"),
             run,
-            binary: args
-                .binary
-                .clone()
-                .unwrap_or_else(|| tests.join("../target/release/klamm")),
+            binary: args.binary.clone().unwrap_or_else(release_binary),
         }
     }
 
@@ -41,6 +45,16 @@ impl RunnerPaths {
             ));
         }
         Ok(())
+    }
+
+    /// The program of a target. Kafka's JVM gets these options.
+    pub(crate) fn program(&self, target: Target, java_options: &[&str]) -> Program {
+        if target == Target::Klamm {
+            return Program::Klamm(self.binary.clone());
+        }
+        let own = ["-Xmx512m", "-cp", &self.jars("kafka")];
+        let options = [&QUICK_JVM[..], &own, java_options].concat();
+        Program::Kafka(options.into_iter().map(str::to_owned).collect())
     }
 
     /// Removes the files of a group, unless they should be kept.

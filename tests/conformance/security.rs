@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use klamm_test_support::cluster::LISTENER_PROTOCOLS;
+
 use crate::args::Args;
 use crate::certificates::{Certificates, STORE_PASSWORD};
 use crate::identity_provider::IdentityProvider;
@@ -12,10 +14,6 @@ use crate::identity_provider::IdentityProvider;
 /// The user of the client programs.
 pub(crate) const USER: &str = "tester";
 pub(crate) const PASSWORD: &str = "open sesame";
-
-/// The protocol of each listener, as in the configuration file that comes with Kafka.
-pub(crate) const LISTENER_PROTOCOLS: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,\
-    SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
 /// The modules that check passwords.
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -196,13 +194,13 @@ impl Security {
     }
 
     /// The option with which Kafka's JVM may read the keys of the identity provider.
-    pub(crate) fn java_options(&self) -> String {
+    pub(crate) fn java_options(&self) -> Option<String> {
         let provider = self.identity_provider.as_ref();
         let option = |provider: &IdentityProvider| {
             let url = provider.url();
             format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")
         };
-        provider.map(option).unwrap_or_default()
+        provider.map(option)
     }
 }
 

@@ -275,8 +275,6 @@ fn run_group(group: &Group, args: &Args, places: &RunnerPaths, report: &mut Repo
     let broker = std::fs::create_dir_all(&dir)
         .map_err(|error| error.to_string())
         .and_then(|()| Broker::start(args, places, &dir, group.setup));
-    let log = dir.join("broker.log");
-    let with_log = |message: String| format!("{message}\n{}", client::tail(&log));
     match broker {
         Ok(mut broker) => {
             report.case(
@@ -286,7 +284,7 @@ fn run_group(group: &Group, args: &Args, places: &RunnerPaths, report: &mut Repo
             );
             client_checks(group, args, places, &dir, &mut broker, report);
             let stopping = Instant::now();
-            let stopped = broker.stop().map_err(with_log);
+            let stopped = broker.stop();
             report.case(
                 &format!("{}/broker-stops", group.name),
                 stopping.elapsed(),
@@ -296,7 +294,7 @@ fn run_group(group: &Group, args: &Args, places: &RunnerPaths, report: &mut Repo
         }
         Err(message) => {
             let name = format!("{}/broker-starts", group.name);
-            report.case(&name, started.elapsed(), Err(with_log(message)));
+            report.case(&name, started.elapsed(), Err(message));
         }
     }
     places.leave(&dir, report.failures() > failures || args.keep);
@@ -359,7 +357,7 @@ fn python(places: &RunnerPaths, group: &str) -> Invocation {
         .clients
         .join("python")
         .join(format!("{}_checks.py", group.replace('-', "_")));
-    Invocation::new(places.cache.join("python/bin/python").to_string_lossy())
+    Invocation::new(places.cache.join("python/bin/python"))
         .arg(file)
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("PYTHONUNBUFFERED", "1")
@@ -376,5 +374,5 @@ fn kafkajs(places: &RunnerPaths, _: &str) -> Invocation {
 }
 
 fn go(places: &RunnerPaths, group: &str) -> Invocation {
-    Invocation::new(places.cache.join("go").join(group).to_string_lossy())
+    Invocation::new(places.cache.join("go").join(group))
 }

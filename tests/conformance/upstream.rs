@@ -30,8 +30,7 @@ pub(crate) const SARAMA_BROKERS: Setup<'static> = Setup {
 };
 
 pub(crate) fn go_suite(places: &RunnerPaths, group: &str) -> Invocation {
-    Invocation::new(places.cache.join("go-suites/suites").to_string_lossy())
-        .arg(group.trim_end_matches("-suite"))
+    Invocation::new(places.cache.join("go-suites/suites")).arg(group.trim_end_matches("-suite"))
 }
 
 pub(crate) fn flink(places: &RunnerPaths, _: &str) -> Invocation {

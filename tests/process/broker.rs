@@ -9,6 +9,7 @@ use rustix::process::Signal;
 use crate::client::Client;
 use crate::process::{Process, binary, command};
 use crate::support::TempDir;
+use crate::support::settings::Settings;
 
 /// Time limit for an orderly stop.
 pub(crate) const STOP_LIMIT: Duration = Duration::from_secs(5);
@@ -20,30 +21,32 @@ pub(crate) struct Broker {
     port: u16,
 }
 
-/// `klamm serve` on a free port, with its data in the directory's subdirectory `data`.
-pub(crate) fn serve(dir: &TempDir, settings: &[(&str, &str)]) -> Command {
-    let mut command = command(binary());
-    command.current_dir(dir.path()).arg("serve");
-    // Not in `add_settings`, which is also used for releases without a console.
-    command.args(["--set", "klamm.http.listeners="]);
-    add_settings(&mut command, dir, settings);
-    command
-}
-
-/// Adds the settings of [`serve`]; `settings` come last and override them.
-pub(crate) fn add_settings(command: &mut Command, dir: &TempDir, settings: &[(&str, &str)]) {
-    let data = dir.data();
-    let data = data.to_str().expect("the path is text");
-    let usual = [
-        ("listeners", "PLAINTEXT://127.0.0.1:0"),
-        ("log.dirs", data),
+/// The settings of a broker on a free port, with its data in the directory's subdirectory `data`.
+/// `settings` come last and override them.
+pub(crate) fn usual_settings(dir: &TempDir, settings: &[(&str, &str)]) -> Settings {
+    let mut usual = Settings::new("PLAINTEXT://127.0.0.1:0", &dir.data());
+    usual.extend(&[
         ("klamm.admin.listener", ""),
         ("group.initial.rebalance.delay.ms", "0"),
         ("offsets.topic.num.partitions", "2"),
-    ];
-    for (name, value) in usual.iter().chain(settings) {
-        command.arg("--set").arg(format!("{name}={value}"));
-    }
+    ]);
+    usual.extend(settings);
+    usual
+}
+
+/// `klamm serve` in the directory, with the [`usual_settings`].
+pub(crate) fn serve(dir: &TempDir, settings: &[(&str, &str)]) -> Command {
+    serve_with(dir, &usual_settings(dir, settings))
+}
+
+/// `klamm serve` in the directory, without a console unless the settings name its listener.
+pub(crate) fn serve_with(dir: &TempDir, settings: &Settings) -> Command {
+    let mut command = command(binary());
+    command.current_dir(dir.path()).arg("serve");
+    // Not among the usual settings, which are also used for releases without a console.
+    command.args(["--set", "klamm.http.listeners="]);
+    settings.add_to(&mut command);
+    command
 }
 
 impl Broker {
@@ -73,6 +76,11 @@ impl Broker {
     /// The port of the listener with this name.
     pub(crate) fn port_of(&self, listener: &str) -> u16 {
         bound_port(&self.says(&format!("listening: {listener}://")))
+    }
+
+    /// The admin port, which a setting has to enable.
+    pub(crate) fn admin_port(&self) -> u16 {
+        bound_port(&self.says("admin port: http://"))
     }
 
     /// Waits for a line that contains `text`, and returns it.

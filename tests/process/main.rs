@@ -23,6 +23,7 @@ mod process;
 mod requests;
 mod runner;
 mod segments;
+mod topology;
 mod transactional;
 
 mod binary;

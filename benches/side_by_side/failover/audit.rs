@@ -8,7 +8,8 @@ use rdkafka::message::Message as _;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
 use super::sender::{AcknowledgedMessage, SendResults};
-use crate::contestant::{Brokers, PARTITIONS};
+use crate::cluster::Brokers;
+use crate::contestant::PARTITIONS;
 
 /// Time limit for reading the whole topic.
 const PATIENCE: Duration = Duration::from_secs(300);

@@ -14,7 +14,8 @@ use rdkafka::producer::{
     BaseRecord, DeliveryResult, Producer as _, ProducerContext, ThreadedProducer,
 };
 
-use crate::contestant::{Brokers, PARTITIONS};
+use crate::cluster::Brokers;
+use crate::contestant::PARTITIONS;
 use crate::latency::Schedule;
 
 const SIZE_BYTES: usize = 200;

@@ -11,7 +11,7 @@ use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{RecordBatch, Timestamp};
 
 use super::{Load, MessageTimes, Schedule};
-use crate::contestant::Brokers;
+use crate::cluster::Brokers;
 
 const PRODUCE: (i16, i16) = (0, 3);
 const FETCH: (i16, i16) = (1, 4);

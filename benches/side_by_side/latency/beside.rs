@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{Clients as _, Load, Schedule, librdkafka};
-use crate::contestant::Brokers;
+use crate::cluster::Brokers;
 use crate::statistics::Latencies;
 
 /// How long the load continues after the work, so that late effects are seen.

@@ -13,7 +13,8 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _,
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::{Load, MessageTimes, Schedule};
-use crate::contestant::{Brokers, PARTITIONS};
+use crate::cluster::Brokers;
+use crate::contestant::PARTITIONS;
 
 /// Time limit for creating the topic and connecting.
 const PREPARATION: Duration = Duration::from_secs(30);

@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use klamm_simulation::Random;
+use klamm_test_support::process::POLL;
 use serde_json::Value;
 
 use super::cluster::Cluster;
@@ -16,7 +17,6 @@ use super::request::{Request, TRANSIENT, has_error};
 use super::sequences::Sequence;
 use super::transcript::{Aliases, Step, Transcript};
 use crate::permissions::connection::{Connection, Schemas};
-use crate::process::POLL;
 
 /// The `maxWaitMs` of a fetch that may have to wait it out. A response that takes this long may only
 /// have been slow: if the other cluster's came sooner, the step is repeated with [`LONG_WAIT_MS`].

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use klamm_test_support::cluster::START_LIMIT;
+use klamm_test_support::process::POLL;
 use serde_json::{Map, Value, json};
 
 use super::connection::{Connection, Schemas};
 use super::requests::{self, GROUPS, RequestCase, TOPICS, UNKNOWN_ID};
 use super::schema::NO_ID;
 use super::users::{self, ADMIN, Acls, World};
-use crate::broker::START_LIMIT;
-use crate::process::POLL;
 
 /// The versions of an API that Klamm advertises.
 pub(super) type Versions = BTreeMap<&'static str, (i16, i16)>;

@@ -36,24 +36,18 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
-};
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DescribeQuorumRequest, MetadataRequest, MetadataResponse,
-    TopicName,
-};
+use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
+use kafka_protocol::messages::{BrokerId, MetadataResponse};
 
 use crate::binary::small_disk::SmallDisk;
-use crate::broker::{Broker, serve};
+use crate::broker::{Broker, serve_with, usual_settings};
 use crate::client::Client;
 use crate::ports::Ports;
 use crate::process::Process;
-use crate::requests::{NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, text, texts};
+use crate::requests::{NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, texts};
 use crate::segments::common_segments;
 use crate::support::{LIMIT, TempDir, eventually};
+use crate::topology::{self, new_topic};
 
 /// Brokers of one cluster. Each keeps its directory and ports when it restarts.
 struct Cluster {
@@ -142,29 +136,12 @@ impl Cluster {
             process.says("is ready");
             self.slots[at].broker = Some(Broker::that_runs(process, self.slots[at].client_port));
         }
-        // Until then, the first broker decides alone.
-        eventually("three brokers vote on the metadata", || {
-            (self.voters() == Some(3)).then_some(())
-        });
-    }
-
-    /// The number of brokers that vote on the metadata.
-    fn voters(&self) -> Option<usize> {
-        self.voting().map(|voting| voting.len())
+        topology::await_three_voters(|| Some(self.any_client()));
     }
 
     /// The IDs of the brokers that vote on the metadata.
     fn voting(&self) -> Option<BTreeSet<i32>> {
-        let partition = PartitionData::default().with_partition_index(0);
-        let topic = TopicData::default()
-            .with_topic_name(TopicName(text("__cluster_metadata")))
-            .with_partitions(vec![partition]);
-        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let answer = self.any_client().try_call(0, &request).ok()?;
-        let partition = answer.topics.first()?.partitions.first()?;
-        let voters = partition.current_voters.iter();
-        let voters = voters.map(|voter| voter.replica_id.0);
-        (partition.error_code == 0).then(|| voters.collect())
+        topology::voters(&mut self.any_client())
     }
 
     fn start_one(&mut self, at: usize) {
@@ -180,24 +157,20 @@ impl Cluster {
     fn command(&self, at: usize, settings: &[(&str, &str)]) -> Command {
         let slot = &self.slots[at];
         let (port, more) = (slot.client_port, self.more_listeners);
-        let listeners = format!("PLAINTEXT://127.0.0.1:{port}{more}");
-        let peers = format!("127.0.0.1:{}", slot.peer_port);
-        let mut all = vec![
-            ("listeners", listeners.as_str()),
-            ("klamm.peer.listener", peers.as_str()),
-            ("klamm.seed.brokers", self.seeds.as_str()),
-            ("default.replication.factor", "3"),
-            ("klamm.admin.listener", "127.0.0.1:0"),
-        ];
+        let dir = slot.disk.as_ref().map_or(&slot.dir, |disk| &disk.dir);
+        let mut all = usual_settings(dir, &[("klamm.admin.listener", "127.0.0.1:0")]);
+        all.set("listeners", format!("PLAINTEXT://127.0.0.1:{port}{more}"));
+        all.join(format!("127.0.0.1:{}", slot.peer_port), &self.seeds);
         if slot.disk.is_none() {
             // Replicas move even if other programs have used up most of this machine's disk.
-            all.push(("klamm.balance.disk.percent", "100"));
+            all.set("klamm.balance.disk.percent", 100);
         }
         all.extend(self.settings);
         all.extend(settings);
+        let command = serve_with(dir, &all);
         (self.wrap)(match &slot.disk {
-            Some(disk) => disk.command(&serve(&disk.dir, &all)),
-            None => serve(&slot.dir, &all),
+            Some(disk) => disk.command(&command),
+            None => command,
         })
     }
 
@@ -239,14 +212,8 @@ impl Cluster {
         own.expect("a broker lists itself").node_id.0
     }
 
-    /// Returns a broker's admin port from its log. The broker needs a setting that enables it.
     fn admin_port(&self, at: usize) -> u16 {
-        let line = self.broker(at).process.says("admin port: http://");
-        let port = line
-            .trim()
-            .rsplit_once(':')
-            .expect("the address ends with the port");
-        port.1.parse().expect("a port")
+        self.broker(at).admin_port()
     }
 
     /// Returns the index of the broker with this client port.
@@ -270,16 +237,8 @@ impl Cluster {
     }
 
     fn create_topic_with(&self, name: &str, partitions: i32, settings: &[(&str, &str)]) {
-        let settings = settings.iter().map(|(key, value)| {
-            CreatableTopicConfig::default()
-                .with_name(text(key))
-                .with_value(Some(text(value)))
-        });
-        let topic = CreatableTopic::default()
-            .with_num_partitions(partitions)
-            .with_configs(settings.collect())
-            .with_replication_factor(3);
-        self.create(name, topic);
+        let topic = new_topic(partitions, 3, settings);
+        topology::create(&mut self.any_client(), name, topic);
         for partition in 0..partitions {
             self.leader(name, partition);
         }
@@ -291,21 +250,9 @@ impl Cluster {
         let assignment = CreatableReplicaAssignment::default()
             .with_partition_index(0)
             .with_broker_ids(ids.collect());
-        let topic = CreatableTopic::default()
-            .with_num_partitions(-1)
-            .with_replication_factor(-1)
-            .with_assignments(vec![assignment]);
-        self.create(name, topic);
+        let topic = new_topic(-1, -1, &[]).with_assignments(vec![assignment]);
+        topology::create(&mut self.any_client(), name, topic);
         self.leader(name, 0);
-    }
-
-    fn create(&self, name: &str, topic: CreatableTopic) {
-        let request = CreateTopicsRequest::default()
-            .with_topics(vec![topic.with_name(TopicName(text(name)))])
-            .with_timeout_ms(20_000);
-        let answer = self.any_client().call(5, &request);
-        let created = &answer.topics[0];
-        assert_eq!(created.error_code, 0, "{:?}", created.error_message);
     }
 
     /// Waits until all running brokers agree on the leader of a partition, and returns the leader's
@@ -371,22 +318,13 @@ impl Cluster {
 
 /// Requests the metadata of a topic without creating the topic.
 fn metadata(client: &mut Client, topic: &str) -> MetadataResponse {
-    let wanted = MetadataRequestTopic::default().with_name(Some(TopicName(text(topic))));
-    let request = MetadataRequest::default()
-        .with_topics(Some(vec![wanted]))
-        .with_allow_auto_topic_creation(false);
-    client.call(9, &request)
+    topology::metadata(client, topic).expect("the broker responds")
 }
 
 /// Returns the port of a partition's leader, according to this broker.
 fn leader_as_told(client: &mut Client, topic: &str, partition: i32) -> Option<i32> {
-    let metadata = metadata(client, topic);
-    let partitions = &metadata.topics.first()?.partitions;
-    let mut partitions = partitions.iter();
-    let found = partitions.find(|found| found.partition_index == partition)?;
-    let mut brokers = metadata.brokers.iter();
-    let leader = brokers.find(|broker| broker.node_id == found.leader_id)?;
-    Some(leader.port)
+    let (address, _) = topology::leader(&metadata(client, topic), partition)?;
+    Some(address.port().into())
 }
 
 /// A producer that looks for the new leader after an election, and repeats unacknowledged batches.

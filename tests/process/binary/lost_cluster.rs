@@ -34,21 +34,12 @@ pub(crate) fn start(dir: &TempDir, archive: &str, more: &[(&str, &str)]) -> Brok
     Broker::start(dir, &settings)
 }
 
-fn admin_port(broker: &Broker) -> u16 {
-    let line = broker.says("admin port: http://");
-    let port = line
-        .trim()
-        .rsplit_once(':')
-        .expect("the address ends with the port");
-    port.1.parse().expect("a port")
-}
-
 /// The command `klamm` with these arguments, for a broker.
 pub(crate) fn command_for(broker: &Broker, words: &[&str]) -> Command {
     let mut klamm = command(binary());
     klamm
         .args(words)
-        .env("KLAMM_ADMIN", format!("127.0.0.1:{}", admin_port(broker)))
+        .env("KLAMM_ADMIN", format!("127.0.0.1:{}", broker.admin_port()))
         .env("KLAMM_BOOTSTRAP", format!("127.0.0.1:{}", broker.port()));
     klamm
 }
@@ -66,7 +57,7 @@ pub(crate) fn klamm(broker: &Broker, words: &[&str]) -> Result<String, String> {
 }
 
 pub(crate) fn ready(broker: &Broker) -> (u16, String) {
-    let answer = ask(admin_port(broker), "GET", "/health/ready", "").expect("it answers");
+    let answer = ask(broker.admin_port(), "GET", "/health/ready", "").expect("it answers");
     (answer.status, answer.body)
 }
 
@@ -143,7 +134,7 @@ fn clients_wait_until_the_lost_cluster_is_recovered() {
     assert_clients_wait(&broker);
     let (status, why) = ready(&broker);
     assert!(status == 503 && why.contains("klamm recover"), "{why}");
-    let port = admin_port(&broker);
+    let port = broker.admin_port();
     let live = ask(port, "GET", "/health/live", "").expect("it answers");
     assert_eq!(live.status, 200);
     let found = ask(port, "GET", "/recovery", "").expect("it answers").body;

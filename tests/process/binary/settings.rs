@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::binary::start::in_own_network;
-use crate::broker::{Broker, add_settings, refuses, serve};
+use crate::broker::{Broker, refuses, serve, usual_settings};
 use crate::client::Client;
 use crate::process::{Process, binary, command};
 use crate::support::{LIMIT, TempDir};
@@ -105,7 +105,7 @@ fn the_command_line_overrides_variables_which_override_the_file() {
             command.env("KLAMM_NUM_PARTITIONS", "3");
         }
         let settings: &[_] = if set { &[("num.partitions", "4")] } else { &[] };
-        add_settings(&mut command, &dir, settings);
+        usual_settings(&dir, settings).add_to(&mut command);
         let broker = Broker::run(command);
         let metadata = broker.client().metadata("t");
         metadata.topics[0].partitions.len().max(

@@ -10,27 +10,19 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{
-    CreateTopicsRequest, DescribeQuorumRequest, MetadataRequest, MetadataResponse, TopicName,
-};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::process::Signal;
 
-use crate::broker::add_settings;
+use crate::broker::usual_settings;
 use crate::client::Client;
 use crate::cluster::disks::{self, Disk};
 use crate::cluster::network::{self, Network};
 use crate::process::{Process, binary, command};
-use crate::requests::text;
 use crate::support::{TempDir, eventually};
+use crate::topology::{self, leader, metadata};
 
 /// The usual number of brokers.
 const BROKERS: usize = 3;
-/// Number of brokers that vote on the metadata, unless settings change it.
-const METADATA_VOTERS: usize = 3;
 /// Every broker can use the same ports, because each has its own network namespace.
 const CLIENT_PORT: u16 = 9092;
 const PEER_PORT: u16 = 9192;
@@ -156,10 +148,7 @@ impl Bed {
             host.binary.clone_from(&setup.binary);
         }
         bed.start_all();
-        // Until then, the first broker decides alone.
-        eventually("three brokers vote on the metadata", || {
-            (bed.voters() == Some(METADATA_VOTERS)).then_some(())
-        });
+        topology::await_three_voters(|| bed.client(0));
         bed
     }
 
@@ -333,21 +322,10 @@ impl Bed {
 
     /// Like [`Bed::create_topic`], with segments of this size.
     pub(crate) fn create_topic_with_segments(&self, name: &str, partitions: i32, bytes: usize) {
-        let segments = CreatableTopicConfig::default()
-            .with_name(text("internal.segment.bytes"))
-            .with_value(Some(text(&bytes.to_string())));
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(text(name)))
-            .with_num_partitions(partitions)
-            .with_configs(vec![segments])
-            .with_replication_factor(i16::try_from(self.replication_factor).expect("a few"));
-        let request = CreateTopicsRequest::default()
-            .with_topics(vec![topic])
-            .with_timeout_ms(20_000);
-        let mut client = self.client(0).expect("the broker listens");
-        let answer = client.call(5, &request);
-        let topic = &answer.topics[0];
-        assert_eq!(topic.error_code, 0, "{:?}", topic.error_message);
+        let replicas = i16::try_from(self.replication_factor).expect("a few");
+        let segments = [("internal.segment.bytes", &*bytes.to_string())];
+        let topic = topology::new_topic(partitions, replicas, &segments);
+        topology::create(&mut self.client(0).expect("it listens"), name, topic);
         self.all_led(name, partitions);
     }
 
@@ -392,18 +370,6 @@ impl Bed {
         holders.filter(|holders| holders.len() == self.replication_factor)
     }
 
-    /// The number of brokers that vote on the metadata.
-    fn voters(&self) -> Option<usize> {
-        let partition = PartitionData::default().with_partition_index(0);
-        let topic = TopicData::default()
-            .with_topic_name(TopicName(text("__cluster_metadata")))
-            .with_partitions(vec![partition]);
-        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let answer = self.client(0)?.try_call(0, &request).ok()?;
-        let partition = answer.topics.first()?.partitions.first()?;
-        (partition.error_code == 0).then_some(partition.current_voters.len())
-    }
-
     /// Connects to a broker; `None` if it does not listen.
     pub(crate) fn client(&self, at: usize) -> Option<Client> {
         let address = self.address(at, CLIENT_PORT).into();
@@ -416,29 +382,19 @@ impl Bed {
     }
 
     fn command(&self, at: usize) -> Command {
-        let listeners = format!("PLAINTEXT://{}", self.address(at, CLIENT_PORT));
-        let peers = self.address(at, PEER_PORT).to_string();
-        let admin = self.admin(at).to_string();
-        let seeds: Vec<_> = (0..self.seeds)
-            .map(|broker| self.address(broker, PEER_PORT).to_string())
-            .collect();
-        let seeds = seeds.join(",");
-        let mut settings = vec![
-            ("listeners", listeners.as_str()),
-            ("klamm.peer.listener", peers.as_str()),
-            ("klamm.admin.listener", admin.as_str()),
-            ("klamm.seed.brokers", seeds.as_str()),
-            ("default.replication.factor", "3"),
-            ("offsets.topic.replication.factor", "3"),
-        ];
-        let own = self.settings.iter();
-        settings.extend(own.map(|(name, value)| (name.as_str(), value.as_str())));
+        let dir = &self.hosts[at].dir;
+        let seeds = (0..self.seeds).map(|seed| self.address(seed, PEER_PORT).to_string());
+        let seeds: Vec<_> = seeds.collect();
+        let clients = self.address(at, CLIENT_PORT);
+        let mut settings = usual_settings(dir, &[("offsets.topic.replication.factor", "3")]);
+        settings.set("listeners", format!("PLAINTEXT://{clients}"));
+        settings.set("klamm.admin.listener", self.admin(at));
+        settings.join(self.address(at, PEER_PORT), &seeds.join(","));
+        settings.extend(&self.settings);
         let [program, host] = self.network.at_broker(at);
         let mut command = command(program);
-        let dir = &self.hosts[at].dir;
         command.current_dir(dir.path());
-        command.arg(host).arg(&self.hosts[at].binary).arg("serve");
-        add_settings(&mut command, dir, &settings);
+        settings.add_to(command.arg(host).arg(&self.hosts[at].binary).arg("serve"));
         command
     }
 
@@ -455,24 +411,4 @@ impl Drop for Bed {
             }
         }
     }
-}
-
-/// Requests a topic's metadata without creating the topic.
-pub(crate) fn metadata(client: &mut Client, topic: &str) -> Option<MetadataResponse> {
-    let wanted = MetadataRequestTopic::default().with_name(Some(TopicName(text(topic))));
-    let request = MetadataRequest::default()
-        .with_topics(Some(vec![wanted]))
-        .with_allow_auto_topic_creation(false);
-    client.try_call(9, &request).ok()
-}
-
-/// Returns the address of the partition's leader and its leader epoch.
-pub(crate) fn leader(metadata: &MetadataResponse, partition: i32) -> Option<(SocketAddr, i32)> {
-    let mut partitions = metadata.topics.first()?.partitions.iter();
-    let partition = partitions.find(|found| found.partition_index == partition)?;
-    let mut brokers = metadata.brokers.iter();
-    let leader = brokers.find(|broker| broker.node_id == partition.leader_id)?;
-    let port = u16::try_from(leader.port).ok()?;
-    let address = SocketAddr::new(leader.host.parse().ok()?, port);
-    Some((address, partition.leader_epoch))
 }

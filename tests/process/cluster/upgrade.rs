@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cluster::bed::{Bed, Disks, Setup, metadata};
+use crate::cluster::bed::{Bed, Disks, Setup};
 use crate::cluster::clients::own::now_us;
 use crate::cluster::clients::real::Programs;
 use crate::cluster::operator::{
@@ -15,6 +15,7 @@ use crate::cluster::run::{Clients, TOPIC, await_records, run_with_large_log};
 use crate::cluster::waits::Waits;
 use crate::process::binary;
 use crate::support::{LIMIT, eventually, root};
+use crate::topology::metadata;
 
 /// The commit to upgrade from, unless another one is given.
 const RELEASED: &str = "1ce8539";

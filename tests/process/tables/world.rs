@@ -1,14 +1,13 @@
 //! A broker whose archive can be queried with DuckDB.
 
-use std::process::Command;
-
 use serde_json::Value;
 
-use crate::broker::{Broker, serve};
+use crate::broker::{Broker, serve_with, usual_settings};
 use crate::client::Client;
 use crate::http::ask;
 use crate::needs;
 use crate::process::{binary, command};
+use crate::support::settings::Settings;
 use crate::support::{TempDir, eventually};
 use crate::tables::python::python;
 
@@ -33,10 +32,10 @@ for row in rows:
     print(row[0])
 ";
 
-/// See the [module](self).
+/// A broker that archives every second, and its directory.
 pub(crate) struct World {
     dir: TempDir,
-    settings: Vec<(String, String)>,
+    settings: Settings,
     broker: Option<Broker>,
     /// SQL statement with the credentials for the bucket.
     secret: Option<String>,
@@ -52,11 +51,10 @@ impl World {
             ("log.initial.task.delay.ms", "0"),
             ("log.segment.delete.delay.ms", "0"),
         ];
-        let settings = soon.iter().chain(settings);
-        let settings = settings.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let dir = TempDir::new();
         let mut world = Self {
-            dir: TempDir::new(),
-            settings: settings.collect(),
+            settings: usual_settings(&dir, &[&soon, settings].concat()),
+            dir,
             broker: None,
             secret: None,
         };
@@ -81,9 +79,7 @@ impl World {
 
     pub(crate) fn kill_and_restart(&mut self) {
         self.kill();
-        let settings = self.settings.iter();
-        let settings: Vec<_> = settings.map(|(name, value)| (&**name, &**value)).collect();
-        self.broker = Some(Broker::run(serve(&self.dir, &settings)));
+        self.broker = Some(Broker::run(serve_with(&self.dir, &self.settings)));
     }
 
     fn broker(&self) -> &Broker {
@@ -106,29 +102,18 @@ impl World {
         String::from_utf8(output.stdout).expect("text")
     }
 
-    /// The address of the admin port.
-    fn admin(&self) -> String {
-        let line = self.broker().says("admin port: http://");
-        let (_, address) = line.trim().rsplit_once("http://").expect("it exists");
-        address.to_owned()
-    }
-
     /// The value of a metric without labels.
     pub(crate) fn metric(&self, name: &str) -> Option<u64> {
-        let admin = self.admin();
-        let port = admin.rsplit_once(':')?.1.parse().ok()?;
-        let metrics = ask(port, "GET", "/metrics", "")?.body;
+        let metrics = ask(self.broker().admin_port(), "GET", "/metrics", "")?.body;
         let mut values = metrics.lines().filter_map(|line| line.strip_prefix(name));
         values.find_map(|value| value.trim().parse().ok())
     }
 
     pub(crate) fn try_klamm(&self, words: &[&str]) -> std::process::Output {
-        let mut command: Command = command(binary());
-        command.args(words).env("KLAMM_ADMIN", self.admin());
-        command.env(
-            "KLAMM_BOOTSTRAP",
-            format!("127.0.0.1:{}", self.broker().port()),
-        );
+        let mut command = command(binary());
+        let admin = format!("127.0.0.1:{}", self.broker().admin_port());
+        command.args(words).env("KLAMM_ADMIN", admin);
+        command.env("KLAMM_BOOTSTRAP", format!("127.0.0.1:{}", self.port()));
         command.output().expect("it can be started")
     }
 

@@ -1,15 +1,16 @@
 //! A broker and its data directory, for one test.
 
-use crate::broker::Broker;
+use crate::broker::{Broker, serve_with, usual_settings};
 use crate::client::Client;
 use crate::support::TempDir;
+use crate::support::settings::Settings;
 
 /// A running broker. When dropped, it panics if the broker has logged an error.
 pub(crate) struct World {
     // Declared before the directory, so that the process ends first.
     broker: Option<Broker>,
     dir: TempDir,
-    settings: Vec<(String, String)>,
+    settings: Settings,
 }
 
 impl World {
@@ -19,12 +20,11 @@ impl World {
     }
 
     pub(crate) fn with(settings: &[(&str, &str)]) -> Self {
-        let settings = settings.iter();
-        let settings = settings.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let dir = TempDir::new();
         let mut world = Self {
             broker: None,
-            dir: TempDir::new(),
-            settings: settings.collect(),
+            settings: usual_settings(&dir, settings),
+            dir,
         };
         world.start();
         world
@@ -40,9 +40,7 @@ impl World {
     }
 
     fn start(&mut self) {
-        let settings = self.settings.iter();
-        let settings: Vec<_> = settings.map(|(n, v)| (n.as_str(), v.as_str())).collect();
-        self.broker = Some(Broker::start(&self.dir, &settings));
+        self.broker = Some(Broker::run(serve_with(&self.dir, &self.settings)));
     }
 
     pub(crate) fn broker(&self) -> &Broker {

@@ -1,4 +1,4 @@
-//! Helpers for tests that start processes: child processes, an S3 server, free ports, temporary
+//! Helpers for tests that start processes: brokers and clusters, an S3 server, free ports, temporary
 //! directories, waiting, pseudo-random numbers.
 #![forbid(unsafe_code)]
 #![expect(
@@ -7,10 +7,12 @@
 )]
 #![expect(missing_docs, reason = "only tests use this crate")]
 
+pub mod cluster;
 pub mod needs;
 pub mod ports;
 pub mod process;
 pub mod s3_server;
+pub mod settings;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,6 +25,15 @@ pub const LIMIT: Duration = Duration::from_secs(30);
 pub fn root() -> &'static Path {
     let mut above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     above.nth(2).expect("this crate is in tests/support")
+}
+
+/// The broker for suites that do not build one: `KLAMM_BINARY`, or else the release build.
+pub fn release_binary() -> PathBuf {
+    match std::env::var_os("KLAMM_BINARY") {
+        // Brokers run in their own folders, where a relative path would mean something else.
+        Some(path) => std::path::absolute(&path).unwrap_or_else(|_| path.into()),
+        None => root().join("target/release/klamm"),
+    }
 }
 
 /// A directory that is removed when the test ends.

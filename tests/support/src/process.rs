@@ -1,20 +1,32 @@
-//! A child process whose standard error is read line by line; it ends with its test.
+//! Child processes that end with their test.
+//!
+//! Children run under `setpriv --pdeathsig KILL`, so that the kernel ends them even if the test is
+//! killed. The signal is sent when the *thread* that started the child ends, so a thread must outlive
+//! its children.
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::{LIMIT, needs};
+
+/// Interval for checking the state of another process.
+pub const POLL: Duration = Duration::from_millis(10);
 
 /// A running child process; killed when dropped.
 pub struct Process {
     child: Child,
-    log: Arc<Log>,
+    /// The child's standard error. `None` if that goes to a file: such a child leads a process group,
+    /// which is killed as a whole.
+    log: Option<Arc<Log>>,
 }
 
 /// The lines that the child has written so far.
@@ -30,13 +42,9 @@ struct Lines {
     ended: bool,
 }
 
-/// Prepares a command that runs under `setpriv`, so that it ends with the thread that started it.
-/// Skips the test if the program is a name that is not on `PATH`.
-pub fn command(program: impl AsRef<OsStr>) -> Command {
-    needs::program("setpriv");
-    if let Some(name) = program.as_ref().to_str().filter(|name| !name.contains('/')) {
-        needs::program(name);
-    }
+/// Prepares a command that ends with the thread that starts it. It inherits no `KLAMM_` variables,
+/// which a broker would read as settings.
+pub fn supervised(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]).arg(program);
     for (name, _) in std::env::vars_os() {
@@ -47,7 +55,37 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
+/// Like [`supervised`], but skips the test if the program is a name that is not on `PATH`.
+pub fn command(program: impl AsRef<OsStr>) -> Command {
+    needs::program("setpriv");
+    if let Some(name) = program.as_ref().to_str().filter(|name| !name.contains('/')) {
+        needs::program(name);
+    }
+    supervised(program)
+}
+
+/// Runs a [`supervised`] command to its end, with its output in `log`.
+pub fn run(command: Command, log: &Path, limit: Duration) -> Result<(), String> {
+    let program = command.get_args().nth(3).unwrap_or_default();
+    let (name, file) = (program.display().to_string(), log.display());
+    match Process::logged(command, log)?.try_wait(limit) {
+        Some(status) if status.success() => Ok(()),
+        Some(status) => Err(format!("{name} failed {status} log={file}")),
+        None => Err(format!("{name} took longer than {limit:?} log={file}")),
+    }
+}
+
+/// The last lines of a log file.
+pub fn tail(log: &Path) -> String {
+    const LINES: usize = 15;
+    let text = std::fs::read(log).unwrap_or_default();
+    let text = String::from_utf8_lossy(&text);
+    let lines: Vec<&str> = text.lines().collect();
+    lines[lines.len().saturating_sub(LINES)..].join("\n")
+}
+
 impl Process {
+    /// Starts a program, and reads its standard error line by line.
     pub fn start(mut command: Command) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::null());
         command.stderr(Stdio::piped());
@@ -57,35 +95,64 @@ impl Process {
         let ours = log.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
-                ours.push(String::from_utf8_lossy(&line).into_owned());
+                let line = String::from_utf8_lossy(&line).into_owned();
+                ours.state.lock().lines.push(line);
+                ours.grown.notify_all();
             }
-            ours.end();
+            ours.state.lock().ended = true;
+            ours.grown.notify_all();
         });
+        let log = Some(log);
         Self { child, log }
+    }
+
+    /// Starts a program that appends all its output to a file.
+    pub fn logged(mut command: Command, log: &Path) -> Result<Self, String> {
+        command.stdin(Stdio::null()).stdout(append_to(log)?);
+        Self::in_own_group(command, log)
+    }
+
+    /// Starts a program that the caller talks to. Its standard error is appended to a file.
+    pub fn piped(
+        mut command: Command,
+        log: &Path,
+    ) -> Result<(Self, ChildStdin, ChildStdout), String> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Self::in_own_group(command, log)?;
+        let stdin = process.child.stdin.take().expect("it is piped");
+        let stdout = process.child.stdout.take().expect("it is piped");
+        Ok((process, stdin, stdout))
+    }
+
+    fn in_own_group(mut command: Command, log: &Path) -> Result<Self, String> {
+        let child = command.stderr(append_to(log)?).process_group(0).spawn();
+        let child = child.map_err(|error| format!("{command:?} does not start error={error}"))?;
+        Ok(Self { child, log: None })
+    }
+
+    fn log(&self) -> &Log {
+        self.log.as_ref().expect("started with `Process::start`")
     }
 
     /// All lines that the process has written so far.
     pub fn lines(&self) -> Vec<String> {
-        self.log.lock().lines.clone()
+        self.log().state.lock().lines.clone()
     }
 
     /// Waits for the first line that contains `text`. If there is none in time, or the process has
     /// ended, the error contains all its lines.
     pub fn line_with(&self, text: &str) -> Result<String, String> {
         let deadline = Instant::now() + LIMIT;
-        let mut state = self.log.lock();
+        let mut state = self.log().state.lock();
         loop {
             if let Some(line) = state.lines.iter().find(|line| line.contains(text)) {
                 return Ok(line.clone());
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if state.ended || left.is_zero() {
-                return Err(format!(
-                    "no line with {text:?}:\n{}",
-                    state.lines.join("\n")
-                ));
+            if state.ended || Instant::now() >= deadline {
+                let all = state.lines.join("\n");
+                return Err(format!("no line with {text:?}:\n{all}"));
             }
-            self.log.grown.wait_for(&mut state, left);
+            self.log().grown.wait_until(&mut state, deadline);
         }
     }
 
@@ -98,29 +165,47 @@ impl Process {
         kill_process(Pid::from_child(&self.child), signal).expect("the process exists");
     }
 
+    /// The exit status, if the process has ended.
+    pub fn exited(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("it is our child")
+    }
+
     pub fn is_running(&mut self) -> bool {
-        self.child.try_wait().expect("it is our child").is_none()
+        self.exited().is_none()
     }
 
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Waits until the process has ended by itself.
+    /// Waits until the process has ended by itself, and all its lines are read.
     pub fn wait(&mut self, limit: Duration) -> ExitStatus {
-        let deadline = Instant::now() + limit;
-        let mut state = self.log.lock();
-        while !state.ended {
-            let left = deadline.saturating_duration_since(Instant::now());
-            assert!(
-                !left.is_zero(),
-                "still running after {limit:?}:\n{}",
-                state.lines.join("\n")
-            );
-            self.log.grown.wait_for(&mut state, left);
-        }
+        let mut state = self.log().state.lock();
+        let grown = &self.log().grown;
+        grown.wait_while_for(&mut state, |state| !state.ended, limit);
+        let all = &state.lines;
+        assert!(
+            state.ended,
+            "still running after {limit:?}:\n{}",
+            all.join("\n")
+        );
         drop(state);
         self.child.wait().expect("it is our child")
+    }
+
+    /// Waits for the exit status; `None` if the process still runs after `limit`.
+    pub fn try_wait(&mut self, limit: Duration) -> Option<ExitStatus> {
+        let deadline = Instant::now() + limit;
+        while self.is_running() && Instant::now() < deadline {
+            std::thread::sleep(POLL);
+        }
+        self.exited()
+    }
+
+    /// Sends SIGTERM, and waits like [`Process::try_wait`].
+    pub fn terminate(&mut self, limit: Duration) -> Option<ExitStatus> {
+        self.signal(Signal::TERM);
+        self.try_wait(limit)
     }
 
     /// Sends SIGKILL and waits for the end of the process.
@@ -132,27 +217,18 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if needs::is_failing() {
+        // Killing fails if the process has ended already.
+        if self.log.is_none() {
+            let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        } else if needs::is_failing() {
             eprintln!("---- the process said\n{}", self.lines().join("\n"));
         }
-        // The process may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-impl Log {
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Lines> {
-        self.state.lock()
-    }
-
-    fn push(&self, line: String) {
-        self.lock().lines.push(line);
-        self.grown.notify_all();
-    }
-
-    fn end(&self) {
-        self.lock().ended = true;
-        self.grown.notify_all();
-    }
+fn append_to(log: &Path) -> Result<File, String> {
+    let file = File::options().create(true).append(true).open(log);
+    file.map_err(|error| format!("{}: {error}", log.display()))
 }

@@ -11,9 +11,7 @@ use crate::support::eventually;
 impl Cluster {
     /// Reads a metric of a broker.
     fn gauge(&self, at: usize, name: &str) -> Option<u64> {
-        let line = self.broker(at).process.says("admin port: http://");
-        let port = line.trim().rsplit_once(':')?.1.parse().ok()?;
-        let metrics = ask(port, "GET", "/metrics", "")?.body;
+        let metrics = ask(self.admin_port(at), "GET", "/metrics", "")?.body;
         let mut lines = metrics.lines();
         let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
         value.trim().parse().ok()

@@ -1,10 +1,11 @@
 //! Responses of followers to client requests.
 
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::describe_producers_request::{
     DescribeProducersRequest, TopicRequest,
 };
 
-use super::{Cluster, TopicName, metadata};
+use super::{Cluster, metadata};
 use crate::requests::{ALL, NOT_LEADER_OR_FOLLOWER, idempotent_batch, produce_request, text};
 use crate::support::eventually;
 

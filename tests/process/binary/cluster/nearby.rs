@@ -1,10 +1,10 @@
 //! Consumers that send their rack are redirected to a replica in the same rack (KIP-392).
 
-use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{FetchRequest, TopicName};
 
-use super::{Cluster, TopicName, metadata};
+use super::{Cluster, metadata};
 use crate::client::Client;
 use crate::requests::{OFFSET_OUT_OF_RANGE, batch, text};
 use crate::support::eventually;

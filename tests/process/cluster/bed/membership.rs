@@ -4,10 +4,8 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{Bed, Disks, Host};
+use crate::broker::REJECTED;
 use crate::support::LIMIT;
-
-/// The exit code of a broker that its cluster has removed or refuses.
-const REJECTED: i32 = 78;
 
 impl Bed {
     /// The hosts with a broker of the cluster, whether it runs or not.

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::cluster::bed::{leader, metadata};
 use crate::cluster::clients::own::{ANSWER_LIMIT, Task};
+use crate::topology::{leader, metadata};
 
 /// The pause after an attempt that failed immediately.
 const PAUSE: Duration = Duration::from_millis(5);

@@ -7,15 +7,15 @@
 
 mod audit;
 mod outage;
-mod sender;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use self::outage::longest_silence;
-use self::sender::Sender;
+use self::outage::{Acknowledgements, longest_silence};
 use crate::admin;
 use crate::cluster::{BROKERS, Cluster};
 use crate::contestant::{Contestant, PARTITIONS, Setting};
+use crate::latency::{Client, Load};
 use crate::statistics::Latencies;
 use crate::watcher::{Partition, Watcher};
 
@@ -35,6 +35,10 @@ const WELL: Duration = Duration::from_secs(12);
 const GO_ON_LIMIT: Duration = Duration::from_secs(90);
 /// Time limit for a restarted broker until all replicas are in sync.
 const IN_SYNC_LIMIT: Duration = Duration::from_secs(180);
+/// Longer than any run.
+const LONGEST: Duration = Duration::from_secs(24 * 3600);
+/// Time limit for the messages in flight at the end.
+const FLUSH: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// The measurements of one kill.
@@ -56,26 +60,33 @@ pub(crate) fn run(
     let mut cluster = Cluster::start(contestant, setting)?;
     admin::create_topic(&cluster, TOPIC, PARTITIONS, &[])?;
     wait_until_in_sync(&cluster.watcher()?)?;
-    let sender = Sender::start(&cluster, TOPIC, RATE)?;
-    std::thread::sleep(WARM_UP);
-    let mut killed = Vec::new();
-    for number in 0..kills {
-        let partition = i32::try_from(number).expect("a few") % PARTITIONS;
-        killed.push(kill_leader(&mut cluster, &sender, partition)?);
-    }
-    let end = sender.now();
-    let sent = sender.stop();
-    let findings = audit::audit(&cluster, TOPIC, &sent)?;
+    let load = Load::single(Client::Librdkafka, RATE, TOPIC);
+    let mut generator = load.generator(&cluster, load.schedule(LONGEST));
+    generator.client.set("enable.idempotence", "true");
+    generator.has_consumer = false;
+    generator.drain = FLUSH;
+    let notes = Arc::new(Acknowledgements::default());
+    let ((killed, end), totals) = generator.run(Some(notes.clone()), |origin, stop| {
+        std::thread::sleep(WARM_UP);
+        let partitions = (0..PARTITIONS).cycle().take(kills as usize);
+        let kill = |partition| kill_leader(&mut cluster, &notes, origin, partition);
+        let killed: Result<Vec<_>, _> = partitions.map(kill).collect();
+        stop();
+        (killed, origin.elapsed())
+    })?;
+    let (killed, acknowledged) = (killed?, notes.take());
+    let findings = audit::audit(&cluster, TOPIC, totals.sent + totals.failed, &acknowledged)?;
 
     // Each kill is measured until the next one.
     let ends = killed.iter().skip(1).map(|kill| kill.at).chain([end]);
     let (mut of_led, mut of_others) = (Vec::new(), Vec::new());
     for (kill, until) in killed.iter().zip(ends) {
         for partition in 0..PARTITIONS {
-            let away = longest_silence(&sent.acknowledged, partition, kill.at, until);
-            match kill.led.contains(&partition) {
-                true => of_led.push(away),
-                false => of_others.push(away),
+            let away = longest_silence(&acknowledged, partition, kill.at, until);
+            if kill.led.contains(&partition) {
+                of_led.push(away);
+            } else {
+                of_others.push(away);
             }
         }
     }
@@ -89,9 +100,9 @@ pub(crate) fn run(
             Latencies::new(back).percentile_ms(50.0),
         ),
         count("brokers killed", kills.into()),
-        count("messages sent", sent.messages),
-        count("messages acknowledged", sent.acknowledged.len() as u64),
-        count("messages refused", sent.refused),
+        count("messages sent", totals.sent),
+        count("messages acknowledged", acknowledged.len() as u64),
+        count("messages refused", totals.failed),
         count("messages acknowledged and lost", findings.lost),
         count("messages duplicated", findings.duplicated),
         count("messages out of order", findings.out_of_order),
@@ -100,8 +111,13 @@ pub(crate) fn run(
 }
 
 /// Kills the leader of a partition, waits until the other brokers have taken over, and starts it
-/// again.
-fn kill_leader(cluster: &mut Cluster, sender: &Sender, partition: i32) -> Result<Kill, String> {
+/// again. The first message was due at `origin`.
+fn kill_leader(
+    cluster: &mut Cluster,
+    notes: &Acknowledgements,
+    origin: Instant,
+    partition: i32,
+) -> Result<Kill, String> {
     let watcher = cluster.watcher()?;
     let partitions = watcher.partitions(TOPIC);
     let leader = partitions.iter().find(|one| one.id == partition);
@@ -113,10 +129,10 @@ fn kill_leader(cluster: &mut Cluster, sender: &Sender, partition: i32) -> Result
     let led = partitions.iter().filter(|one| one.leader == leader);
     let led: Vec<_> = led.map(|one| one.id).collect();
 
-    let at = sender.now();
+    let at = origin.elapsed();
     cluster.kill(node);
     let killed = Instant::now();
-    while !sender.all_acknowledge_since(at) && killed.elapsed() < GO_ON_LIMIT {
+    while !notes.all_since(at) && killed.elapsed() < GO_ON_LIMIT {
         cluster.check()?;
         std::thread::sleep(POLL);
     }

@@ -5,42 +5,33 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use klamm_cli::embedded::Schedule;
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::admin;
 use crate::cluster::Cluster;
 use crate::contestant::{Contestant, Setting};
-use crate::latency::Schedule;
+use crate::latency::{Client, Load};
 use crate::machine;
+use crate::plan::Rate;
 use crate::start;
 
 const PARTITIONS: [i32; 2] = [1, 1_000];
 /// Each message is sent in its own request, regardless of the number of partitions.
-const PARTITIONS_LOAD: Load = Load {
-    rate: 2_000,
-    linger_ms: 0,
+const PARTITIONS_LOAD: Rate = Rate {
+    per_second: 2_000,
+    linger_ms: 0.0,
 };
 const GROUPS: [usize; 2] = [1, 50];
-const GROUPS_LOAD: Load = Load {
-    rate: 1_000,
-    linger_ms: 5,
+const GROUPS_LOAD: Rate = Rate {
+    per_second: 1_000,
+    linger_ms: 5.0,
 };
-const SIZE_BYTES: usize = 200;
 const WARM_UP: Duration = Duration::from_secs(8);
 const MEASURED: Duration = Duration::from_secs(10);
-/// Time limit for connecting, and for messages in flight.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-#[derive(Clone, Copy)]
-struct Load {
-    /// Messages per second to all partitions together.
-    rate: u64,
-    linger_ms: u32,
-}
 
 /// Measures a fresh broker. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
@@ -50,7 +41,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         let topic = format!("partitions-{partitions}");
         admin::create_topic(&broker, &topic, partitions, &[])?;
         let reader = Reader::start(&broker, setting, &topic)?;
-        let cpu = cpu_per_message(&broker, &topic, partitions, PARTITIONS_LOAD)?;
+        let cpu = cpu_per_message(&broker, &topic, PARTITIONS_LOAD)?;
         drop(reader);
         figures.push((
             format!("2,000/s over {partitions} partition(s), a Java consumer: broker CPU per message, µs"),
@@ -61,7 +52,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         let topic = format!("groups-{groups}");
         admin::create_topic(&broker, &topic, 1, &[])?;
         let groups_running = Groups::start(&broker, &topic, groups)?;
-        let cpu = cpu_per_message(&broker, &topic, 1, GROUPS_LOAD)?;
+        let cpu = cpu_per_message(&broker, &topic, GROUPS_LOAD)?;
         groups_running.stop()?;
         figures.push((
             format!("1,000/s to {groups} consumer group(s): broker CPU per message and group, µs"),
@@ -73,48 +64,26 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 
 /// Produces at a fixed rate to all partitions in turn. Returns the broker's CPU time per message in
 /// µs.
-fn cpu_per_message(
-    broker: &Cluster,
-    topic: &str,
-    partitions: i32,
-    load: Load,
-) -> Result<f64, String> {
-    let producer: BaseProducer = ClientConfig::new()
-        .set("bootstrap.servers", broker.address())
-        .set("acks", "all")
-        .set("linger.ms", load.linger_ms.to_string())
-        .create()
-        .map_err(|error| error.to_string())?;
-    produce(&producer, topic, partitions, load, WARM_UP)?;
-    let before = machine::cpu_time(broker.pid())?;
-    produce(&producer, topic, partitions, load, MEASURED)?;
-    let cpu = machine::cpu_time(broker.pid())? - before;
-    Ok(cpu.as_secs_f64() * 1e6 / (load.rate * MEASURED.as_secs()) as f64)
-}
-
-fn produce(
-    producer: &BaseProducer,
-    topic: &str,
-    partitions: i32,
-    load: Load,
-    duration: Duration,
-) -> Result<(), String> {
-    let schedule = Schedule::of(load.rate, duration);
-    let payload = [b'k'; SIZE_BYTES];
-    for sequence in 0..schedule.total {
-        schedule.wait_for(sequence);
-        let partition = sequence % u64::from(partitions.unsigned_abs());
-        let record = BaseRecord::<(), [u8]>::to(topic)
-            .partition(i32::try_from(partition).expect("less than the number of partitions"))
-            .payload(&payload);
-        producer
-            .send(record)
-            .map_err(|(error, _)| format!("{topic}: {error}"))?;
-        producer.poll(Duration::ZERO);
+fn cpu_per_message(broker: &Cluster, topic: &str, rate: Rate) -> Result<f64, String> {
+    let load = Load {
+        linger_ms: rate.linger_ms,
+        ..Load::single(Client::Librdkafka, rate.per_second, topic)
+    };
+    let schedule = Schedule {
+        warm_up: WARM_UP.as_secs(),
+        ..load.schedule(MEASURED)
+    };
+    let mut generator = load.generator(broker, schedule);
+    generator.has_consumer = false;
+    let (before, totals) = generator.run(None, |origin, _| {
+        std::thread::sleep((origin + WARM_UP).saturating_duration_since(Instant::now()));
+        machine::cpu_time(broker.pid())
+    })?;
+    let cpu = machine::cpu_time(broker.pid())? - before?;
+    if totals.acknowledged < schedule.total() {
+        return Err(format!("{topic}: not all messages were acknowledged"));
     }
-    producer
-        .flush(PATIENCE)
-        .map_err(|error| format!("{topic}: {error}"))
+    Ok(cpu.as_secs_f64() * 1e6 / (load.rate * MEASURED.as_secs()) as f64)
 }
 
 /// Kafka's own consumer, which uses fetch sessions; killed when dropped.
@@ -185,7 +154,7 @@ impl Groups {
             .iter()
             .map(|count| count.load(Ordering::Relaxed))
             .min();
-        let due = GROUPS_LOAD.rate * MEASURED.as_secs();
+        let due = GROUPS_LOAD.per_second * MEASURED.as_secs();
         match least {
             Some(least) if least >= due => Ok(()),
             _ => Err(format!(

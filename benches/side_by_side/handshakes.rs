@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -60,11 +60,12 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     };
     add("alone", &load()?);
     let each = RECONNECTING / RECONNECTING_AT_A_TIME;
+    let begun = Instant::now();
     let (connected, beside) = clients.connect_during((RECONNECTING_AT_A_TIME, each), load)?;
     add(&format!("while {RECONNECTING} clients reconnect"), &beside?);
     figures.push((
         "TLS connections/s meanwhile".to_owned(),
-        connected as f64 / MEASURED.as_secs_f64(),
+        connected as f64 / begun.elapsed().as_secs_f64(),
     ));
     Ok(figures)
 }

@@ -3,23 +3,29 @@
 //! the consumer receives them.
 //!
 //! The producer and the consumer are threads of this process and use the same monotonic clock. Two
-//! clients are measured alternately: librdkafka ([`librdkafka`]), which most applications use and
-//! which adds the wake-ups of two threads, and plain requests over TCP ([`bare`]), which show only
-//! the broker.
+//! clients are measured alternately: the load generator of `klamm bench` ([`timeline`]), whose
+//! librdkafka most applications use and which adds the wake-ups of its threads, and plain requests
+//! over TCP ([`bare`]), which show only the broker.
 
 mod bare;
-mod beside;
-mod librdkafka;
-mod schedule;
+mod timeline;
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use klamm_cli::embedded::{EmbeddedLoad, Schedule};
+use rdkafka::producer::BaseProducer;
+
+use self::timeline::Arrival;
+pub(crate) use self::timeline::{Timeline, run_beside};
 use crate::cluster::Brokers;
 use crate::machine::{self, InstructionCount, StealWatch};
+use crate::start;
 use crate::statistics::Latencies;
-pub(crate) use beside::{Timeline, run_beside};
-pub(crate) use schedule::Schedule;
+
+/// How long to wait for messages after the last one was due. Later messages count as lost.
+const STRAGGLERS: Duration = Duration::from_secs(5);
+/// Time limit for creating a topic.
+const PREPARATION: Duration = Duration::from_secs(30);
 
 /// The client that sends and receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,17 +66,43 @@ impl Load {
             topic: topic.into(),
         }
     }
-}
 
-/// The times that the producer and the consumer recorded for each message; `None` if it was never
-/// sent or received.
-struct MessageTimes {
-    /// The delay between the due time of each message and sending it.
-    sent_late: Vec<Option<Duration>>,
-    /// The latency of each message since its due time.
-    arrived: Vec<Option<Duration>>,
-    /// Number of messages that the broker refused.
-    refused: u64,
+    /// The load generator of `klamm bench`, for a topic that exists.
+    pub(crate) fn generator(&self, brokers: &dyn Brokers, schedule: Schedule) -> EmbeddedLoad<'_> {
+        EmbeddedLoad {
+            client: brokers.client(),
+            topic: &self.topic,
+            schedule,
+            size_bytes: self.size_bytes,
+            linger: Duration::from_secs_f64(self.linger_ms / 1e3),
+            has_consumer: true,
+            drain: STRAGGLERS,
+        }
+    }
+
+    /// The due times for measuring this long. librdkafka opens its connections with the first
+    /// messages, so it gets one more second, whose latencies do not count.
+    pub(crate) fn schedule(&self, duration: Duration) -> Schedule {
+        Schedule {
+            rate: self.rate,
+            warm_up: (self.client == Client::Librdkafka).into(),
+            seconds: duration.as_secs(),
+        }
+    }
+
+    /// Creates the topic by using it, unless it exists.
+    fn create_topic(&self, brokers: &dyn Brokers) -> Result<(), String> {
+        let producer = brokers.client().set("log_level", "0").create();
+        let producer: BaseProducer = producer.map_err(|error| error.to_string())?;
+        let deadline = Instant::now() + PREPARATION;
+        while !start::has_leader(&producer, &self.topic) {
+            if Instant::now() > deadline {
+                return Err(format!("{} has no leader", self.topic));
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Ok(())
+    }
 }
 
 /// The results of a measurement.
@@ -78,7 +110,7 @@ pub(crate) struct Outcome {
     latencies: Latencies,
     /// Latencies since the actual sending of each message.
     from_sending: Latencies,
-    /// The delay with which the load generator sent messages, in seconds without disturbance.
+    /// The delay with which the load generator sent the messages that arrived, in quiet seconds.
     lateness: Latencies,
     cpu_per_message: Duration,
     /// Instructions of the broker per message, if the machine can count them.
@@ -184,92 +216,47 @@ pub(crate) fn run(
     load: &Load,
     duration: Duration,
 ) -> Result<Outcome, String> {
-    let measured = match load.client {
-        Client::Librdkafka => measure(
-            brokers,
-            librdkafka::Clients::new(brokers, load)?,
-            load,
-            duration,
-        )?,
-        Client::Bare => measure(brokers, bare::Clients::new(brokers, load)?, load, duration)?,
+    load.create_topic(brokers)?;
+    let schedule = load.schedule(duration);
+    let (pids, clients) = (brokers.pids(), [std::process::id()]);
+    let cpu_times = || {
+        Ok::<_, String>([
+            machine::cpu_time_of(&pids)?,
+            machine::cpu_time_of(&clients)?,
+        ])
     };
-    let RawMeasurement {
-        seen, disturbed, ..
-    } = &measured;
-    let interval = Duration::from_secs(1) / u32::try_from(load.rate).expect("a lawful rate");
-    let is_quiet = |sequence: usize| {
-        let due = interval * u32::try_from(sequence).expect("a run of minutes");
-        !disturbed.contains(&due.as_secs())
-    };
-    let quiet = |all: &mut dyn Iterator<Item = Option<Duration>>| {
-        Latencies::new(
-            all.enumerate()
-                .filter(|(i, _)| is_quiet(*i))
-                .map(|(_, l)| l),
+    let begin = |origin| {
+        (
+            InstructionCount::start(&pids),
+            StealWatch::start(origin),
+            cpu_times(),
         )
     };
-    let pairs = seen.arrived.iter().zip(&seen.sent_late);
-    let mut from_sending =
-        pairs.map(|(arrived, late)| Some(arrived.as_ref()?.saturating_sub((*late)?)));
-    let seconds = duration.as_secs();
-    let messages = (load.rate * seconds) as f64;
-    let available = duration * u32::try_from(machine::cores()).expect("a number of cores");
-    let used = measured.cpu + measured.clients_cpu;
+    let ((counting, watch, before), timeline) = match load.client {
+        Client::Librdkafka => timeline::record(brokers, load, schedule, |origin, _| begin(origin))?,
+        Client::Bare => bare::run(&brokers.addresses(), load, schedule, begin)
+            .map_err(|error| format!("{}: {error}", load.topic))?,
+    };
+    let (before, after) = (before?, cpu_times()?);
+    let [cpu, clients_cpu] = [0, 1].map(|of| after[of] - before[of]);
+    let instructions = counting.stop();
+    let disturbed = watch.disturbed_seconds();
+    let counts = |second: &u64| *second >= schedule.warm_up && !disturbed.contains(second);
+    let all = timeline.arrivals.iter().zip(0_u64..);
+    let counted = all.filter_map(|(arrival, nth)| counts(&(nth / load.rate)).then_some(*arrival));
+    let quiet = |time: fn(Arrival) -> Duration| counted.clone().map(move |one| one.map(time));
+    let messages = schedule.total() as f64;
+    let seconds = schedule.warm_up + schedule.seconds;
+    let available = Duration::from_secs(seconds * machine::cores() as u64);
     Ok(Outcome {
-        from_sending: quiet(&mut from_sending),
-        latencies: quiet(&mut seen.arrived.iter().copied()),
-        lateness: quiet(&mut seen.sent_late.iter().copied()),
-        cpu_per_message: measured.cpu.div_f64(messages),
-        instructions_per_message: measured.instructions.map(|count| count as f64 / messages),
-        idle_share: 1.0 - used.div_duration_f64(available),
-        seconds,
-        quiet_seconds: (0..seconds)
-            .filter(|second| !disturbed.contains(second))
-            .count() as u64,
-        refused: seen.refused,
-    })
-}
-
-/// A connected producer and consumer.
-trait Clients {
-    /// Sends each message when it is due, and receives all of them.
-    fn run(self, schedule: Schedule, size_bytes: usize) -> Result<MessageTimes, String>;
-}
-
-/// The times from the clients, and the kernel's counters for the same period.
-struct RawMeasurement {
-    seen: MessageTimes,
-    cpu: Duration,
-    /// CPU time of this process.
-    clients_cpu: Duration,
-    instructions: Option<u64>,
-    /// Seconds in which other virtual machines took much CPU time.
-    disturbed: BTreeSet<u64>,
-}
-
-fn measure(
-    brokers: &dyn Brokers,
-    generator: impl Clients,
-    load: &Load,
-    duration: Duration,
-) -> Result<RawMeasurement, String> {
-    let pids = brokers.pids();
-    let counting = InstructionCount::start(&pids);
-    let schedule = Schedule::of(load.rate, duration);
-    let watch = StealWatch::start(schedule.origin);
-    let clients = [std::process::id()];
-    let before = (
-        machine::cpu_time_of(&pids)?,
-        machine::cpu_time_of(&clients)?,
-    );
-    let seen = generator.run(schedule, load.size_bytes)?;
-    let cpu = machine::cpu_time_of(&pids)? - before.0;
-    let clients_cpu = machine::cpu_time_of(&clients)? - before.1;
-    Ok(RawMeasurement {
-        seen,
-        cpu,
-        clients_cpu,
-        instructions: counting.stop(),
-        disturbed: watch.disturbed_seconds(),
+        latencies: Latencies::new(quiet(|one| one.took)),
+        from_sending: Latencies::new(quiet(|one| one.took.saturating_sub(one.late))),
+        lateness: Latencies::new(quiet(|one| one.late).filter(Option::is_some)),
+        cpu_per_message: cpu.div_f64(messages),
+        instructions_per_message: instructions.map(|count| count as f64 / messages),
+        idle_share: 1.0 - (cpu + clients_cpu).div_duration_f64(available),
+        seconds: schedule.seconds,
+        quiet_seconds: (0..seconds).filter(counts).count() as u64,
+        refused: timeline.refused,
     })
 }

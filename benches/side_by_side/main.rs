@@ -41,6 +41,7 @@ mod admin;
 mod arguments;
 mod cluster;
 mod compaction;
+mod connection;
 mod console;
 mod contestant;
 mod draining;

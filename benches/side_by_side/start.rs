@@ -53,7 +53,7 @@ pub(crate) fn from_start_to_produce(broker: &mut Cluster) -> Result<Duration, St
     };
     // Request the metadata repeatedly: librdkafka itself asks only once per second while a topic is
     // being created.
-    while !has_leader(&producer) {
+    while !has_leader(&producer, TOPIC) {
         watch()?;
         std::thread::sleep(POLL);
     }
@@ -71,8 +71,8 @@ pub(crate) fn from_start_to_produce(broker: &mut Cluster) -> Result<Duration, St
 }
 
 /// Whether the broker responds and the first partition of the topic has a leader.
-fn has_leader(producer: &BaseProducer) -> bool {
-    let metadata = producer.client().fetch_metadata(Some(TOPIC), PATIENCE);
+pub(crate) fn has_leader(producer: &BaseProducer, topic: &str) -> bool {
+    let metadata = producer.client().fetch_metadata(Some(topic), PATIENCE);
     let Ok(metadata) = metadata else { return false };
     let mut partitions = metadata
         .topics()

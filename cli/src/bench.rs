@@ -9,8 +9,9 @@
 //! [`totals`] their running counts. [`latencies`] has the histograms. [`outcome`] is a result that
 //! can be saved, loaded and merged; [`report`] and [`html`] present it. [`team`] runs several
 //! processes that create one load together, each with its [`share`]. [`observer`] lets other
-//! commands use the load generator.
+//! commands use the load generator, and [`embedded`] other programs.
 
+pub mod embedded;
 mod html;
 mod latencies;
 mod limits;

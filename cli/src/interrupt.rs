@@ -8,8 +8,8 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::error::CliError;
 
-/// Whether the user has asked the command to end.
-#[derive(Clone, Debug)]
+/// Whether the user has asked the command to end. The default one catches no signals.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {

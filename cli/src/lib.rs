@@ -60,6 +60,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use clap_complete::Shell;
 
+pub use crate::bench::embedded;
 use crate::error::CliError;
 use crate::jobs::replay;
 pub use crate::jobs::replay::replay_arguments;

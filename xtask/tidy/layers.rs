@@ -187,6 +187,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "klamm-benches",
         &[
             "klamm-broker",
+            "klamm-cli",
             "klamm-coordinator",
             "klamm-metadata",
             "klamm-model",

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use klamm_cli::embedded::{AcknowledgedMessage, sequence_of};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::KafkaError;
 use rdkafka::message::Message as _;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use super::sender::{AcknowledgedMessage, SendResults};
 use crate::cluster::Brokers;
 use crate::contestant::PARTITIONS;
 
@@ -29,7 +29,8 @@ pub(super) struct Findings {
 pub(super) fn audit(
     brokers: &dyn Brokers,
     topic: &str,
-    sent: &SendResults,
+    messages: u64,
+    acknowledged: &[AcknowledgedMessage],
 ) -> Result<Findings, String> {
     let consumer = consumer(brokers, topic)?;
     let deadline = Instant::now() + PATIENCE;
@@ -44,13 +45,12 @@ pub(super) fn audit(
             Some(Err(KafkaError::PartitionEOF(_))) => ended += 1,
             Some(Err(error)) => return Err(format!("{topic}: {error}")),
             Some(Ok(message)) => {
-                let stamp = message.payload().unwrap_or_default().first_chunk();
-                let sequence = stamp.map(|bytes| u64::from_be_bytes(*bytes));
+                let sequence = sequence_of(&message);
                 read.extend(sequence.map(|sequence| (message.partition(), sequence)));
             }
         }
     }
-    Ok(compare(sent.messages, &sent.acknowledged, &read))
+    Ok(compare(messages, acknowledged, &read))
 }
 
 /// Compares acknowledged messages with those read. `read` contains their partitions and sequence
@@ -105,6 +105,7 @@ mod tests {
             partition: 0,
             sequence,
             at: Duration::ZERO,
+            took: Duration::ZERO,
         };
         // Message 4 was sent but never acknowledged, so it may or may not exist.
         let all = [0, 1, 2, 3].map(acknowledged);

@@ -1,8 +1,37 @@
 //! How long a partition was unavailable for its producer.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::sender::AcknowledgedMessage;
+use klamm_cli::embedded::{AcknowledgedMessage, Observer};
+use parking_lot::Mutex;
+
+use crate::contestant::PARTITIONS;
+
+/// The acknowledgements of a load, in the order of their arrival.
+#[derive(Default)]
+pub(super) struct Acknowledgements(Mutex<Vec<AcknowledgedMessage>>);
+
+impl Observer for Acknowledgements {
+    fn acknowledged(&self, message: AcknowledgedMessage) {
+        self.0.lock().push(message);
+    }
+}
+
+impl Acknowledgements {
+    /// Whether every partition has acknowledged a message that was due after this moment.
+    pub(super) fn all_since(&self, moment: Duration) -> bool {
+        let all = self.0.lock();
+        let recent = all.iter().rev().take_while(|one| one.at > moment);
+        let due_since = recent.filter(|one| one.at > moment + one.took);
+        let partitions: BTreeSet<_> = due_since.map(|one| one.partition).collect();
+        partitions.len() == PARTITIONS as usize
+    }
+
+    pub(super) fn take(&self) -> Vec<AcknowledgedMessage> {
+        std::mem::take(&mut self.0.lock())
+    }
+}
 
 /// Returns the longest time between two acknowledgements of a partition that ended between `after`
 /// and `until`; `None` if there was no acknowledgement. Messages are due all the time, so the
@@ -38,6 +67,7 @@ mod tests {
                 partition: *partition,
                 sequence: 0,
                 at: ms(*at),
+                took: Duration::ZERO,
             })
             .collect();
         let check = |partition, after, until, expected: Option<u64>| {

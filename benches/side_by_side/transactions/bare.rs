@@ -1,22 +1,21 @@
 //! A transactional producer that sends plain requests over TCP, one after the other. Without a
 //! library, which waits between the steps, this measures only the broker and the kernel.
 
-use std::io::{Error, Read as _, Result, Write as _};
-use std::net::TcpStream;
+use std::io::{Error, Result};
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
 use kafka_protocol::messages::end_txn_request::EndTxnRequest;
 use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::produce_request::{
     PartitionProduceData, ProduceRequest, TopicProduceData,
 };
-use kafka_protocol::messages::{RequestHeader, ResponseHeader, TopicName, TransactionalId};
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use kafka_protocol::messages::{TopicName, TransactionalId};
+use kafka_protocol::protocol::{Request, StrBytes};
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId, Timestamp};
 
 use super::{PATIENCE, VALUE};
+use crate::connection::Connection;
 
 // The versions that Kafka's own clients use since transaction.version 2.
 const INIT_PRODUCER_ID: i16 = 5;
@@ -30,9 +29,9 @@ const NOT_COORDINATOR: i16 = 16;
 /// How long to wait before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// See the [module](self).
+/// A transactional producer with its own connection.
 pub(super) struct Producer {
-    stream: TcpStream,
+    connection: Connection,
     transactional_id: StrBytes,
     id: ProducerId,
     epoch: ProducerEpoch,
@@ -48,10 +47,8 @@ impl Producer {
         topic: &str,
         partitions: Vec<i32>,
     ) -> Result<Self> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
         let mut producer = Self {
-            stream,
+            connection: Connection::open(address)?,
             transactional_id: StrBytes::from_string(transactional_id),
             id: ProducerId(-1),
             epoch: ProducerEpoch(-1),
@@ -118,7 +115,7 @@ impl Producer {
     ) -> Result<R::Response> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let answer = self.call(version, request)?;
+            let answer = self.connection.call(version, request)?;
             match error_of(&answer) {
                 0 => return Ok(answer),
                 CONCURRENT_TRANSACTIONS
@@ -132,28 +129,5 @@ impl Producer {
                 error => return Err(Error::other(format!("API {}: error {error}", R::KEY))),
             }
         }
-    }
-
-    fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
-        let header = RequestHeader::default()
-            .with_request_api_key(R::KEY)
-            .with_request_api_version(version);
-        let mut frame = BytesMut::zeroed(4);
-        let encoded = header
-            .encode(&mut frame, R::header_version(version))
-            .and_then(|()| request.encode(&mut frame, version));
-        encoded.map_err(Error::other)?;
-        let length = u32::try_from(frame.len() - 4).expect("a small request");
-        frame[..4].copy_from_slice(&length.to_be_bytes());
-        self.stream.write_all(&frame)?;
-
-        let mut length = [0; 4];
-        self.stream.read_exact(&mut length)?;
-        let mut answer = BytesMut::zeroed(u32::from_be_bytes(length) as usize);
-        self.stream.read_exact(&mut answer)?;
-        let mut answer = answer.freeze();
-        ResponseHeader::decode(&mut answer, R::Response::header_version(version))
-            .and_then(|_| R::Response::decode(&mut answer, version))
-            .map_err(Error::other)
     }
 }

@@ -95,7 +95,16 @@ impl<'a> Load<'a> {
                 .map(|(producer, first)| {
                     let every = numbers.of;
                     let doze = self.plan.doze();
-                    let turn = sender::MessageStride { first, every, doze };
+                    let partitions = self
+                        .plan
+                        .embedded_linger
+                        .map(|_| self.topic.ends.len() as u64);
+                    let turn = sender::MessageStride {
+                        first,
+                        every,
+                        doze,
+                        partitions,
+                    };
                     let topic = self.topic.name.as_str();
                     scope
                         .spawn(move || sender::send(run, producer, topic, payload, turn, interrupt))
@@ -143,7 +152,7 @@ fn producers(
 ) -> Result<Vec<Producer>, CliError> {
     let mut config = cluster.config();
     set_default(&mut config, "queue.buffering.max.messages", QUEUED_MAX);
-    config.set("linger.ms", plan.linger.to_string());
+    config.set("linger.ms", plan.linger_ms().to_string());
     config.set("acks", plan.acks.name());
     config.set("compression.type", plan.compression.name());
     let made = share.producers.iter().map(|_| {

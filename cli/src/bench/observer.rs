@@ -18,22 +18,27 @@ use crate::interrupt::Interrupt;
 
 /// Receives the outcome of each message. Its methods are called by the threads that send and
 /// receive, and must not block.
-pub(crate) trait Observer: Send + Sync {
+pub trait Observer: Send + Sync {
     /// A message was acknowledged.
-    fn acknowledged(&self, message: AcknowledgedMessage);
+    fn acknowledged(&self, _message: AcknowledgedMessage) {}
     /// A message was received, perhaps more than once.
-    fn received(&self, sequence: u64);
+    fn received(&self, _sequence: u64) {}
+    /// A message was received for the first time. It was sent `late` and received `took` after it
+    /// was due.
+    fn measured(&self, _sequence: u64, _late: Duration, _took: Duration) {}
 }
 
 /// A message that was acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AcknowledgedMessage {
-    pub(crate) sequence: u64,
-    pub(crate) partition: i32,
+pub struct AcknowledgedMessage {
+    /// Its number in the load, from 0.
+    pub sequence: u64,
+    /// The partition that has it.
+    pub partition: i32,
     /// Time of the acknowledgement, since the start.
-    pub(crate) at: Duration,
+    pub at: Duration,
     /// Latency, counted from when the message was due.
-    pub(crate) took: Duration,
+    pub took: Duration,
 }
 
 /// Puts a load on the cluster. `words` are arguments of `klamm bench`. `each` is called regularly

@@ -66,6 +66,9 @@ pub(super) struct Plan {
     /// How long to wait for missing messages at the end
     #[arg(long, default_value = "15s", value_name = "TIME", value_parser = duration)]
     pub(super) drain: Duration,
+    /// Set for an [embedded](super::embedded) load, where it replaces `linger`.
+    #[arg(skip)]
+    pub(super) embedded_linger: Option<Duration>,
 }
 
 /// A parser for a plan alone, as written by [`Plan::words`].
@@ -88,8 +91,19 @@ impl Plan {
     /// How late a message may be sent in order to send several at once: a twentieth of the linger
     /// time, which it waits for its batch anyway. The delay is included in the latencies, since
     /// they are counted from when the message was due.
+    ///
+    /// An embedded load shares its cores with the brokers, and wakes at most every 100 µs.
     pub(super) fn doze(&self) -> Duration {
-        Duration::from_millis(self.linger.into()) / 20
+        match self.embedded_linger {
+            Some(_) => Duration::from_micros(100).saturating_sub(self.schedule().due(1)),
+            None => Duration::from_millis(self.linger.into()) / 20,
+        }
+    }
+
+    /// The value of the producers' `linger.ms`.
+    pub(super) fn linger_ms(&self) -> f64 {
+        let exact = |linger: Duration| linger.as_micros() as f64 / 1e3;
+        self.embedded_linger.map_or(self.linger.into(), exact)
     }
 
     /// The file of messages, if there is one.

@@ -4,29 +4,29 @@ use std::time::Duration;
 
 /// A constant rate for a limited time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Schedule {
+pub struct Schedule {
     /// Messages per second, at least one.
-    pub(super) rate: u64,
+    pub rate: u64,
     /// Duration of the warm-up in seconds, which is not measured.
-    pub(super) warm_up: u64,
+    pub warm_up: u64,
     /// Duration of the measurement in seconds.
-    pub(super) seconds: u64,
+    pub seconds: u64,
 }
 
 impl Schedule {
     /// Total number of messages.
-    pub(super) fn total(&self) -> u64 {
+    pub fn total(&self) -> u64 {
         self.rate * (self.warm_up + self.seconds)
     }
 
     /// Whether a message is measured.
-    pub(super) fn is_measured(&self, sequence: u64) -> bool {
+    pub fn is_measured(&self, sequence: u64) -> bool {
         sequence >= self.rate * self.warm_up
     }
 
     /// How long after the start a message is due. This is not a multiple of a rounded interval,
     /// which would be off by a second after an hour.
-    pub(super) fn due(&self, sequence: u64) -> Duration {
+    pub fn due(&self, sequence: u64) -> Duration {
         let seconds = sequence / self.rate;
         let rest = u128::from(sequence % self.rate);
         let nanos = rest * 1_000_000_000 / u128::from(self.rate);
@@ -34,7 +34,7 @@ impl Schedule {
     }
 
     /// Number of messages due within `elapsed` after the start.
-    pub(super) fn due_within(&self, elapsed: Duration) -> u64 {
+    pub fn due_within(&self, elapsed: Duration) -> u64 {
         let due = elapsed.as_nanos() * u128::from(self.rate) / 1_000_000_000 + 1;
         u64::try_from(due).unwrap_or(u64::MAX).min(self.total())
     }

@@ -100,7 +100,7 @@ fn create(plan: &Plan, cluster: &Cluster, name: &str) -> Result<(), CliError> {
 }
 
 /// Waits until all partitions have leaders, and returns their end offsets.
-fn await_leaders(cluster: &Cluster, name: &str) -> Result<Vec<(i32, i64)>, CliError> {
+pub(super) fn await_leaders(cluster: &Cluster, name: &str) -> Result<Vec<(i32, i64)>, CliError> {
     let deadline = Deadline::after(cluster.timeout());
     loop {
         let metadata = cluster

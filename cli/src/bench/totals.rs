@@ -4,17 +4,21 @@ use std::time::Duration;
 
 /// Numbers of messages up to a point in time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Totals {
+pub struct Totals {
     /// The point in time, since the start.
-    pub(crate) at: Duration,
+    pub at: Duration,
     /// Number of producers that still send or wait for acknowledgements.
-    pub(crate) sending: u64,
-    pub(crate) sent: u64,
-    pub(crate) acknowledged: u64,
-    pub(crate) failed: u64,
-    pub(crate) consumed: u64,
+    pub sending: u64,
+    /// Accepted by the client.
+    pub sent: u64,
+    /// Accepted by the cluster.
+    pub acknowledged: u64,
+    /// Refused by the client or the cluster.
+    pub failed: u64,
+    /// Received, each counted once.
+    pub consumed: u64,
     /// The longest latency from due to consumed since the last call, in microseconds.
-    pub(crate) worst_us: u64,
+    pub worst_us: u64,
 }
 
 impl Totals {

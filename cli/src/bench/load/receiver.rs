@@ -59,6 +59,9 @@ impl ConsumerResults {
             Some(false) => self.duplicates += 1,
             Some(true) => {
                 let way = self.measured.record(run.schedule, stamp, elapsed);
+                if let Some(observer) = run.observer() {
+                    observer.measured(stamp.sequence, stamp.late(), way);
+                }
                 let us = u64::try_from(way.as_micros()).unwrap_or(u64::MAX);
                 let counters = run.counters();
                 counters.worst_us.fetch_max(us, Ordering::Relaxed);

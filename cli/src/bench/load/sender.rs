@@ -33,6 +33,8 @@ pub(super) struct MessageStride {
     /// at once. At 70,000 messages per second, waking for each one would take a third of a core
     /// away from the system under test.
     pub(super) doze: Duration,
+    /// The number of partitions, if messages go to them in turn instead of having keys.
+    pub(super) partitions: Option<u64>,
 }
 
 /// The results of one producer.
@@ -64,6 +66,7 @@ pub(super) fn send(
             topic,
             payload.of(sequence),
             sequence,
+            turn.partitions,
             interrupt,
         ) {
             run.counters().sent.fetch_add(1, Ordering::Relaxed);
@@ -98,6 +101,7 @@ fn send_one(
     topic: &str,
     body: &Body,
     sequence: u64,
+    partitions: Option<u64>,
     interrupt: &Interrupt,
 ) -> Option<Duration> {
     loop {
@@ -114,7 +118,10 @@ fn send_one(
                 key: HEADER,
                 value: Some(&stamp),
             }));
-        record.key = body.key.as_deref();
+        match partitions {
+            Some(count) => record.partition = i32::try_from(sequence % count).ok(),
+            None => record.key = body.key.as_deref(),
+        }
         match producer.send(record) {
             Ok(()) => return Some(late),
             // The queue is full because the cluster is too slow. The message remains due.

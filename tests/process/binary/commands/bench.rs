@@ -94,6 +94,15 @@ fn results_of_several_processes_can_be_merged() {
 }
 
 #[test]
+fn a_result_of_an_earlier_release_is_read_and_written_unchanged() {
+    const RESULT: &str = include_str!("bench_result.json");
+    let world = World::start();
+    std::fs::write(world.dir.join("r.json"), RESULT).expect("written");
+    let printed = world.out(&["bench", "merge", "r.json", "--output", "json"]);
+    assert_eq!(printed, RESULT.replace("0.1.0", env!("CARGO_PKG_VERSION")));
+}
+
+#[test]
 fn messages_from_a_file_are_sent_unchanged() {
     let world = World::start();
     std::fs::write(world.dir.join("m.csv"), "id,v\na,1\nb,\"2, 3\"\n").expect("written");

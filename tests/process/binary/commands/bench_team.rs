@@ -301,3 +301,31 @@ fn processes_end_when_their_parent_is_killed() {
         "there are no topics that this client may see\n"
     );
 }
+
+/// The leader and its parts may be of different releases.
+#[test]
+fn a_part_understands_the_orders_of_an_earlier_release() {
+    let world = World::start();
+    let plan = r#"{"do":"plan","plan":["--partitions=1","--topic=t","--payload=m"],"properties":[["bootstrap.servers","ADDRESS"]],"source":{"base64":"YQo=","path":"m"},"timeout_us":15000000}"#;
+    let orders = [
+        &plan.replace("ADDRESS", &world.bootstrap()),
+        r#"{"do":"topic"}"#,
+        r#"{"consumers":{"every":1,"first":0,"of":1},"do":"clients","ends":[[0,0]],"producers":{"every":1,"first":0,"of":1},"run":"7","topic":"t"}"#,
+        r#"{"at_unix_us":9,"do":"begin"}"#,
+        "",
+    ];
+    let said = world
+        .feed(&["bench", "part"], orders.join("\n").as_bytes())
+        .out;
+    let beginnings = [
+        r#"{"boot":"#,
+        r#"{"is":"ready"}"#,
+        r#"{"ends":[[0,0]],"is":"topic","topic":"t"}"#,
+        r#"{"is":"ready"}"#,
+        r#"{"code":1,"is":"failed","why":"an order: the order to begin came"#,
+    ];
+    assert_eq!(said.lines().count(), beginnings.len(), "{said}");
+    for (line, beginning) in said.lines().zip(beginnings) {
+        assert!(line.starts_with(beginning), "{said}");
+    }
+}

@@ -248,8 +248,8 @@ impl Load<'_> {
             last = last.max(received.measured.last);
         }
         let rate = |count: u64, last| count as f64 / run.measured_until(last).as_secs_f64();
-        outcome.acknowledged_rate = rate(outcome.counts.acknowledged, acknowledged.last);
-        outcome.consumed_rate = rate(outcome.counts.consumed, last);
+        outcome.rate.acknowledged = rate(outcome.counts.acknowledged, acknowledged.last);
+        outcome.rate.consumed = rate(outcome.counts.consumed, last);
         outcome
     }
 }

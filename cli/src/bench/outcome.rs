@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::latencies::{Latencies, Leg};
@@ -10,7 +12,7 @@ use super::latencies::{Latencies, Leg};
 const FORMAT: &str = "klamm-bench-1";
 
 /// The parameters of the load.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Parameters {
     /// Messages per second, of all processes together.
     pub(super) rate: u64,
@@ -28,7 +30,7 @@ pub(super) struct Parameters {
 }
 
 /// Numbers of messages that were due in the measured time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Counts {
     pub(super) due: u64,
     /// Accepted by the client.
@@ -41,26 +43,34 @@ pub(super) struct Counts {
     pub(super) duplicates: u64,
 }
 
+/// Messages per second, from the first due time to the last acknowledgement or received message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Rates {
+    pub(super) acknowledged: f64,
+    pub(super) consumed: f64,
+}
+
 /// The result of a load.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Outcome {
     pub(super) parameters: Parameters,
     /// Number of processes whose results are included.
     pub(super) processes: u64,
+    #[serde(rename = "messages")]
     pub(super) counts: Counts,
-    /// Acknowledged messages per second, from the first due time to the last acknowledgement.
-    pub(super) acknowledged_rate: f64,
-    /// Received messages per second, from the first due time to the last message received.
-    pub(super) consumed_rate: f64,
+    pub(super) rate: Rates,
     /// Errors of the clients, each with its number of occurrences.
     pub(super) errors: BTreeMap<String, u64>,
     /// Clocks of the processes that were started together for this load.
+    #[serde(default)]
     pub(super) clocks: Clocks,
+    /// Written twice: as percentiles, and as histograms.
+    #[serde(skip)]
     latencies: [Latencies; Leg::ALL.len()],
 }
 
 /// The differences between the clocks of several processes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Clocks {
     /// Empty if there was only one process.
     pub(super) parts: Vec<PartClock>,
@@ -69,7 +79,7 @@ pub(super) struct Clocks {
 }
 
 /// The clock of one process.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PartClock {
     /// The host or container of the process.
     pub(super) part: String,
@@ -86,8 +96,7 @@ impl Outcome {
             parameters,
             processes: 1,
             counts: Counts::default(),
-            acknowledged_rate: 0.0,
-            consumed_rate: 0.0,
+            rate: Rates::default(),
             errors: BTreeMap::new(),
             clocks: Clocks::default(),
             latencies: Default::default(),
@@ -118,8 +127,8 @@ impl Outcome {
     /// Adds the measurements of another process of the same load.
     pub(super) fn add_measured(&mut self, other: &Self) {
         self.processes += other.processes;
-        self.acknowledged_rate += other.acknowledged_rate;
-        self.consumed_rate += other.consumed_rate;
+        self.rate.acknowledged += other.rate.acknowledged;
+        self.rate.consumed += other.rate.consumed;
         let counts = &mut self.counts;
         counts.due += other.counts.due;
         counts.sent += other.counts.sent;
@@ -144,28 +153,12 @@ impl Outcome {
             let legs = Leg::ALL.map(|leg| (leg.name().to_owned(), of(self.of(leg))));
             Value::Object(legs.into_iter().collect())
         };
-        json!({
-            "format": FORMAT,
-            "klamm_version": env!("CARGO_PKG_VERSION"),
-            "parameters": self.parameters.to_json(),
-            "processes": self.processes,
-            "messages": {
-                "due": self.counts.due,
-                "sent": self.counts.sent,
-                "acknowledged": self.counts.acknowledged,
-                "failed": self.counts.failed,
-                "consumed": self.counts.consumed,
-                "duplicates": self.counts.duplicates,
-            },
-            "rate": {
-                "acknowledged": self.acknowledged_rate,
-                "consumed": self.consumed_rate,
-            },
-            "errors": self.errors,
-            "clocks": self.clocks.to_json(),
-            "latency_ms": each(&Latencies::summary),
-            "histograms_us": each(&|latencies| json!(latencies.encode())),
-        })
+        let mut document = json!(self);
+        document["format"] = json!(FORMAT);
+        document["klamm_version"] = json!(env!("CARGO_PKG_VERSION"));
+        document["latency_ms"] = each(&Latencies::summary);
+        document["histograms_us"] = each(&|latencies| json!(latencies.encode()));
+        document
     }
 
     /// Parses the output of [`Self::to_json`].
@@ -178,70 +171,13 @@ impl Outcome {
                 "not a result of klamm bench: \"format\" is not \"{FORMAT}\""
             ));
         }
-        let mut outcome = Self::new(Parameters::from_json(&value["parameters"])?);
-        let messages = &value["messages"];
-        outcome.processes = number(value, "processes")?;
-        outcome.counts = Counts {
-            due: number(messages, "due")?,
-            sent: number(messages, "sent")?,
-            acknowledged: number(messages, "acknowledged")?,
-            failed: number(messages, "failed")?,
-            consumed: number(messages, "consumed")?,
-            duplicates: number(messages, "duplicates")?,
-        };
-        let rate = |name: &str| value["rate"][name].as_f64().ok_or_else(|| missing(name));
-        outcome.acknowledged_rate = rate("acknowledged")?;
-        outcome.consumed_rate = rate("consumed")?;
-        let errors = value["errors"]
-            .as_object()
-            .ok_or_else(|| missing("errors"))?;
-        for (why, times) in errors {
-            let times = times.as_u64().ok_or_else(|| missing("errors"))?;
-            outcome.errors.insert(why.clone(), times);
-        }
-        outcome.clocks = Clocks::from_json(&value["clocks"])?;
+        let mut outcome: Self = parse(value)?;
         for leg in Leg::ALL {
             let text = value["histograms_us"][leg.name()].as_str();
             let text = text.ok_or_else(|| missing(leg.name()))?;
             *outcome.of_mut(leg) = Latencies::decode(text)?;
         }
         Ok(outcome)
-    }
-}
-
-impl Clocks {
-    fn to_json(&self) -> Value {
-        let parts = self.parts.iter().map(|clock| {
-            json!({
-                "part": clock.part,
-                "ahead_us": clock.ahead_us,
-                "uncertain_us": clock.uncertain_us,
-            })
-        });
-        json!({ "parts": parts.collect::<Vec<_>>(), "error_us": self.error_us })
-    }
-
-    fn from_json(value: &Value) -> Result<Self, String> {
-        // Results of a single process do not have this field.
-        if value.is_null() {
-            return Ok(Self::default());
-        }
-        let parts = value["parts"].as_array().ok_or_else(|| missing("parts"))?;
-        let parts = parts.iter().map(|part| {
-            let ahead_us = part["ahead_us"].as_i64();
-            Ok(PartClock {
-                part: part["part"]
-                    .as_str()
-                    .ok_or_else(|| missing("part"))?
-                    .to_owned(),
-                ahead_us: ahead_us.ok_or_else(|| missing("ahead_us"))?,
-                uncertain_us: number(part, "uncertain_us")?,
-            })
-        });
-        Ok(Self {
-            parts: parts.collect::<Result<_, String>>()?,
-            error_us: number(value, "error_us")?,
-        })
     }
 }
 
@@ -262,51 +198,27 @@ impl Parameters {
         self.warm_up = self.warm_up.max(other.warm_up);
         alike
     }
-
-    fn to_json(&self) -> Value {
-        json!({
-            "rate": self.rate,
-            "size": self.size,
-            "seconds": self.seconds,
-            "warm_up": self.warm_up,
-            "partitions": self.partitions,
-            "producers": self.producers,
-            "consumers": self.consumers,
-            "linger_ms": self.linger_ms,
-            "acks": self.acks,
-            "compression": self.compression,
-            "bootstrap": self.bootstrap,
-        })
-    }
-
-    fn from_json(value: &Value) -> Result<Self, String> {
-        let text = |name: &str| {
-            let text = value[name].as_str().map(str::to_owned);
-            text.ok_or_else(|| missing(name))
-        };
-        Ok(Self {
-            rate: number(value, "rate")?,
-            size: number(value, "size")?,
-            seconds: number(value, "seconds")?,
-            warm_up: number(value, "warm_up")?,
-            partitions: number(value, "partitions")?,
-            producers: number(value, "producers")?,
-            consumers: number(value, "consumers")?,
-            linger_ms: number(value, "linger_ms")?,
-            acks: text("acks")?,
-            compression: text("compression")?,
-            bootstrap: text("bootstrap")?,
-        })
-    }
 }
 
-/// Reads a number that is small enough for the sum of many results.
-pub(super) fn number(object: &Value, name: &str) -> Result<u64, String> {
-    let found = object[name].as_u64().filter(|number| *number < 1 << 53);
-    found.ok_or_else(|| missing(name))
+/// Reads a document. Its whole numbers must be small enough for the sum of many results.
+pub(super) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
+    check_numbers(value)?;
+    T::deserialize(value).map_err(|error| error.to_string())
 }
 
-pub(super) fn missing(name: &str) -> String {
+/// Leaves out arrays, whose offsets and differences between clocks are not added up.
+fn check_numbers(value: &Value) -> Result<(), String> {
+    for (name, field) in value.as_object().into_iter().flatten() {
+        let is_whole = field.is_i64() || field.is_u64();
+        if is_whole && field.as_u64().is_none_or(|number| number >= 1 << 53) {
+            return Err(missing(name));
+        }
+        check_numbers(field)?;
+    }
+    Ok(())
+}
+
+fn missing(name: &str) -> String {
     format!("\"{name}\" is missing or invalid")
 }
 
@@ -338,8 +250,8 @@ pub(super) mod tests {
             consumed: count,
             ..Counts::default()
         };
-        outcome.acknowledged_rate = count as f64;
-        outcome.consumed_rate = count as f64;
+        outcome.rate.acknowledged = count as f64;
+        outcome.rate.consumed = count as f64;
         outcome.errors.insert("Timed out".to_owned(), 1);
         outcome.clocks = Clocks {
             parts: vec![PartClock {
@@ -376,7 +288,7 @@ pub(super) mod tests {
         assert_eq!(sum.parameters.consumers, 4);
         assert_eq!(sum.counts.consumed, 1_500);
         assert_eq!(sum.errors["Timed out"], 2);
-        assert_eq!(sum.acknowledged_rate, 1_500.0);
+        assert_eq!(sum.rate.acknowledged, 1_500.0);
         let latencies = sum.of(Leg::DueToConsumed);
         assert_eq!(latencies.count(), 1_500);
         assert!((latencies.percentile_ms(100.0) - 500.0).abs() < 0.5);

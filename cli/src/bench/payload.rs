@@ -2,11 +2,12 @@
 
 mod table;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use klamm_view::json;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore as _, SeedableRng as _};
+use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;
 use crate::files;
@@ -24,10 +25,11 @@ pub(super) struct Body {
 pub(super) struct Payload(Vec<Body>);
 
 /// A file of messages.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Source {
     /// The path. Its extension determines the format.
-    pub(super) path: PathBuf,
+    pub(super) path: String,
+    #[serde(rename = "base64", with = "super::team::fields::bytes")]
     pub(super) bytes: Vec<u8>,
 }
 
@@ -60,7 +62,7 @@ impl Payload {
     /// The file is empty, or has no such field.
     pub(super) fn of_file(source: &Source, key: Option<&str>) -> Result<Self, CliError> {
         let Source { path, bytes } = source;
-        let is_csv = path
+        let is_csv = Path::new(path)
             .extension()
             .is_some_and(|ending| ending.eq_ignore_ascii_case("csv"));
         let bodies = match is_csv {
@@ -68,7 +70,7 @@ impl Payload {
             false => lines(bytes, key),
         };
         let wrong = |why: String| CliError::Refused {
-            what: path.display().to_string(),
+            what: path.clone(),
             why,
         };
         let bodies = bodies.map_err(wrong)?;
@@ -98,7 +100,7 @@ impl Source {
     /// The file cannot be read.
     pub(super) fn read(path: &Path) -> Result<Self, CliError> {
         Ok(Self {
-            path: path.to_owned(),
+            path: path.display().to_string(),
             bytes: files::read_bytes(path, FILE_BYTES_MAX as u64)?,
         })
     }

@@ -105,9 +105,9 @@ pub(super) fn messages(outcome: &Outcome) -> Vec<Value> {
         row(
             "acknowledged",
             counts.acknowledged,
-            rate(outcome.acknowledged_rate),
+            rate(outcome.rate.acknowledged),
         ),
-        row("received", counts.consumed, rate(outcome.consumed_rate)),
+        row("received", counts.consumed, rate(outcome.rate.consumed)),
         row("not acknowledged", counts.failed, Value::Null),
         row("not received", outcome.unfinished(), Value::Null),
         row("received twice", counts.duplicates, Value::Null),

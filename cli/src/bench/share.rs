@@ -4,6 +4,8 @@
 //! 12, …, whichever process it belongs to, so the load is the same as that of a single process, and
 //! each partition has one consumer.
 
+use serde::{Deserialize, Serialize};
+
 /// The clients of one process, identified by their numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Share {
@@ -12,7 +14,7 @@ pub(super) struct Share {
 }
 
 /// Every `every`-th number below `of`, starting with `first`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Numbers {
     pub(super) first: u64,
     pub(super) every: u64,

@@ -13,6 +13,7 @@
 //!   [measured](clocks), corrected, and reported.
 
 mod clocks;
+pub(super) mod fields;
 mod launch;
 mod lead;
 mod links;

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 /// Numbers of messages up to a point in time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {
     /// The point in time, since the start.
+    #[serde(rename = "at_us", with = "super::team::fields::micros")]
     pub at: Duration,
     /// Number of producers that still send or wait for acknowledgements.
     pub sending: u64,

@@ -92,7 +92,7 @@ fn task(plan: &Plan, connection: &Connection) -> Result<Task, CliError> {
         .filter(|one| one.bytes.len() > SOURCE_BYTES_MAX)
     {
         return Err(CliError::Refused {
-            what: source.path.display().to_string(),
+            what: source.path.clone(),
             why: "with several processes, the file of messages is limited to 45 MiB".to_owned(),
         });
     }
@@ -253,11 +253,13 @@ impl Leader {
         let consumers = clients.consumers.min(ends.len() as u64);
         let run = stamp::new_run();
         for part in 0..parts {
+            let share = Share::new(part, parts, clients.producers, consumers);
             let order = Order::Clients {
                 run,
                 topic: topic.clone(),
                 ends: ends.clone(),
-                share: Share::new(part, parts, clients.producers, consumers),
+                producers: share.producers,
+                consumers: share.consumers,
             };
             self.links.tell(usize::try_from(part).unwrap_or(0), &order);
         }
@@ -328,7 +330,7 @@ impl Leader {
     fn add_up(&mut self) -> Result<Outcome, CliError> {
         self.links.tell_all(&Order::End);
         let outcome = |report| match report {
-            Report::Outcome(outcome) => Some(*outcome),
+            Report::Outcome { outcome } => Some(*outcome),
             _ => None,
         };
         let step = Step {

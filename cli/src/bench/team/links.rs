@@ -14,10 +14,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::launch::Member;
 use super::protocol::{Order, Report};
+use crate::bench::outcome::parse;
 use crate::clock::Deadline;
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::output::note;
@@ -88,7 +89,7 @@ impl Links {
         if let Some(orders) = &self.links[part].orders {
             // The queue is full only if the part hangs, which the leader soon notices from its
             // missing reports.
-            let _ = orders.try_send(format!("{}\n", order.to_json()));
+            let _ = orders.try_send(format!("{}\n", json!(order)));
         }
     }
 
@@ -259,7 +260,7 @@ impl Link {
     fn take_line(&mut self, text: &[u8]) -> Result<Option<Report>, CliError> {
         let value: Result<Value, _> = serde_json::from_slice(text);
         let report = value.map_err(|error| error.to_string());
-        match report.and_then(|value| Report::from_json(&value)) {
+        match report.and_then(|value| parse(&value)) {
             Ok(Report::Failed { why, code }) => Err(CliError::Part {
                 part: self.name.clone(),
                 why,

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::protocol::{FORMAT, Order, Report, Task};
 use crate::bench::limits;
 use crate::bench::load::{Load, Run};
-use crate::bench::outcome::Outcome;
+use crate::bench::outcome::{Outcome, parse};
 use crate::bench::payload::Payload;
 use crate::bench::plan::Plan;
 use crate::bench::progress::POLL_INTERVAL;
@@ -49,7 +49,7 @@ struct Leader {
 
 impl Leader {
     fn say(&mut self, report: &Report) -> Result<(), CliError> {
-        self.printer.say(&report.to_json(), "")
+        self.printer.say(&json!(report), "")
     }
 
     /// The next order; `None` if the leader has ended. [`Order::Clock`] is answered here at once.
@@ -71,7 +71,7 @@ impl Leader {
 
 fn order(line: &[u8]) -> Result<Order, CliError> {
     let value: Value = serde_json::from_slice(line).map_err(|error| refused(error.to_string()))?;
-    Order::from_json(&value).map_err(refused)
+    parse(&value).map_err(refused)
 }
 
 fn refused(why: String) -> CliError {
@@ -108,8 +108,13 @@ fn obey(leader: &mut Leader) -> Result<(), CliError> {
             run,
             topic,
             ends,
-            share,
+            producers,
+            consumers,
         }) => {
+            let share = Share {
+                producers,
+                consumers,
+            };
             let topic = Topic::known(topic, ends);
             Work {
                 plan: &plan,
@@ -147,8 +152,8 @@ impl Work<'_> {
         let Some(Order::Begin { at_unix_us }) = leader.next()? else {
             return Ok(());
         };
-        let outcome = self.measure(leader, &load, at_unix_us)?;
-        leader.say(&Report::Outcome(Box::new(outcome)))?;
+        let outcome = Box::new(self.measure(leader, &load, at_unix_us)?);
+        leader.say(&Report::Outcome { outcome })?;
         // The other parts need the topic until the leader closes the input.
         while leader.next()?.is_some() {}
         Ok(())
@@ -191,7 +196,7 @@ fn follow(leader: &mut Leader, run: &Run, interrupt: &Interrupt) -> Result<Order
                 Order::End => return Ok(Order::End),
                 // Only its name: a plan contains passwords.
                 other => {
-                    let order = other.to_json();
+                    let order = json!(other);
                     return Err(refused(format!("unexpected order {}", order["do"])));
                 }
             },

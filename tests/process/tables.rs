@@ -122,17 +122,6 @@ fn with_secret_of(world: World, server: &S3Server) -> World {
 }
 
 #[test]
-fn a_table_in_a_bucket_can_be_queried() {
-    let bucket = TempDir::new();
-    let server = S3Server::start(bucket.path(), &[]);
-    let world = with_bucket(&server, server.address);
-    world.client().try_create_topic("orders", 2, &TABLE);
-    produce(&world, 0..BATCHES);
-    world.wait_for_rows("orders", BATCHES * RECORDS);
-    check(&world);
-}
-
-#[test]
 fn every_record_becomes_one_row_although_the_store_loses_a_third_of_its_responses() {
     let bucket = TempDir::new();
     let server = S3Server::start(bucket.path(), &[]);

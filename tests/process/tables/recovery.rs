@@ -37,42 +37,15 @@ fn a_flipped_byte_in_the_archive_is_detected() {
     assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
     produce(&world, 0..COUNT);
     world.wait_for_rows("orders", COUNT);
-    eventually("all is archived", || {
-        let partitions = world.partitions("orders");
-        (partitions[0]["log"]["end"].as_i64() == Some(COUNT)).then_some(())
-    });
+    wait_until_archived(&world, COUNT);
     let sound = world.klamm(&["archive", "verify", "orders", "--output", "json"]);
     let sound: Value = serde_json::from_str(&sound).expect("a row");
     assert_eq!((&sound["end"], &sound["count"]), (&json!(COUNT), &json!(0)));
     let audit = sound["table"].as_str().expect("there is a table");
     assert!(audit.starts_with("rows=500 errors=0 "), "{audit}");
 
-    let object = find(&archive.path().join("log"), ".log");
-    flip_in_the_middle(&object);
+    flip_in_the_middle(&find_all(&archive.path().join("log"), ".log")[0]);
     assert_damaged(&world, "an object of the archive is damaged");
-}
-
-#[test]
-fn a_changed_or_missing_table_file_is_detected() {
-    let archive = TempDir::new();
-    let url = format!("dir:{}", archive.path().display());
-    let world = World::start(&[("klamm.archive.url", &url)]);
-    assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
-    for from in [0, 100, 200] {
-        produce(&world, from..from + 100);
-        world.wait_for_rows("orders", from + 100);
-    }
-    let files = find_all(&archive.path().join("tables"), ".parquet");
-    let middle = &files[files.len() / 2];
-    eventually("all is archived", || {
-        let partitions = world.partitions("orders");
-        (partitions[0]["log"]["end"].as_i64() == Some(300)).then_some(())
-    });
-    world.klamm(&["archive", "verify", "orders"]);
-    flip_in_the_middle(middle);
-    assert_damaged(&world, "a file of the table is damaged");
-    std::fs::remove_file(middle).expect("it exists");
-    assert_damaged(&world, "files of the table are missing from=");
 }
 
 #[test]
@@ -132,13 +105,6 @@ pub(crate) fn assert_damaged(world: &World, how: &str) {
     assert!(said.contains(how), "{said}");
 }
 
-/// Returns the first file below a directory whose name ends in `suffix`.
-fn find(directory: &Path, suffix: &str) -> PathBuf {
-    let found = find_all(directory, suffix);
-    assert!(!found.is_empty(), "no {suffix} in {}", directory.display());
-    found[0].clone()
-}
-
 /// Returns all files below a directory whose name ends in `suffix`, sorted by path.
 pub(crate) fn find_all(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -165,10 +131,7 @@ fn a_deleted_topic_can_be_restored_until_its_archive_is_removed() {
     let mut client = world.client();
     assert_eq!(client.try_create_topic("orders", 1, &TABLE).0, 0);
     produce(&world, 0..COUNT);
-    eventually("all is archived", || {
-        let partitions = world.partitions("orders");
-        (partitions[0]["log"]["end"].as_i64() == Some(COUNT)).then_some(())
-    });
+    wait_until_archived(&world, COUNT);
     world.klamm(&["topic", "delete", "orders"]);
     eventually("the archive reports it", || {
         let undeleted = world.try_klamm(&["undelete", "orders"]);

@@ -1,14 +1,12 @@
 //! A directory that contains the files of plans, like an archive.
 
-use std::collections::BTreeMap;
-
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{
     LeaderEpoch, Offset, PartitionIndex, RecordBatch, Timestamp, TopicId, TopicName,
 };
 use klamm_table::{
-    Edition, RegisteredSchema, RowRules, SchemaChanged, SchemaId, SchemaWanted, TableBuilder,
-    TableConfig, TableDefinition, TableFile, TableFiles, TablePlan, TableSchema,
+    Edition, RowRules, SchemaChanged, TableBuilder, TableConfig, TableDefinition, TableFile,
+    TableFiles, TablePlan, TableSchema,
 };
 use klamm_tiering::ObjectName;
 
@@ -22,7 +20,6 @@ pub(crate) struct Archive {
     config: TableConfig,
     /// The columns that the group has agreed on.
     schema: TableSchema,
-    pub(crate) registry: BTreeMap<SchemaId, RegisteredSchema>,
 }
 
 impl Archive {
@@ -31,7 +28,6 @@ impl Archive {
             dir: tempfile::tempdir().unwrap(),
             config,
             schema: TableSchema::default().with_rules(RowRules::Lenient(Edition::Level11)),
-            registry: BTreeMap::new(),
         }
     }
 
@@ -66,9 +62,7 @@ impl Archive {
         };
         let mut builder = TableBuilder::new(plan, self.config.clone());
         for batch in batches {
-            while let Err(SchemaWanted(id)) = builder.add(batch) {
-                builder.learn(id, self.registry.get(&id));
-            }
+            assert!(builder.add(batch).is_ok(), "no value needs a registry");
         }
         builder.finish()
     }

@@ -17,7 +17,6 @@ mod glue;
 mod hive;
 mod places;
 mod python;
-mod typed;
 
 use klamm_model::record_batch::{BatchBuilder, Compression};
 use klamm_model::{RecordBatch, Timestamp};

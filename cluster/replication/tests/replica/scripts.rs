@@ -13,168 +13,45 @@ use klamm_replication::{
 
 use crate::batch;
 
-#[test]
-fn a_lone_voter_elects_itself_and_commits_what_is_fsynced() {
-    check(
-        "lone_voter.txt",
-        include_str!("../../testdata/lone_voter.txt"),
-    );
+/// Declares a test for each script in `testdata`.
+macro_rules! scripts {
+    ($($file:literal: $claim:ident,)*) => {$(
+        #[test]
+        fn $claim() {
+            check($file, include_str!(concat!("../../testdata/", $file)));
+        }
+    )*};
 }
 
-#[test]
-fn a_restarted_replica_continues_in_the_next_term() {
-    check("restart.txt", include_str!("../../testdata/restart.txt"));
-}
-
-#[test]
-fn when_strict_nothing_is_visible_before_its_fsync() {
-    check("strict.txt", include_str!("../../testdata/strict.txt"));
-}
-
-#[test]
-fn a_vote_is_requested_only_when_the_term_is_durable() {
-    check(
-        "three_voters.txt",
-        include_str!("../../testdata/three_voters.txt"),
-    );
-}
-
-#[test]
-fn a_follower_writes_in_order_and_acknowledges_twice() {
-    check("follower.txt", include_str!("../../testdata/follower.txt"));
-}
-
-#[test]
-fn entries_that_conflict_with_the_leaders_are_replaced() {
-    check("conflict.txt", include_str!("../../testdata/conflict.txt"));
-}
-
-#[test]
-fn a_leader_shows_what_a_majority_has_written() {
-    check("leader.txt", include_str!("../../testdata/leader.txt"));
-}
-
-#[test]
-fn all_members_sync_at_once_what_somebody_waits_for() {
-    check("awaited.txt", include_str!("../../testdata/awaited.txt"));
-}
-
-#[test]
-fn entries_of_an_older_term_on_a_majority_are_not_shown() {
-    check(
-        "figure_eight.txt",
-        include_str!("../../testdata/figure_eight.txt"),
-    );
-}
-
-#[test]
-fn leadership_is_transferred_to_an_up_to_date_replica() {
-    check("transfer.txt", include_str!("../../testdata/transfer.txt"));
-}
-
-#[test]
-fn a_replica_that_may_have_lost_something_does_not_vote() {
-    check("recovery.txt", include_str!("../../testdata/recovery.txt"));
-}
-
-#[test]
-fn a_learner_is_added_and_becomes_a_voter() {
-    check("learner.txt", include_str!("../../testdata/learner.txt"));
-}
-
-#[test]
-fn a_joint_configuration_takes_both_majorities() {
-    check("joint.txt", include_str!("../../testdata/joint.txt"));
-}
-
-#[test]
-fn a_new_leader_leaves_the_joint_configuration_that_another_has_begun() {
-    check(
-        "joint_inherited.txt",
-        include_str!("../../testdata/joint_inherited.txt"),
-    );
-}
-
-#[test]
-fn new_voters_elect_a_leader_without_the_lone_one_that_made_them_vote() {
-    check(
-        "lone_founder.txt",
-        include_str!("../../testdata/lone_founder.txt"),
-    );
-}
-
-#[test]
-fn a_leader_that_is_removed_says_so_and_steps_down() {
-    check(
-        "removed_leader.txt",
-        include_str!("../../testdata/removed_leader.txt"),
-    );
-}
-
-#[test]
-fn after_a_restart_members_fall_back_by_one_change_at_most() {
-    check(
-        "members_restart.txt",
-        include_str!("../../testdata/members_restart.txt"),
-    );
-}
-
-#[test]
-fn a_leader_that_is_known_to_be_gone_is_replaced_at_once() {
-    check(
-        "unreachable.txt",
-        include_str!("../../testdata/unreachable.txt"),
-    );
-}
-
-#[test]
-fn a_preferred_replica_does_not_wait_for_a_time_out() {
-    check(
-        "preferred.txt",
-        include_str!("../../testdata/preferred.txt"),
-    );
-}
-
-#[test]
-fn a_leader_knows_which_voters_respond() {
-    check(
-        "responsive.txt",
-        include_str!("../../testdata/responsive.txt"),
-    );
-}
-
-#[test]
-fn an_idle_group_falls_asleep_together() {
-    check("sleep.txt", include_str!("../../testdata/sleep.txt"));
-}
-
-#[test]
-fn whatever_happens_wakes_a_sleeping_leader() {
-    check(
-        "wake_leader.txt",
-        include_str!("../../testdata/wake_leader.txt"),
-    );
-}
-
-#[test]
-fn a_sleeping_follower_wakes_for_its_leader_and_without_it() {
-    check(
-        "wake_follower.txt",
-        include_str!("../../testdata/wake_follower.txt"),
-    );
-}
-
-#[test]
-fn lost_members_are_learnt_from_other_replicas() {
-    check(
-        "stale_members.txt",
-        include_str!("../../testdata/stale_members.txt"),
-    );
-}
-
-#[test]
-fn after_an_unclean_election_abandoned_replicas_are_not_waited_for() {
-    check("unclean.txt", include_str!("../../testdata/unclean.txt"));
+scripts! {
+    "lone_voter.txt": a_lone_voter_elects_itself_and_commits_what_is_fsynced,
+    "restart.txt": a_restarted_replica_continues_in_the_next_term,
+    "strict.txt": when_strict_nothing_is_visible_before_its_fsync,
+    "three_voters.txt": a_vote_is_requested_only_when_the_term_is_durable,
+    "follower.txt": a_follower_writes_in_order_and_acknowledges_twice,
+    "conflict.txt": entries_that_conflict_with_the_leaders_are_replaced,
+    "leader.txt": a_leader_shows_what_a_majority_has_written,
+    "awaited.txt": all_members_sync_at_once_what_somebody_waits_for,
+    "figure_eight.txt": entries_of_an_older_term_on_a_majority_are_not_shown,
+    "transfer.txt": leadership_is_transferred_to_an_up_to_date_replica,
+    "recovery.txt": a_replica_that_may_have_lost_something_does_not_vote,
+    "learner.txt": a_learner_is_added_and_becomes_a_voter,
+    "joint.txt": a_joint_configuration_takes_both_majorities,
+    "joint_inherited.txt": a_new_leader_leaves_the_joint_configuration_that_another_has_begun,
+    "lone_founder.txt": new_voters_elect_a_leader_without_the_lone_one_that_made_them_vote,
+    "removed_leader.txt": a_leader_that_is_removed_says_so_and_steps_down,
+    "members_restart.txt": after_a_restart_members_fall_back_by_one_change_at_most,
+    "unreachable.txt": a_leader_that_is_known_to_be_gone_is_replaced_at_once,
+    "preferred.txt": a_preferred_replica_does_not_wait_for_a_time_out,
+    "responsive.txt": a_leader_knows_which_voters_respond,
+    "sleep.txt": an_idle_group_falls_asleep_together,
+    "wake_leader.txt": whatever_happens_wakes_a_sleeping_leader,
+    "wake_follower.txt": a_sleeping_follower_wakes_for_its_leader_and_without_it,
+    "stale_members.txt": lost_members_are_learnt_from_other_replicas,
+    "unclean.txt": after_an_unclean_election_abandoned_replicas_are_not_waited_for,
+    "behind_the_beginning.txt": a_follower_that_needs_deleted_entries_is_told_to_take_a_copy,
+    "take_copy.txt": a_follower_wants_a_copy_until_its_log_agrees,
+    "impossible.txt": an_inconsistent_state_is_refused,
 }
 
 /// raft-rs stops sending after 256 unacknowledged messages, and for raft-rs only an fsync is an
@@ -200,30 +77,6 @@ fn a_leader_continues_to_send_without_any_fsync() {
         assert!(effects.contains("send 1->2"), "at {index}: {effects}");
         world.run(&format!("hear 2 1 written through={index}"));
     }
-}
-
-#[test]
-fn a_follower_that_needs_deleted_entries_is_told_to_take_a_copy() {
-    check(
-        "behind_the_beginning.txt",
-        include_str!("../../testdata/behind_the_beginning.txt"),
-    );
-}
-
-#[test]
-fn a_follower_wants_a_copy_until_its_log_agrees() {
-    check(
-        "take_copy.txt",
-        include_str!("../../testdata/take_copy.txt"),
-    );
-}
-
-#[test]
-fn an_inconsistent_state_is_refused() {
-    check(
-        "impossible.txt",
-        include_str!("../../testdata/impossible.txt"),
-    );
 }
 
 /// Creates a leader of three voters with one entry, which has begun to offer sleep.

@@ -18,6 +18,7 @@ pub mod refusal;
 pub mod sasl;
 pub mod scram;
 pub mod secret;
+mod signature_methods;
 pub mod stores;
 pub mod tls;
 pub mod token;

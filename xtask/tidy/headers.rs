@@ -1,5 +1,6 @@
 //! How source files begin, and that every lint exception has a reason.
 
+use crate::layers::is_pure;
 use crate::tree::{SourceFile, assert_none, files};
 use crate::workspace::members;
 
@@ -9,18 +10,6 @@ const UNSAFE_FOLDER: &str = "storage/src/";
 /// not forbid unsafe code; the workspace's lints deny it there.
 const UNSAFE_MODULE: &str = "cli/src/native";
 const UNSAFE_MODULE_ROOT: &str = "cli/src/lib.rs";
-/// Folders of the pure crates, which may not contain edge files.
-const PURE_FOLDERS: &[&str] = &[
-    "protocol/",
-    "cluster/replication/",
-    "cluster/coordinator/",
-    "cluster/metadata/",
-    "cluster/operations/",
-    "records/search/",
-    "records/view/",
-    "tiering/table/",
-    "records/schema/",
-];
 
 #[test]
 fn unsafe_code_is_forbidden_outside_its_places() {
@@ -93,10 +82,8 @@ fn every_lint_exception_has_a_reason() {
 fn pure_crates_have_no_edge_files() {
     let mut findings = Vec::new();
     for file in files(&[".rs"]) {
-        if !PURE_FOLDERS
-            .iter()
-            .any(|folder| file.path.starts_with(folder))
-        {
+        // Tables are pure, too, but their crate links the interface of object stores.
+        if !is_pure(&file.path) && !file.path.starts_with("tiering/table/") {
             continue;
         }
         // Tests of a pure crate may use a hash set or read their test data.

@@ -18,6 +18,7 @@ mod layers;
 mod links;
 mod messages;
 mod modules;
+mod names;
 mod tree;
 mod words;
 mod workspace;

@@ -10,8 +10,10 @@ use crate::tree::root;
 /// A crate of the workspace.
 pub(crate) struct Member {
     pub(crate) name: String,
-    /// Names of all direct dependencies, including those for tests and builds.
-    pub(crate) dependencies: BTreeSet<String>,
+    /// Its folder, relative to the workspace root.
+    pub(crate) folder: String,
+    /// Names of its direct dependencies, except those for tests.
+    pub(crate) uses: BTreeSet<String>,
     /// Names of all crates that are linked into this crate's release build.
     pub(crate) linked: BTreeSet<String>,
     /// Root files of its library and binaries, relative to the workspace root.
@@ -39,10 +41,13 @@ fn member(id: &str, packages: &BTreeMap<&str, &Value>, nodes: &BTreeMap<&str, &V
     let prefix = format!("{}/", root().display());
     Member {
         name: text(&package["name"]).to_owned(),
-        dependencies: array(&package["dependencies"])
+        folder: text(&package["manifest_path"])
+            .trim_start_matches(&prefix)
+            .trim_end_matches("/Cargo.toml")
+            .to_owned(),
+        uses: array(&package["dependencies"])
             .iter()
-            // The broker's dev-dependencies are those of `tests/process`.
-            .filter(|dependency| package["name"] != "klamm-broker" || dependency["kind"] != "dev")
+            .filter(|dependency| dependency["kind"] != "dev")
             .map(|dependency| text(&dependency["name"]).to_owned())
             .collect(),
         linked: linked(id, packages, nodes),

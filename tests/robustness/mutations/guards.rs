@@ -317,8 +317,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "cut-is-unsynced",
         loses: "records that replace truncated ones count as synced",
         file: "storage/src/log/removal.rs",
-        guard: "self.durable.truncate(Synced {",
-        without: "drop(Synced {",
+        guard: "self.durable.truncate(SyncedEnd {",
+        without: "drop(SyncedEnd {",
         noticed_by: Simulation::Brokers,
     },
     Guard {

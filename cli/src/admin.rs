@@ -7,7 +7,7 @@ mod login;
 mod operations;
 mod ports;
 mod probe;
-mod received;
+mod response;
 mod tls;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -24,7 +24,7 @@ use ureq::http::StatusCode;
 pub(crate) use self::client::{Answer, Client, HttpOptions, encoded, with_query};
 pub(crate) use self::ports::TypedAddresses;
 use self::ports::{BrokerSelection, Kind};
-pub(crate) use self::received::{Received, parse};
+pub(crate) use self::response::{BrokerResponse, parse};
 use crate::clock;
 use crate::connection::Connection;
 use crate::error::{CliError, PARTLY};
@@ -187,13 +187,13 @@ impl Admin {
         &self,
         path: &str,
         topic: &str,
-        report: impl FnOnce(Vec<Received<PartitionResult<T>>>) -> Result<(), CliError>,
+        report: impl FnOnce(Vec<BrokerResponse<PartitionResult<T>>>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
         let begin = format!("{path}?topic={topic}");
-        let mut rows: Vec<Received<PartitionResult<T>>> = Vec::new();
+        let mut rows: Vec<BrokerResponse<PartitionResult<T>>> = Vec::new();
         for port in &self.ports()? {
             let report = self.run_job(port, path, &begin)?;
-            rows.extend(Received::<Vec<_>>::of(report)?.into_fields());
+            rows.extend(BrokerResponse::<Vec<_>>::of(report)?.into_fields());
         }
         rows.sort_by_key(|row| row.partition);
         let missing = missing(&rows);
@@ -223,7 +223,8 @@ impl Admin {
 
     /// Waits for a job to finish. `begun` is the broker's answer to the request that started it.
     pub(crate) fn await_job(&self, port: &str, path: &str, begun: &str) -> Result<Value, CliError> {
-        let read = |text: &str| Received::<JobStatus>::parse(text).map(Received::into_fields);
+        let read =
+            |text: &str| BrokerResponse::<JobStatus>::parse(text).map(BrokerResponse::into_fields);
         let mut status = read(begun)?;
         // Use the job's number, since others may start the same kind of job meanwhile.
         let path = match status.job {
@@ -392,7 +393,7 @@ pub(crate) fn verdict(mut silent: Vec<CliError>, total: usize) -> Result<(), Cli
 
 /// How many of a topic's partitions have no row, such as `2 of 3 partitions`. Without any row, the
 /// caller says that there is none.
-fn missing<T>(rows: &[Received<PartitionResult<T>>]) -> Option<String> {
+fn missing<T>(rows: &[BrokerResponse<PartitionResult<T>>]) -> Option<String> {
     let all = rows.first()?.partitions?;
     let found: BTreeSet<_> = rows.iter().map(|row| row.partition).collect();
     let missing = all.saturating_sub(found.len());
@@ -408,7 +409,7 @@ mod tests {
 
     #[test]
     fn partitions_without_a_row_are_counted() {
-        let read = |json| Received::<PartitionResult<Redrive>>::of(json).unwrap();
+        let read = |json| BrokerResponse::<PartitionResult<Redrive>>::of(json).unwrap();
         let row = |partition: i32| read(json!({"partition": partition, "partitions": 3}));
         assert_eq!(missing(&[row(1)]).as_deref(), Some("2 of 3 partitions"));
         // The leader changed between two brokers' reports.

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use klamm_admin_api::job::{PartitionResult, Verification};
 
-use crate::admin::{Admin, Received};
+use crate::admin::{Admin, BrokerResponse};
 use crate::error::CliError;
 use crate::output::{Printer, TypedColumn, cell, note};
 
@@ -51,7 +51,7 @@ impl Archive {
             .run_on_leaders("/archive/verification", topic, report)
     }
 
-    fn report(&self, topic: &str, mut rows: Vec<Received<Row>>) -> Result<(), CliError> {
+    fn report(&self, topic: &str, mut rows: Vec<BrokerResponse<Row>>) -> Result<(), CliError> {
         let total: usize = rows.iter().map(|row| row.result.damages.len()).sum();
         for row in &mut rows {
             row.json["count"] = row.result.damages.len().into();

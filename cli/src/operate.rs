@@ -16,7 +16,7 @@ use ureq::http::Method;
 
 pub(crate) use self::show::size;
 use self::waiting::{Step, Wait};
-use crate::admin::{Admin, Received};
+use crate::admin::{Admin, BrokerResponse};
 use crate::clock::{self, Deadline};
 use crate::connection::duration;
 use crate::error::{CliError, FAILED};
@@ -232,7 +232,11 @@ fn path_of(broker: impl std::fmt::Display) -> String {
     format!("/cluster/brokers/{broker}")
 }
 
-fn set_duty(admin: &Admin, broker: &str, order: &Value) -> Result<Received<Broker>, CliError> {
+fn set_duty(
+    admin: &Admin,
+    broker: &str,
+    order: &Value,
+) -> Result<BrokerResponse<Broker>, CliError> {
     admin.operate(
         Method::PUT,
         &(path_of(broker) + "/duty"),

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use ureq::http::Method;
 
 use self::plan::{Plan, items};
-use crate::admin::{Admin, Received};
+use crate::admin::{Admin, BrokerResponse};
 use crate::error::CliError;
 use crate::files;
 use crate::operate::size;
@@ -96,7 +96,7 @@ const COLUMNS: &[TypedColumn<Reassignment>] = &[
 ];
 
 /// The reassignments in progress, each with its JSON.
-type State = Reassignments<Received<Reassignment>>;
+type State = Reassignments<BrokerResponse<Reassignment>>;
 
 impl Reassign {
     pub(crate) fn run(self) -> Result<(), CliError> {

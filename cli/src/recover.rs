@@ -12,7 +12,7 @@ use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, Received};
+use crate::admin::{Admin, BrokerResponse};
 use crate::cluster::{Cluster, Partition};
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -257,10 +257,11 @@ fn note_moved(report: &RecoveryReport) {
 /// Starts a recovery job on the controller, and waits for its report.
 fn order<T: DeserializeOwned>(admin: &Admin, query: &str) -> Result<T, CliError> {
     let (port, answer) = admin.post_to_controller(&format!("/recovery?{query}"), "")?;
-    Received::of(admin.await_job(&port, "/recovery", &answer)?).map(Received::into_fields)
+    BrokerResponse::of(admin.await_job(&port, "/recovery", &answer)?)
+        .map(BrokerResponse::into_fields)
 }
 
-fn with_readable_times(mut topic: Received<DeletedTopic>) -> Received<DeletedTopic> {
+fn with_readable_times(mut topic: BrokerResponse<DeletedTopic>) -> BrokerResponse<DeletedTopic> {
     topic.json["deleted"] = time_of(topic.deleted).into();
     topic.json["newest"] = time_of(topic.newest).into();
     topic.json["kept_until"] = time_of(topic.kept_until).into();

@@ -9,7 +9,7 @@ use klamm_admin_api::archive::{
 };
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, Received, parse, verdict};
+use crate::admin::{Admin, BrokerResponse, parse, verdict};
 use crate::error::CliError;
 use crate::output::{Column, Printer, TypedColumn, cell};
 
@@ -88,7 +88,7 @@ impl Tier {
                 printer.say(&status, "")?;
                 continue;
             }
-            let status = Received::<ArchiveStatus>::of(status)?.into_fields();
+            let status = BrokerResponse::<ArchiveStatus>::of(status)?.into_fields();
             printer.title(&headline(&status))?;
             costs.extend(status.topics.iter().map(|bill| cost(status.broker, bill)));
             partitions.extend(status.partitions);
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     fn read<T: serde::de::DeserializeOwned>(json: Value) -> T {
-        Received::<T>::of(json).unwrap().into_fields()
+        BrokerResponse::<T>::of(json).unwrap().into_fields()
     }
 
     #[test]

@@ -9,7 +9,7 @@ use klamm_admin_api::access::AclDecision;
 
 use super::binding::{CLUSTER_NAME, Operation, Resource, label};
 use super::terms::principal;
-use crate::admin::{Admin, Received, with_query};
+use crate::admin::{Admin, BrokerResponse, with_query};
 use crate::connection::Connection;
 use crate::error::{CliError, FAILED};
 use crate::output::{Printer, printable};
@@ -59,7 +59,7 @@ impl Check {
     ) -> Result<(), CliError> {
         let path = self.path()?;
         let answer = Admin::at(self.admin.clone(), connection)?.get(&path)?;
-        let decision = Received::<AclDecision>::parse(&answer)?;
+        let decision = BrokerResponse::<AclDecision>::parse(&answer)?;
         let verdict = if decision.allowed {
             "allowed"
         } else {

@@ -7,19 +7,22 @@ use ureq::http::header::AUTHORIZATION;
 use ureq::http::{Method, Request, StatusCode};
 
 use super::client::url;
-use super::{Admin, Received, receive, refusal, unreachable};
+use super::{Admin, BrokerResponse, receive, refusal, unreachable};
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::output::printable;
 
 /// The response of a broker.
 pub(crate) struct Reply {
     status: StatusCode,
-    pub(crate) body: Received<Findings>,
+    pub(crate) body: BrokerResponse<Findings>,
 }
 
 impl Admin {
     /// Asks a question, and returns the answer.
-    pub(crate) fn query<T: DeserializeOwned>(&self, path: &str) -> Result<Received<T>, CliError> {
+    pub(crate) fn query<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<BrokerResponse<T>, CliError> {
         self.operate(Method::GET, path, "")
     }
 
@@ -29,8 +32,8 @@ impl Admin {
         method: Method,
         path: &str,
         body: &str,
-    ) -> Result<Received<T>, CliError> {
-        Received::of(self.send(method, path, body)?.accepted()?)
+    ) -> Result<BrokerResponse<T>, CliError> {
+        BrokerResponse::of(self.send(method, path, body)?.accepted()?)
     }
 
     /// Sends a request to the first port that answers. Requests are idempotent, so it does no harm
@@ -49,7 +52,7 @@ impl Admin {
             let (status, text) = receive(port, answer.unwrap_or_else(|error| Err(error.into())))?;
             let json =
                 serde_json::from_str(&text).map_err(|_| not_understood(port, status, &text))?;
-            match Received::<Findings>::of(json) {
+            match BrokerResponse::<Findings>::of(json) {
                 Ok(body)
                     if body.json.is_object() && (body.reasons.is_some() || status.is_success()) =>
                 {

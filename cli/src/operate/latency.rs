@@ -3,7 +3,7 @@
 use klamm_admin_api::latency::{Latencies, LatencySeries};
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, Received, parse, verdict};
+use crate::admin::{Admin, BrokerResponse, parse, verdict};
 use crate::error::CliError;
 use crate::output::{Column, Printer};
 
@@ -23,7 +23,7 @@ pub(super) fn run(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> 
         match admin.get_from(port, "/latency") {
             Err(error @ CliError::Unreachable { .. }) => silent.push(error),
             answer if printer.is_json() => all.push(parse(&answer?)?),
-            answer => all.extend(rows(&*Received::parse(&answer?)?)),
+            answer => all.extend(rows(&*BrokerResponse::parse(&answer?)?)),
         }
     }
     let total = ports.len();
@@ -60,7 +60,7 @@ mod tests {
         let response = json!({"broker": 1, "series": [{"name": "fetch", "hour": hour}]});
         let expected = json!({"broker": 1, "series": "fetch", "count": 3, "p50": 0.123, "p99": 2.0, "p99.9": null});
         assert_eq!(
-            rows(&Received::<Latencies>::of(response).unwrap()),
+            rows(&BrokerResponse::<Latencies>::of(response).unwrap()),
             [expected]
         );
     }

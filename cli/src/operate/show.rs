@@ -8,7 +8,7 @@ use klamm_admin_api::cluster::{
 };
 use serde_json::Value;
 
-use crate::admin::Received;
+use crate::admin::BrokerResponse;
 use crate::error::CliError;
 use crate::output::{Printer, TypedColumn, cell, printable};
 
@@ -63,7 +63,10 @@ fn left(moves: &MovesLeft) -> Option<String> {
     Some(text)
 }
 
-pub(super) fn status(printer: &mut Printer, status: &Received<Status>) -> Result<(), CliError> {
+pub(super) fn status(
+    printer: &mut Printer,
+    status: &BrokerResponse<Status>,
+) -> Result<(), CliError> {
     if printer.is_json() {
         return printer.say(&status.json, "");
     }
@@ -93,7 +96,10 @@ pub(super) fn status(printer: &mut Printer, status: &Received<Status>) -> Result
     printer.flush()
 }
 
-pub(super) fn brokers(printer: &mut Printer, brokers: &[Received<Broker>]) -> Result<(), CliError> {
+pub(super) fn brokers(
+    printer: &mut Printer,
+    brokers: &[BrokerResponse<Broker>],
+) -> Result<(), CliError> {
     printer.rows(BROKERS, brokers, "")?;
     if printer.is_json() {
         return Ok(());
@@ -105,7 +111,10 @@ pub(super) fn brokers(printer: &mut Printer, brokers: &[Received<Broker>]) -> Re
     Ok(())
 }
 
-pub(super) fn plan(printer: &mut Printer, plan: &Received<BalancePlan>) -> Result<(), CliError> {
+pub(super) fn plan(
+    printer: &mut Printer,
+    plan: &BrokerResponse<BalancePlan>,
+) -> Result<(), CliError> {
     const COLUMNS: &[TypedColumn<PlannedMove>] = &[
         ("PARTITION", |it| cell(&it.partition)),
         ("FROM", |it| cell(&it.from)),
@@ -124,7 +133,10 @@ pub(super) fn plan(printer: &mut Printer, plan: &Received<BalancePlan>) -> Resul
     hints.try_for_each(|hint| line(printer, &format!("note: {}", printable(hint))))
 }
 
-pub(super) fn version(printer: &mut Printer, version: &Received<Version>) -> Result<(), CliError> {
+pub(super) fn version(
+    printer: &mut Printer,
+    version: &BrokerResponse<Version>,
+) -> Result<(), CliError> {
     const COLUMNS: &[TypedColumn<BrokerVersion>] = &[
         ("BROKER", |it| cell(it.broker)),
         ("VERSION", |it| cell(&it.version)),

@@ -8,7 +8,7 @@ use indicatif::{DecimalBytes, ProgressBar, ProgressStyle};
 use klamm_admin_api::cluster::MovesLeft;
 use serde::de::DeserializeOwned;
 
-use crate::admin::{Admin, Received};
+use crate::admin::{Admin, BrokerResponse};
 use crate::clock::{self, Deadline};
 use crate::connection::duration;
 use crate::error::{CliError, PARTLY, UNREACHABLE};
@@ -72,7 +72,7 @@ impl Wait {
         admin: &Admin,
         printer: &mut Printer,
         work: &Work,
-        mut state: Received<T>,
+        mut state: BrokerResponse<T>,
         judge: impl Fn(&T) -> Result<Step, CliError>,
     ) -> Result<(), CliError> {
         let interrupt = Interrupt::catch()?;

@@ -8,7 +8,7 @@ use klamm_admin_api::replay::{Replay, ReplayState};
 
 use super::progress;
 use super::request::Request;
-use crate::admin::{Admin, Received};
+use crate::admin::{Admin, BrokerResponse};
 use crate::clock::{self, Deadline};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -62,7 +62,7 @@ impl Create {
         let (_, answer) = self
             .admin
             .post_to_controller("/replays", &self.request.to_string())?;
-        let replay = Received::<Replay>::parse(&answer)?;
+        let replay = BrokerResponse::<Replay>::parse(&answer)?;
         let Replay { name, state, .. } = &*replay;
         let sentence =
             format!("{name} is {state}: `klamm replay status {name} --follow` shows its progress");
@@ -74,7 +74,7 @@ impl Change {
     pub(super) fn run(self, what: &str) -> Result<(), CliError> {
         let path = format!("/replays/{}/{what}", self.name);
         let (_, answer) = self.admin.post_to_controller(&path, "")?;
-        let replay = Received::<Replay>::parse(&answer)?;
+        let replay = BrokerResponse::<Replay>::parse(&answer)?;
         let sentence = format!("{} is {}", self.name, replay.state);
         Printer::new(self.admin.options.output).say(&replay.json, &sentence)
     }
@@ -100,9 +100,10 @@ impl Status {
     }
 
     /// The replay with the name, or all replays. Brokers sort them by name.
-    fn wanted(&self) -> Result<Vec<Received<Replay>>, CliError> {
+    fn wanted(&self) -> Result<Vec<BrokerResponse<Replay>>, CliError> {
         let answer = self.admin.get_available("/replays")?;
-        let mut replays = Received::<Vec<Received<Replay>>>::parse(&answer)?.into_fields();
+        let mut replays =
+            BrokerResponse::<Vec<BrokerResponse<Replay>>>::parse(&answer)?.into_fields();
         replays.retain(|replay| self.name.as_ref().is_none_or(|name| replay.name == *name));
         Ok(replays)
     }
@@ -154,7 +155,7 @@ impl Status {
 }
 
 /// Adds the columns that the broker's JSON lacks.
-fn row(mut replay: Received<Replay>) -> Received<Replay> {
+fn row(mut replay: BrokerResponse<Replay>) -> BrokerResponse<Replay> {
     for field in ["topic", "to"] {
         replay.json[field] = replay.request[field].clone();
     }

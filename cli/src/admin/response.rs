@@ -11,13 +11,13 @@ use crate::error::CliError;
 
 /// A response, or a part of one. It dereferences to the fields that this version knows.
 #[derive(Debug, Default)]
-pub(crate) struct Received<T> {
+pub(crate) struct BrokerResponse<T> {
     /// Exactly what the broker has sent, including the fields of later versions.
     pub(crate) json: Value,
     fields: T,
 }
 
-impl<T: DeserializeOwned> Received<T> {
+impl<T: DeserializeOwned> BrokerResponse<T> {
     pub(crate) fn of(json: Value) -> Result<Self, CliError> {
         let fields =
             T::deserialize(&json).map_err(|error| not_a_broker("not understood", &error))?;
@@ -41,13 +41,13 @@ fn not_a_broker(fault: &str, error: &serde_json::Error) -> CliError {
     }
 }
 
-impl<T> Received<T> {
+impl<T> BrokerResponse<T> {
     pub(crate) fn into_fields(self) -> T {
         self.fields
     }
 }
 
-impl<T> Deref for Received<T> {
+impl<T> Deref for BrokerResponse<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -55,19 +55,19 @@ impl<T> Deref for Received<T> {
     }
 }
 
-impl<T> Borrow<T> for Received<T> {
+impl<T> Borrow<T> for BrokerResponse<T> {
     fn borrow(&self) -> &T {
         &self.fields
     }
 }
 
-impl<T> Serialize for Received<T> {
+impl<T> Serialize for BrokerResponse<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.json.serialize(serializer)
     }
 }
 
-impl<'de, T: DeserializeOwned> Deserialize<'de> for Received<T> {
+impl<'de, T: DeserializeOwned> Deserialize<'de> for BrokerResponse<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let json = Value::deserialize(deserializer)?;
         let fields = T::deserialize(&json).map_err(D::Error::custom)?;
@@ -84,7 +84,9 @@ mod tests {
     #[test]
     fn the_responses_of_other_programs_are_errors() {
         let check = |text: &str, expected: &str| {
-            let error = Received::<Status>::parse(text).unwrap_err().to_string();
+            let error = BrokerResponse::<Status>::parse(text)
+                .unwrap_err()
+                .to_string();
             assert!(error.starts_with(expected), "{error}");
         };
         check("<html>", "the answer is not JSON; is this the admin port");

@@ -12,8 +12,8 @@ use crate::job::Job;
 use crate::outcome::Outcome;
 
 /// The build of `cargo test`, and the targets with `test = false`.
-const BUILD: &str =
-    "cargo test --no-run --lib --bins --test * --message-format json-render-diagnostics";
+const BUILD: &str = "cargo test --no-run --lib --bins --test * --features klamm-benches/programs \
+    --message-format json-render-diagnostics";
 
 static EXECUTABLES: OnceLock<Vec<Executable>> = OnceLock::new();
 

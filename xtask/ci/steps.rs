@@ -195,7 +195,8 @@ pub(crate) const STEPS: &[Step] = &[
 
 /// `--all-targets` would leave out the targets with `test = false`. `--benches` includes the unit
 /// tests of libraries and binaries.
-const CLIPPY: &str = "cargo clippy --lib --bins --examples --benches --test * -- -D warnings";
+const CLIPPY: &str = "cargo clippy --lib --bins --examples --benches --test * \
+    --features klamm-benches/programs -- -D warnings";
 const CLIPPY_OF_OPENSSL: &str = "cargo clippy --manifest-path cli/openssl/Cargo.toml \
     --target-dir target/ci/openssl -- -D warnings";
 
@@ -306,6 +307,7 @@ fn costs(job: &Job) -> Outcome {
 /// clippy, and does not check the dependencies again.
 fn documentation(job: &Job) -> Outcome {
     let mut command = words("cargo doc --no-deps --document-private-items --lib --bins --examples");
+    command.args(["--features", "klamm-benches/programs"]);
     command.env(
         "RUSTDOCFLAGS",
         "-D warnings -A rustdoc::private_intra_doc_links",

@@ -89,8 +89,8 @@ pub use write::{AppendDone, AppendTicket};
 /// | 4 | 2 | no-op | | journal |
 /// | 5 | 2 | batch | 4, 5 | `00000000000000000004.log` |
 ///
-/// Here [`end_offset`](Self::end_offset) is 6. A [`read`](Self::read) from offset 1 begins with the
-/// whole batch of index 2. If the last sync came after index 3,
+/// Here [`log_end_offset`](Self::log_end_offset) is 6. A [`read`](Self::read) from offset 1 begins
+/// with the whole batch of index 2. If the last sync came after index 3,
 /// [`recovery_point`](Self::recovery_point) is 4, and a power failure may take the batch of index 5.
 /// If a leader of term 3 has other entries from index 4 on, [`truncate_from`](Self::truncate_from)
 /// removes the last two, and the next record gets offset 4 again.

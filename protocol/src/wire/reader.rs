@@ -49,7 +49,11 @@ impl Reader {
     }
 
     pub(crate) fn skip(&mut self, length: usize) -> Result<(), Fault> {
-        self.bytes.try_split(length)?;
+        // Splitting would count a reference to the frame for each field that is skipped.
+        if self.bytes.len() < length {
+            return Err(Fault::CutShort);
+        }
+        self.bytes.advance(length);
         Ok(())
     }
 

@@ -19,7 +19,21 @@ pub(crate) fn read_text(path: &Path) -> Result<String, CliError> {
 
 /// The whole text of a broker's file, decoded as the broker decodes it.
 pub(crate) fn read_broker_text(path: &Path) -> io::Result<String> {
-    Ok(klamm_properties::decode(&std::fs::read(path)?))
+    /// The broker's limit for its settings file.
+    const BYTES_MAX: u64 = 1 << 20;
+    let mut bytes = Vec::new();
+    if File::open(path)?
+        .take(BYTES_MAX + 1)
+        .read_to_end(&mut bytes)? as u64
+        > BYTES_MAX
+    {
+        let reason = format!(
+            "larger than {} MiB, so it is not a settings file",
+            BYTES_MAX >> 20
+        );
+        return Err(io::Error::other(reason));
+    }
+    Ok(klamm_properties::decode(&bytes))
 }
 
 /// Up to `max` bytes of a text file, without its byte-order mark.
@@ -92,4 +106,10 @@ pub(crate) fn ask_for_precise_timers() {
 pub(crate) fn boot() -> Option<String> {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned())
+}
+
+#[test]
+fn a_file_of_a_broker_is_not_read_without_end() {
+    let error = read_broker_text(Path::new("/dev/zero")).expect_err("it is too large");
+    assert!(error.to_string().contains("not a settings file"), "{error}");
 }

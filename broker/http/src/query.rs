@@ -7,7 +7,7 @@ use std::str::FromStr;
 #[derive(Debug)]
 pub struct Parameters(Vec<(String, Option<String>)>);
 
-/// What is wrong with a parameter, which each variant names first.
+/// An invalid parameter. The first field of each variant is its name.
 #[derive(Debug, thiserror::Error)]
 pub enum ParameterError {
     /// It occurs more than once.

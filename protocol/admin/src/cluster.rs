@@ -120,7 +120,7 @@ names! {
     }
 }
 
-/// What is left of unfinished moves.
+/// The remaining work of unfinished moves.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MovesLeft {

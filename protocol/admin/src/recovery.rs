@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// What was restored of a cluster or a deleted topic, or would be.
+/// The report of a recovery or its dry run, for a cluster or a deleted topic.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RecoveryReport {
@@ -58,7 +58,7 @@ pub struct GroupPosition {
     pub as_of: Option<i64>,
     /// A lower bound for the records that it reads again.
     pub repeated: i64,
-    /// Whether it may skip work whose results are lost.
+    /// Whether the group may skip work whose results are lost.
     pub may_skip: bool,
 }
 

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_data_plane::net::session::Session;
-use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::{Shard, lost_cluster};
 use klamm_metadata::acl::{AclImage, Authorizer, Operation, Resource, ResourceType, Verdict};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
@@ -45,13 +45,20 @@ pub(crate) struct Rights {
 struct Restrictions {
     acls: AclImage,
     config: Arc<AuthorizerConfig>,
+    /// Whether the ACLs of a lost cluster may still come back from the archive.
+    awaits_acls: bool,
 }
 
 impl Rights {
     pub(crate) fn new(shard: &Shard, client: Client, auditor: Auditor) -> Self {
-        let restrictions = shard.authorizer().map(|config| Restrictions {
-            acls: shard.image().acls().clone(),
-            config,
+        let restrictions = shard.authorizer().map(|config| {
+            let acls = shard.image().acls().clone();
+            let awaits_acls = lost_cluster::is_awaited(shard) && acls.iter().next().is_none();
+            Restrictions {
+                acls,
+                config,
+                awaits_acls,
+            }
         });
         Self {
             client,
@@ -78,10 +85,12 @@ impl Rights {
         operation: Operation,
         resource: Resource<'_>,
     ) -> Result<(), ErrorCode> {
-        match self.allow(operation, resource) {
-            true => Ok(()),
-            false => Err(refusal(resource.resource_type)),
+        if self.allow(operation, resource) {
+            return Ok(());
         }
+        let awaiting = self.restrictions.as_ref().filter(|one| one.awaits_acls);
+        let retriable = awaiting.and_then(|_| retriable_refusal(operation, resource.resource_type));
+        Err(retriable.unwrap_or(refusal(resource.resource_type)))
     }
 
     /// Whether to show the client a resource that it has not named. Nothing is reported.
@@ -164,6 +173,23 @@ const fn refusal(resource_type: ResourceType) -> ErrorCode {
     }
 }
 
+/// The error code with which an application waits for a recovery, as it does without an authorizer.
+/// An authorization error would end it for good.
+const fn retriable_refusal(operation: Operation, resource_type: ResourceType) -> Option<ErrorCode> {
+    use Operation::{Create, Describe, IdempotentWrite, Read, Write};
+    use ResourceType::{Cluster, Group, Topic, TransactionalId};
+    match (resource_type, operation) {
+        (Topic, Describe) => Some(ErrorCode::LeaderNotAvailable),
+        (Topic, Read | Write) => Some(ErrorCode::NotLeaderOrFollower),
+        (Topic, Create) => Some(ErrorCode::NotController),
+        (Group | TransactionalId, Describe | Read | Write) => {
+            Some(ErrorCode::CoordinatorNotAvailable)
+        }
+        (Cluster, IdempotentWrite) => Some(ErrorCode::CoordinatorLoadInProgress),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use klamm_metadata::acl::{Acl, AuthorizerSettings, Host, PatternType, Permission};
@@ -193,6 +219,7 @@ mod tests {
                     settings: AuthorizerSettings::default(),
                     enforces,
                 }),
+                awaits_acls: false,
             }),
             auditor: Auditor::sample(),
         }

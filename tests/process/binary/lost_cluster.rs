@@ -94,6 +94,15 @@ pub(crate) fn archive_orders(broker: &Broker, archive: &Path) -> i64 {
 
 /// Checks that client requests create nothing and get a retriable error.
 fn assert_clients_wait(broker: &Broker) {
+    assert_applications_retry(broker);
+    let (code, why) = broker.client().try_create_topic("orders", 1, &[]);
+    assert_eq!(code, NOT_CONTROLLER, "{why}");
+    assert!(why.contains("klamm recover"), "{why}");
+    let listed = klamm(broker, &["topic", "list"]).expect("it answers");
+    assert!(!listed.contains("orders"), "{listed}");
+}
+
+fn assert_applications_retry(broker: &Broker) {
     let mut client = broker.client();
     let told = client.metadata("orders");
     assert_eq!(told.topics[0].error_code, LEADER_NOT_AVAILABLE);
@@ -101,9 +110,6 @@ fn assert_clients_wait(broker: &Broker) {
     let produced = client.produce("orders", &batch(&[b"lost"]));
     assert_eq!(produced, Err(NOT_LEADER_OR_FOLLOWER));
     assert_eq!(client.fetch("orders", 0, 0).error, NOT_LEADER_OR_FOLLOWER);
-    let (code, why) = client.try_create_topic("orders", 1, &[]);
-    assert_eq!(code, NOT_CONTROLLER, "{why}");
-    assert!(why.contains("klamm recover"), "{why}");
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
         .with_transaction_timeout_ms(60_000);
@@ -119,8 +125,19 @@ fn assert_clients_wait(broker: &Broker) {
         client.call(1, &request).error_code,
         COORDINATOR_NOT_AVAILABLE
     );
-    let listed = klamm(broker, &["topic", "list"]).expect("it answers");
-    assert!(!listed.contains("orders"), "{listed}");
+}
+
+#[test]
+fn clients_are_not_refused_for_good_while_their_acls_are_in_the_archive() {
+    const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let archive = TempDir::new();
+    let url = format!("dir:{}", archive.path().display());
+    lose_cluster(&TempDir::new(), archive.path(), &url);
+    let dir = TempDir::new();
+    let broker = start(&dir, &url, &[("authorizer.class.name", AUTHORIZER)]);
+    assert_applications_retry(&broker);
+    let (code, why) = broker.client().try_create_topic("orders", 1, &[]);
+    assert_eq!(code, NOT_CONTROLLER, "{why}");
 }
 
 #[test]

@@ -40,6 +40,9 @@ const DIRECTORY: &str = "archive-verification";
 enum VerificationError {
     #[error("the archive is unavailable at the moment")]
     NoArchive,
+    /// An empty result would look like success.
+    #[error("the topic {0} is not archived: see its setting remote.storage.enable")]
+    NotArchived(String),
     #[error(transparent)]
     Records(#[from] ArchiveReadError),
     #[error(transparent)]
@@ -58,6 +61,15 @@ pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartEr
 }
 
 async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, VerificationError> {
+    let is_only_local = |partition: Rc<ArchivedPartition>| {
+        !partition.config().remote.is_enabled && partition.driver().archive().is_none()
+    };
+    let only_local: Vec<_> = led_partitions(&archiver, &topic)
+        .map(is_only_local)
+        .collect();
+    if !only_local.is_empty() && !only_local.contains(&false) {
+        return Err(VerificationError::NotArchived(topic));
+    }
     let archive = archiver.opened().ok_or(VerificationError::NoArchive)?;
     let reader = Arc::new(reader(&archiver, &archive));
     let mut tables = tables(&archiver, &archive, &topic).await?;

@@ -141,6 +141,18 @@ fn clients_are_not_refused_for_good_while_their_acls_are_in_the_archive() {
 }
 
 #[test]
+fn a_topic_without_an_archive_does_not_pass_a_verification() {
+    let (dir, archive) = (TempDir::new(), TempDir::new());
+    let broker = start(&dir, &format!("dir:{}", archive.path().display()), &[]);
+    archive_orders(&broker, archive.path());
+    let local = [("remote.storage.enable", "false")];
+    broker.client().create_topic("local", &local);
+    klamm(&broker, &["archive", "verify", "orders"]).expect("it is complete");
+    let said = klamm(&broker, &["archive", "verify", "local"]).expect_err("nothing was checked");
+    assert!(said.contains("local is not archived"), "{said}");
+}
+
+#[test]
 fn clients_wait_until_the_lost_cluster_is_recovered() {
     let archive = TempDir::new();
     let url = format!("dir:{}", archive.path().display());

@@ -9,6 +9,8 @@
 //! 3. When enough of them have promised that, it founds the cluster alone. The others then find the
 //!    cluster and join it.
 //!
+//! Seed brokers with a `node.id` are admitted first, so that the others do not take their ids.
+//!
 //! A promise is valid for some seconds, so if exactly `klamm.cluster.size` brokers start, at most
 //! one founds a cluster. If more start and are split into two groups that cannot reach each other,
 //! each group can found a cluster. The two clusters refuse each other afterwards.
@@ -44,8 +46,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a promise is valid.
 const PROMISE: Duration = Duration::from_secs(10);
-/// The id of a founder without `node.id`.
-const FIRST_BROKER: BrokerId = BrokerId(1);
+/// How long a broker without `node.id` waits for the admission of those that have one.
+const PRECEDENCE: Duration = Duration::from_secs(10);
 
 /// The cluster's reason for not admitting this broker.
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +82,8 @@ struct DiscoveredBrokers {
     cluster: Option<Address>,
     /// Other brokers without data, by incarnation.
     candidates: BTreeMap<TopicId, Address>,
+    /// The ids in the settings of these candidates.
+    configured_ids: BTreeSet<BrokerId>,
     /// A broker that does not trust this one, or is not trusted.
     mistrust: Option<(Address, Mistrust)>,
 }
@@ -103,7 +107,7 @@ pub(crate) async fn join(
         promised: Cell::new(None),
         is_founding: Cell::new(false),
     });
-    let mut reported = None;
+    let (mut reported, mut cluster_found) = (None, None);
     loop {
         let round = async {
             let discovered = candidate.contact_seeds(config).await;
@@ -116,6 +120,12 @@ pub(crate) async fn join(
             () = candidate.receive(listener) => unreachable!("it accepts forever"),
         };
         if let Some(cluster) = discovered.cluster {
+            // A candidate that does not find the cluster must not hold up the others forever.
+            let since = *cluster_found.get_or_insert_with(Instant::now);
+            let may_take_their_ids = node_id.is_none() && !discovered.configured_ids.is_empty();
+            if may_take_their_ids && since.elapsed() < PRECEDENCE {
+                continue;
+            }
             match candidate.ask_for_admission(cluster).await {
                 Ok(owner) => {
                     return Ok(JoinedCluster {
@@ -129,7 +139,7 @@ pub(crate) async fn join(
         } else {
             let founded = tokio::select! {
                 biased;
-                founded = candidate.found(config.size, &discovered.candidates) => founded,
+                founded = candidate.found(config.size, &discovered) => founded,
                 () = candidate.receive(listener) => unreachable!("it accepts forever"),
             };
             if let Some(owner) = founded {
@@ -193,6 +203,7 @@ impl Candidate {
                 discovered.cluster = Some(controller.unwrap_or(address));
             } else if welcome.incarnation != self.incarnation {
                 discovered.candidates.insert(welcome.incarnation, address);
+                discovered.configured_ids.extend(welcome.broker);
             }
         }
         self.seen
@@ -231,7 +242,8 @@ impl Candidate {
     }
 
     /// Founds a cluster if this broker has the lowest incarnation and enough others agree.
-    async fn found(&self, size: usize, others: &BTreeMap<TopicId, Address>) -> Option<Owner> {
+    async fn found(&self, size: usize, discovered: &DiscoveredBrokers) -> Option<Owner> {
+        let others = &discovered.candidates;
         let is_first = others.keys().all(|other| self.incarnation < *other);
         if !is_first || others.len() + 1 < size || self.has_promised() {
             return None;
@@ -249,9 +261,13 @@ impl Candidate {
             self.is_founding.set(false);
             return None;
         }
+        let mut free_id = BrokerId(1);
+        while discovered.configured_ids.contains(&free_id) {
+            free_id.0 += 1;
+        }
         let owner = Owner {
             cluster_id: entropy::uuid().to_string(),
-            node_id: self.node_id.unwrap_or(FIRST_BROKER),
+            node_id: self.node_id.unwrap_or(free_id),
         };
         tracing::info!(
             "starting the new cluster {} as broker {}",
@@ -301,7 +317,7 @@ impl Candidate {
         let welcome = GreetingAcceptance {
             level: greeting.level(),
             cluster_id: String::new(),
-            broker: None,
+            broker: self.node_id,
             incarnation: self.incarnation,
             address: self.address.clone(),
             controller: None,

@@ -50,8 +50,11 @@ impl Controller<'_> {
             let (broker, disk) = (id.0, *disk);
             return Err(Refusal::OtherDisk { broker, disk });
         }
+        // Until the broker registers, its id must not be assigned to another one.
+        let is_unused = Some(id) > self.image.last_broker_id();
+        let reserved = is_unused.then_some(MetadataRecord::BrokerNumber { id });
         Ok(Decision {
-            records: Vec::new(),
+            records: Vec::from_iter(reserved),
             reply: id,
         })
     }

@@ -45,6 +45,24 @@ fn three_brokers_with_empty_disks_form_one_cluster_and_keep_their_ids() {
 }
 
 #[test]
+fn brokers_without_an_id_leave_the_configured_ids_to_their_owners() {
+    // The founder is chosen by chance, so most brokers have no id.
+    const IDS: [Option<&str>; 6] = [None, None, None, None, Some("1"), Some("2")];
+    let cluster = Cluster::of(IDS.len());
+    let start = |(at, id): (usize, Option<&str>)| {
+        let mut settings = vec![("klamm.cluster.size", "6")];
+        settings.extend(id.map(|id| ("node.id", id)));
+        Process::start(cluster.command(at, &settings))
+    };
+    let processes: Vec<_> = IDS.into_iter().enumerate().map(start).collect();
+    eventually("all brokers are in one cluster", || {
+        let mut client = Client::try_connect(cluster.slots[0].client_port).ok()?;
+        (brokers(&mut client).1.len() == IDS.len()).then_some(())
+    });
+    drop(processes);
+}
+
+#[test]
 fn a_topic_with_replicas_on_all_brokers_can_be_created_at_once() {
     let cluster = Cluster::of(3);
     let brokers = [0, 1, 2].map(|at| Process::start(cluster.command(at, &[])));

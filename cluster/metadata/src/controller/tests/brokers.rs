@@ -401,6 +401,7 @@ fn a_broker_without_data_gets_a_unique_id() {
         Ok(BrokerId(40)),
         "the settings contain this id"
     );
+    assert_eq!(admit(None), Ok(BrokerId(41)), "40 may register later");
     let refused = admit(Some(1)).map(drop);
     assert_eq!(told(refused).0, 101, "a broker with data has this id");
 }

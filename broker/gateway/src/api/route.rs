@@ -29,7 +29,7 @@ const ROUTES: &[(&str, Service)] = &[
     ("PATCH /v1/topics/{topic}/configs", WithPreview(|caller, target, body| Box::pin(topics::configure(caller, target, body)))),
     ("GET /v1/topics/{topic}/records", Search),
     ("POST /v1/topics/{topic}/records", Json(|caller, target, body| Box::pin(records::produce(caller, &target.name, body)))),
-    ("DELETE /v1/topics/{topic}/records", Json(|caller, target, _| Box::pin(topics::empty(caller, &target.name)))),
+    ("DELETE /v1/topics/{topic}/records", Json(|caller, target, body| Box::pin(topics::empty(caller, &target.name, body)))),
     ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/key", Download { is_key: true }),
     ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/value", Download { is_key: false }),
 

@@ -25,7 +25,7 @@ use super::{TOPIC_RESOURCE, preview};
 use crate::api::route::Target;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::input::{Fields, missing};
+use crate::input::{BODY_BYTES_MAX, Fields, malformed, missing, read_body};
 use crate::kafka::{CHANGE_MS, topic_name};
 
 pub(crate) async fn create(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
@@ -67,8 +67,17 @@ pub(crate) async fn delete(caller: &Caller, name: &str) -> Result<Value, ApiErro
 }
 
 /// Deletes all records, and keeps the topic. Nothing is deleted while a partition has no leader.
-pub(crate) async fn empty(caller: &Caller, name: &str) -> Result<Value, ApiError> {
+pub(crate) async fn empty(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
     const HIGH_WATERMARK: i64 = -1;
+    // Whoever names a partition or an offset does not want to lose everything.
+    let body = read_body(body, BODY_BYTES_MAX).await?;
+    if !matches!(body.trim_ascii(), b"" | b"null") {
+        Fields::parse(&body)?.end().map_err(|error| {
+            malformed(format!(
+                "{error}: this request deletes all records of the topic"
+            ))
+        })?;
+    }
     let mut led: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for partition in caller.kafka.topic(name).await?.partitions {
         let all = DeleteRecordsPartition::default()

@@ -22,6 +22,7 @@ pub(crate) fn problems(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Re
     let unexplained = brokers().filter(|broker| !awaits_recovery(broker));
     reasons.extend(unexplained.filter_map(not_ready));
     reasons.extend(brokers().filter_map(|broker| bad_disk(cluster, broker)));
+    reasons.extend(single_voter(cluster));
     reasons.extend(under_replicated(cluster));
     reasons.extend(waiting_moves(cluster, progress));
     reasons
@@ -122,11 +123,31 @@ fn began(cluster: &Cluster<'_>, reason: Reason, ago: Duration) -> Reason {
     Reason { since, ..reason }
 }
 
+/// A cluster is founded with one voter. Until others vote too, it does not survive the loss of that one.
+fn single_voter(cluster: &Cluster<'_>) -> Option<Reason> {
+    let [voter] = cluster.snapshot.voters[..] else {
+        return None;
+    };
+    let eligible = cluster.ids(|broker| cluster.is_reached(broker.id) && !broker.duty.drains());
+    (eligible.len().min(cluster.rules().voters_max) >= 3).then(|| {
+        let text = format!(
+            "only broker {} votes on the metadata: wait until the others have caught up",
+            voter.0
+        );
+        Reason::new(Code::VoteNeeded, text)
+    })
+}
+
+fn has_metadata_majority(cluster: &Cluster<'_>) -> bool {
+    let voters = &cluster.snapshot.voters;
+    2 * voters.iter().filter(|id| cluster.is_reached(**id)).count() > voters.len()
+}
+
 fn no_controller(cluster: &Cluster<'_>) -> Option<Reason> {
     let voters = &cluster.snapshot.voters;
     let away = voters.iter().filter(|id| !cluster.is_reached(**id));
     let away: Vec<_> = away.copied().collect();
-    let text = match 2 * away.len() >= voters.len() {
+    let text = match !has_metadata_majority(cluster) {
         true => format!(
             "the metadata cannot change, because only {} of {} can be reached: start {}; only if they are lost for good, use `klamm cluster force-election`",
             voters.len() - away.len(),
@@ -199,6 +220,8 @@ fn away(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
         false => format!("its {held}"),
     };
     let outlook = match dead_after {
+        // Both a removal and a rebuild need a controller.
+        _ if !has_metadata_majority(cluster) => format!("it holds {held}; start it"),
         _ if replicas == 0 => format!("it holds nothing; start it, or `klamm cluster remove {id}`"),
         _ if broker.is_lost && movable > 0 => format!("rebuilding {rebuilt} on other brokers"),
         _ if cluster.has_outage => {

@@ -64,7 +64,7 @@ codes! {
     FewerRacks = "fewer_racks",
     /// The other brokers have no room for the replicas.
     NoRoom = "no_room",
-    /// The metadata would lose its majority.
+    /// The metadata would lose its majority, now or with the loss of one broker.
     VoteNeeded = "vote_needed",
     /// Partitions would lose their majority, or have too few replicas in sync.
     ReplicaNeeded = "replica_needed",

@@ -121,6 +121,9 @@ fn too_few_brokers(cluster: &Cluster<'_>, id: BrokerId) -> Option<Reason> {
     let left = short.iter().map(|(left, _)| *left).min()?;
     let topics: BTreeSet<_> = short.iter().map(|(_, one)| &one.topic.name).collect();
     let advice = match (left, topics.first()) {
+        (2, Some(topic)) => format!(
+            ", or `klamm reassign {topic} --factor 2`, after which it stops while either broker is down"
+        ),
         (1.., Some(topic)) => format!(", or `klamm reassign {topic} --factor {left}`"),
         _ => String::new(),
     };

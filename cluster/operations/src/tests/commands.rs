@@ -49,7 +49,7 @@ fn a_drain_is_accepted_before_during_and_after_its_work() {
 fn drains_are_checked_together() {
     let mut world = world("----");
     world.set_duty(4, "drains");
-    let advice = "only 2 brokers would be left for the replicas of orders; add a broker, or `klamm reassign orders --factor 2`";
+    let advice = "only 2 brokers would be left for the replicas of orders; add a broker, or `klamm reassign orders --factor 2`, after which it stops while either broker is down";
     world.check_rejected(duty(3, "drains"), &[Code::TooFewBrokers], advice);
     world.set_duty(4, "nothing_new");
     world.check_rejected(duty(3, "drains"), &[Code::TooFewBrokers], advice);

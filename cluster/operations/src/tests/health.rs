@@ -227,6 +227,31 @@ fn a_drain_shows_what_is_left() {
 }
 
 #[test]
+fn three_brokers_with_a_single_voter_are_not_healthy_yet() {
+    let reasons = |world: World| {
+        let snapshot = Snapshot {
+            voters: vec![BrokerId(1)],
+            ..world.snapshot()
+        };
+        Query::Health.answer(&snapshot).body["reasons"].clone()
+    };
+    assert_eq!(reasons(World::of("---"))[0]["code"], "vote_needed");
+    assert_eq!(reasons(World::of("--")), json!([]));
+}
+
+#[test]
+fn a_removal_is_not_advised_while_the_metadata_cannot_change() {
+    let mut world = World::of("---");
+    world.add("orders", &[1, 2, 3], GB);
+    world.stop(2);
+    world.stop(3);
+    world.pass(MINUTE);
+    let said = world.ask(Query::Health).body.to_string();
+    assert!(said.contains("force-election"), "{said}");
+    assert!(!said.contains("cluster remove"), "{said}");
+}
+
+#[test]
 fn a_drain_that_waits_only_for_its_vote_is_explained() {
     let mut world = World::of("----");
     let voters = world.snapshot().voters;

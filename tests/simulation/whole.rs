@@ -206,7 +206,8 @@ fn a_broker_that_votes_after_losing_acknowledged_records_is_noticed() {
         )
     };
     let fails = |seed| any_fails(1, |_, trace| run(seed, Some(Sabotage::NoVoteBar), trace));
-    let seed = (0..20).find(|seed| fails(*seed)).expect("it is noticed");
+    // About one seed in ten shows the loss, and any change of the broker's writes changes which.
+    let seed = (0..200).find(|seed| fails(*seed)).expect("it is noticed");
     run(seed, None, &Trace::default());
 }
 

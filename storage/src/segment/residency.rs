@@ -23,7 +23,7 @@ pub(crate) enum WaitPolicy {
 /// Why bytes could not be read.
 #[derive(Debug)]
 pub(crate) enum TryLoadError {
-    /// The bytes are not in memory. Only for readers that may not [block](Waiting::Elsewhere).
+    /// The bytes are not in memory. Only for readers that may not [block](WaitPolicy::Elsewhere).
     Cold(ColdRange),
     /// The disk failed to read the bytes.
     Failed(DiskError),

@@ -320,7 +320,7 @@ fn remove_partition(shard: &Rc<Shard>, partition: &Rc<Partition>, removed: &mut 
 }
 
 /// Deletes logs that are no longer needed. Their names are free when this returns, their files are
-/// removed later. The caller holds the [lock](Hosting::lock).
+/// removed later. The caller holds the [lock](HostingState::lock).
 pub async fn delete_files(shard: &Rc<Shard>, removed: RemovedLogs) {
     for (delay, logs) in removed.0 {
         let mut tickets = Vec::with_capacity(logs.len());

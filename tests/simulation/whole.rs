@@ -37,6 +37,7 @@ mod operator;
 mod oracle;
 mod plans;
 mod power_failure;
+mod reopening;
 mod rules;
 mod settle;
 mod standing;
@@ -177,6 +178,14 @@ fn forwarded_requests_of_different_clients_do_not_wait_for_each_other() {
     let run = async |world: Rc<World>| world.run_with_forwarded_requests(100).await;
     let [one, hundred] = World::run((rules, pace, random), &Trace::default(), run);
     assert!(hundred < 5 * one, "{hundred:?} instead of {one:?}");
+}
+
+#[test]
+fn a_replica_that_is_opened_again_knows_what_has_changed_meanwhile() {
+    let (mut rules, mut pace, random) = draw(0, None);
+    (rules.brokers, rules.founders, pace.lost_one_in) = (4, 4, u64::MAX);
+    let run = World::run_with_changes_while_a_replica_opens;
+    World::run((rules, pace, random), &Trace::default(), run);
 }
 
 #[test]

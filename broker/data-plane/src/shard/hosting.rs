@@ -276,22 +276,26 @@ pub async fn reopen(shard: &Rc<Shard>, partition: &TopicPartition, topic_id: Top
         // The metadata may have changed in the meantime.
         let _unchanged = shard.hosting.lock().await;
         let wanted = wanted_now(shard, partition, topic_id);
-        if wanted.map(|wanted| wanted.identity()) != sought {
+        if wanted.as_ref().map(PartitionToOpen::identity) != sought {
             for partition in opened {
                 partition.driver_mut().retire();
             }
             continue;
         }
         shard.hosting.end_replacing(partition);
-        if sought.is_none() {
+        let Some(wanted) = wanted else {
             // A new topic may have taken the name meanwhile. Its partition was left out.
             shard.hosting.note_unopened(1);
             let mut removed = RemovedLogs::default();
             removed.add(partition, topic_id, Duration::ZERO);
             return delete_files(shard, removed).await;
-        }
+        };
         shard.hosting.note_unopened(1 - opened.len());
-        for partition in opened {
+        if let Some(partition) = opened.into_iter().next() {
+            // Changes of the metadata reach only the partitions that are in service.
+            partition.set_holders(wanted.holders);
+            let log_config = opening::log_config(&wanted.config, &shard.config());
+            partition.set_config(shard.clock.now(), wanted.config, log_config);
             shard.host(partition);
         }
         return;

@@ -7,9 +7,12 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, FindCoordinatorRequest,
-    MetadataRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest,
 };
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
@@ -77,6 +80,31 @@ pub(in super::super) async fn validate_topics(world: &Rc<World>, clients: usize)
     world.elapsed() - begun
 }
 
+/// Starts to move a partition to these brokers.
+pub(in super::super) async fn reassign(world: &Rc<World>, partition: (&str, i32), to: &[usize]) {
+    let brokers = to.iter().map(|place| BrokerId(broker_id(*place).0));
+    let request = moving(partition, Some(brokers.collect()));
+    let response = Client::new(world, "mover").call_any(0, &request).await;
+    let response = response.expect("the broker runs");
+    assert_eq!(response.responses[0].partitions[0].error_code, 0);
+}
+
+/// Changes a setting of a topic.
+pub(in super::super) async fn configure(world: &Rc<World>, topic: &str, name: &str, value: u64) {
+    const TOPIC: i8 = 2;
+    let setting = AlterableConfig::default()
+        .with_name(text(name))
+        .with_value(Some(text(&value.to_string())));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(text(topic))
+        .with_configs(vec![setting]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = Client::new(world, "setter").call_any(1, &request).await;
+    let response = response.expect("the broker runs");
+    assert_eq!(response.responses[0].error_code, 0);
+}
+
 fn creation((name, partitions): (&str, i32)) -> CreateTopicsRequest {
     let topic = CreatableTopic::default()
         .with_name(topic_name(name))
@@ -116,15 +144,21 @@ fn reassignment(
         (at < brokers.len()).then(|| BrokerId(broker_id(brokers.remove(at)).0))
     };
     let replicas = vec![draw()?, draw()?, draw()?];
+    let index = world.below(partitions as u64) as i32;
+    let replicas = (!world.one_in(5)).then_some(replicas);
+    world.note(format!("admin: reassigns {name}-{index} to {replicas:?}"));
+    Some(moving((name, index), replicas))
+}
+
+fn moving(
+    (name, index): (&str, i32),
+    replicas: Option<Vec<BrokerId>>,
+) -> AlterPartitionReassignmentsRequest {
     let partition = ReassignablePartition::default()
-        .with_partition_index(world.below(partitions as u64) as i32)
-        .with_replicas((!world.one_in(5)).then_some(replicas));
-    world.note(format!(
-        "admin: reassigns {name}-{} to {:?}",
-        partition.partition_index, partition.replicas
-    ));
+        .with_partition_index(index)
+        .with_replicas(replicas);
     let topic = ReassignableTopic::default()
         .with_name(topic_name(name))
         .with_partitions(vec![partition]);
-    Some(AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]))
+    AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
 }

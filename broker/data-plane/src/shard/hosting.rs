@@ -294,8 +294,7 @@ pub async fn reopen(shard: &Rc<Shard>, partition: &TopicPartition, topic_id: Top
         if let Some(partition) = opened.into_iter().next() {
             // Changes of the metadata reach only the partitions that are in service.
             partition.set_holders(wanted.holders);
-            let log_config = opening::log_config(&wanted.config, &shard.config());
-            partition.set_config(shard.clock.now(), wanted.config, log_config);
+            shard.reconfigure(std::iter::once(&partition));
             shard.host(partition);
         }
         return;

@@ -47,6 +47,9 @@ fn a_broker_stops_cleanly_while_checkpoints_are_written_and_the_metadata_change(
     let mut cluster =
         Cluster::start_with(&[("replica.high.watermark.checkpoint.interval.ms", "1")]);
     cluster.create_topic("t", 1);
+    // A replica renames a file on the data plane when an epoch begins, which must not be delayed below.
+    Follower::new(&cluster, "t").produce();
+    cluster.assert_replicas_equal("t", 0);
     // A new controller would close the connections of requests that are under way.
     let controller = metadata(&mut cluster.client(0), "t").controller_id.0;
     let controller = cluster.slot_of_broker(controller);

@@ -158,8 +158,10 @@ fn a_new_leader_looks_up_no_time_before_it_knows_the_high_watermark() {
         assert_eq!(client.produce("t", &batch.build()), Ok(offset));
     }
     cluster.assert_equal_on(&[1, 2], "t", 0);
-    cluster.kill(1);
-    cluster.kill(2);
+    // The follower first. Otherwise it might be elected, and the full replica would then know a newer
+    // entry than the broker that returns, and refuse its vote.
+    cluster.kill(3 - leader);
+    cluster.kill(leader);
     cluster.start_one(1);
     assert_eq!(cluster.leader("t", 0), 1);
 

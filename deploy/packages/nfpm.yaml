@@ -18,6 +18,7 @@ recommends: [ca-certificates]
 contents:
   - {src: "${FILES}/klamm", dst: /usr/bin/klamm, expand: true, file_info: {mode: 0755}}
   - {src: klamm.service, dst: /usr/lib/systemd/system/klamm.service, file_info: {mode: 0644}}
+  - {src: "${FILES}/klamm@.service", dst: /usr/lib/systemd/system/klamm@.service, expand: true, file_info: {mode: 0644}}
   # Settings can contain passwords.
   - {dst: /etc/klamm, type: dir, file_info: {mode: 0750, group: klamm}}
   - src: server.properties

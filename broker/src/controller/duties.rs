@@ -1,10 +1,11 @@
 //! Duties of the controller: maintains the number of voters on the metadata, spreads them over
-//! racks, and replaces a voter that is being drained or has been lost for a long time.
+//! racks and machines, and replaces a voter that is being drained or has been lost for a long time.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::holders::metadata_replica;
+use klamm_metadata::{CrowdingScore, Site};
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Members, ReplicaId};
@@ -60,7 +61,7 @@ fn keep_quorum(controller: &Rc<Controller>) {
                     is_alive,
                     is_gone: is_gone(broker.id),
                     is_draining: image.duty(broker.id).drains(),
-                    rack: broker.rack.as_deref(),
+                    site: broker.site(),
                 }
             })
             .collect();
@@ -149,8 +150,8 @@ struct VoterState<'a> {
     /// Whether the broker has to give up its vote. It stays a learner, because it needs the metadata
     /// until it is removed.
     is_draining: bool,
-    /// The rack of the broker.
-    rack: Option<&'a str>,
+    /// Where the broker runs.
+    site: Site<'a>,
 }
 
 /// Returns the members that the group should have; `None` if it has them already. All registered
@@ -215,13 +216,11 @@ fn wanted_voters(
     }
     let candidates = registered.iter();
     let candidates = candidates.filter(|one| one.may_vote && !voters.contains(&one.replica));
-    let candidates: Vec<_> = candidates.map(|one| one.replica).collect();
     // The number of voters stays odd: four can lose no more members than three.
-    let more = candidates.len().min(size - voters.len());
-    let grown = odd(voters.len() + more);
-    if grown > voters.len() {
-        let added = grown - voters.len();
-        voters.extend(&candidates[..added]);
+    let grown = odd(size.min(voters.len() + candidates.count()));
+    while voters.len() < grown {
+        let (next, _) = best_candidate(&voters, None, registered).expect("they were counted");
+        voters.push(next);
     }
     if voters == current.voters {
         replace_one(&mut voters, registered);
@@ -232,23 +231,52 @@ fn wanted_voters(
     Some(voters)
 }
 
-/// Gives the vote of a broker that shares its rack with another voter to a rack without one, so
-/// that the loss of a rack does not cost the majority. This happens only while all voters are
-/// healthy.
+/// The crowding of a broker among the voters, without the one in the seat `vacant`.
+fn crowding(
+    broker: &VoterState<'_>,
+    voters: &[ReplicaId],
+    vacant: Option<usize>,
+    registered: &[VoterState<'_>],
+) -> CrowdingScore {
+    let vacant = vacant.map(|seat| voters[seat]);
+    let others = registered.iter();
+    let others = others.filter(|one| voters.contains(&one.replica) && Some(one.replica) != vacant);
+    let mut crowding = broker.site.crowding(others.map(|one| one.site));
+    // While racks are being configured, one broker at a time, the others only seem to share one.
+    if registered.iter().any(|one| one.site.rack.is_none()) {
+        crowding.rack = 0;
+    }
+    crowding
+}
+
+/// The learner that may vote and would be least crowded, in the seat `vacant` or in a new one.
+fn best_candidate(
+    voters: &[ReplicaId],
+    vacant: Option<usize>,
+    registered: &[VoterState<'_>],
+) -> Option<(ReplicaId, CrowdingScore)> {
+    let candidates = registered.iter();
+    let candidates = candidates.filter(|one| one.may_vote && !voters.contains(&one.replica));
+    let ranked = candidates.map(|one| (one.replica, crowding(one, voters, vacant, registered)));
+    ranked.min_by_key(|(_, crowding)| *crowding)
+}
+
+/// Moves one vote to a rack or machine that has fewer, so that the loss of either does not cost the
+/// majority. This happens only while all voters are healthy.
 fn spread_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
     let healthy = |replica: &ReplicaId| {
         let mut all = registered.iter();
         all.find(|one| one.replica == *replica && one.may_vote)
     };
-    let racks = voters.iter().map(|voter| healthy(voter)?.rack);
-    let Some(racks) = racks.collect::<Option<Vec<_>>>() else {
+    let Some(seated) = voters.iter().map(healthy).collect::<Option<Vec<_>>>() else {
         return;
     };
-    let seat = (0..racks.len()).rfind(|at| racks[..*at].contains(&racks[*at]));
-    let is_elsewhere = |one: &&VoterState<'_>| one.rack.is_some_and(|rack| !racks.contains(&rack));
-    let mut candidates = registered.iter().filter(|one| one.may_vote);
-    if let Some((seat, candidate)) = seat.zip(candidates.find(is_elsewhere)) {
-        voters[seat] = candidate.replica;
+    let change = seated.iter().enumerate().rev().find_map(|(seat, voter)| {
+        let (candidate, there) = best_candidate(voters, Some(seat), registered)?;
+        (there < crowding(voter, voters, Some(seat), registered)).then_some((seat, candidate))
+    });
+    if let Some((seat, candidate)) = change {
+        voters[seat] = candidate;
     }
 }
 
@@ -264,11 +292,8 @@ fn replace_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
         all.any(|one| one.replica == *replica && one.is_gone)
     };
     let well = voters.iter().filter(|voter| is_well(voter)).count();
-    let mut replacements = registered.iter();
-    let replacement = replacements.find(|one| one.may_vote && !voters.contains(&one.replica));
-    let replacement = replacement.map(|one| one.replica);
-    let seat = voters.iter().position(is_gone);
-    if let (Some(seat), Some(replacement)) = (seat, replacement)
+    if let Some(seat) = voters.iter().position(is_gone)
+        && let Some((replacement, _)) = best_candidate(voters, Some(seat), registered)
         && well > voters.len() / 2
     {
         voters[seat] = replacement;
@@ -309,7 +334,7 @@ mod tests {
             may_vote: is_alive && has_caught_up,
             is_gone: false,
             is_draining: false,
-            rack: None,
+            site: Site::default(),
         }
     }
 
@@ -392,7 +417,10 @@ mod tests {
     fn votes_are_spread_over_racks_while_all_voters_are_healthy() {
         let check = |racks: [&'static str; 4], healthy: u64, expected| {
             let registered = (1..).zip(racks).map(|(number, rack)| VoterState {
-                rack: Some(rack),
+                site: Site {
+                    rack: Some(rack),
+                    machine: None,
+                },
                 ..voter(number, true, number > 4 - healthy)
             });
             let registered: Vec<_> = registered.collect();
@@ -403,6 +431,41 @@ mod tests {
         check(["a", "a", "b", "c"], 3, None);
         check(["a", "a", "b", "b"], 4, None);
         check(["a", "b", "c", "d"], 4, None);
+    }
+
+    fn on_machines(machines: &'static str) -> Vec<VoterState<'static>> {
+        let on = |at: usize| VoterState {
+            site: Site {
+                rack: None,
+                machine: Some(&machines[at..=at]),
+            },
+            ..voter(at as u64 + 1, true, true)
+        };
+        (0..machines.len()).map(on).collect()
+    }
+
+    #[test]
+    fn no_machine_gets_a_second_vote_while_another_has_none() {
+        let six = on_machines("xxyyzz");
+        let spread = members(&[1, 3, 5], &[2, 4, 6]);
+        let founded = members(&[1], &[2, 3, 4, 5, 6]);
+        assert_eq!(wanted_members(&founded, &six, 3), Some(spread.clone()));
+        assert_eq!(wanted_members(&spread, &six, 3), None);
+        let crowded = members(&[1, 2, 3], &[4, 5, 6]);
+        assert_eq!(wanted_members(&crowded, &six, 3), Some(spread.clone()));
+
+        let mut one_gone = six;
+        (one_gone[4].may_vote, one_gone[4].is_gone) = (false, true);
+        let replaced = members(&[1, 3, 6], &[2, 4, 5]);
+        assert_eq!(wanted_members(&spread, &one_gone, 3), Some(replaced));
+    }
+
+    #[test]
+    fn votes_stay_where_no_machine_is_better() {
+        let current = members(&[1, 2, 3], &[4]);
+        for machines in ["xxxx", "xxyy", "wxyz"] {
+            assert_eq!(wanted_members(&current, &on_machines(machines), 3), None);
+        }
     }
 
     #[test]

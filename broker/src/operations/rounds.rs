@@ -150,12 +150,12 @@ impl Announcements {
         for goal in round
             .started
             .iter()
-            .filter(|goal| matches!(goal, Goal::Racks | Goal::Disk))
+            .filter(|goal| matches!(goal, Goal::Racks | Goal::Machines | Goal::Disk))
         {
             if !self.goals.contains(goal) {
                 tracing::info!(
                     goal = goal.name(),
-                    "moving replicas to spread them over racks, or to relieve a disk"
+                    "moving replicas to spread them over racks or machines, or to relieve a disk"
                 );
                 self.goals.push(*goal);
             }

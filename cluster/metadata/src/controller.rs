@@ -187,14 +187,14 @@ impl Controller<'_> {
     }
 
     /// Places new partitions on the brokers that take new replicas.
-    fn placement(&self) -> Placement {
+    fn placement(&self) -> Placement<'_> {
         self.placement_without(&[])
     }
 
-    fn placement_without(&self, full: &[BrokerId]) -> Placement {
+    fn placement_without(&self, full: &[BrokerId]) -> Placement<'_> {
         let brokers = self.image.brokers().filter(|one| !full.contains(&one.id));
         let brokers = brokers.filter(|broker| self.image.duty(broker.id).takes_replicas());
-        let brokers = brokers.map(|broker| (broker.id, broker.rack.as_deref()));
+        let brokers = brokers.map(|broker| (broker.id, broker.site()));
         Placement::on(brokers, |id| self.alive.contains(&id))
     }
 

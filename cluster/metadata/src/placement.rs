@@ -3,59 +3,49 @@
 //! The goals are those of Kafka's `StripedReplicaPlacer`: replicas on as many racks as possible
 //! (brokers without a rack share one), with leaders and followers spread evenly. Klamm differs if
 //! racks have different sizes: leaders rotate over brokers, and not over racks. Otherwise the only
-//! broker of a rack would lead as many partitions as all brokers of another rack together.
+//! broker of a rack would lead as many partitions as all brokers of another rack together. Within
+//! the racks, replicas are also spread over [machines](crate::Site).
 //!
 //! Brokers that are not alive are used only if there are too few others, and only if a majority of
 //! the replicas is alive, since the partition would have no leader otherwise. As in Kafka, they are
 //! never the preferred leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use klamm_model::BrokerId;
 
+use crate::site::Site;
+
 /// The brokers available for placement.
-pub(crate) struct Placement {
+pub(crate) struct Placement<'a> {
     /// First the brokers that are alive, in the order in which they become leaders, which
-    /// alternates between racks; then the others.
-    ring: Vec<Seat>,
+    /// alternates between racks and between machines; then the others.
+    ring: Vec<Seat<'a>>,
     alive: usize,
-    racks: usize,
 }
 
-struct Seat {
+struct Seat<'a> {
     broker: BrokerId,
-    rack: usize,
+    site: Site<'a>,
 }
 
-impl Placement {
+impl<'a> Placement<'a> {
     /// A placement on these brokers, which must be sorted by id.
-    pub(crate) fn on<'a>(
-        brokers: impl Iterator<Item = (BrokerId, Option<&'a str>)>,
+    pub(crate) fn on(
+        brokers: impl Iterator<Item = (BrokerId, Site<'a>)>,
         is_alive: impl Fn(BrokerId) -> bool,
     ) -> Self {
-        let mut by_rack: BTreeMap<_, Vec<BrokerId>> = BTreeMap::new();
-        for (broker, rack) in brokers {
-            by_rack.entry(rack).or_default().push(broker);
-        }
-        // Take the first broker of each rack, then the second of each, and so on.
-        let striped = |alive: bool| {
-            let mut rows = Vec::new();
-            for (rack, brokers) in by_rack.values().enumerate() {
-                let brokers = brokers.iter().copied();
-                let brokers = brokers.filter(|broker| is_alive(*broker) == alive);
-                rows.extend(brokers.map(|broker| Seat { broker, rack }).enumerate());
-            }
-            rows.sort_by_key(|(row, _)| *row);
-            rows.into_iter().map(|(_, seat)| seat)
+        let seats = brokers.map(|(broker, site)| Seat { broker, site });
+        let (alive, dead): (Vec<_>, Vec<_>) = seats.partition(|seat| is_alive(seat.broker));
+        let striped = |mut seats: Vec<Seat<'a>>| {
+            seats = stripe(seats, |site| site.machine);
+            seats.sort_by_key(|seat| seat.site.rack);
+            stripe(seats, |site| site.rack)
         };
-        let mut ring: Vec<_> = striped(true).collect();
-        let alive = ring.len();
-        ring.extend(striped(false));
         Self {
-            ring,
-            alive,
-            racks: by_rack.len(),
+            alive: alive.len(),
+            ring: [alive, dead].into_iter().flat_map(striped).collect(),
         }
     }
 
@@ -64,9 +54,16 @@ impl Placement {
         self.alive
     }
 
-    /// The number of racks.
-    pub(crate) fn rack_count(&self) -> usize {
-        self.racks
+    /// Whether `factor` replicas get as many racks and machines here as with `all` brokers.
+    pub(crate) fn spreads_like(&self, all: &Self, factor: usize) -> bool {
+        let places: [FailureDomain; 2] = [|site| site.rack, |site| site.machine];
+        places.into_iter().all(|place| {
+            let count = |of: &Self| {
+                let used: BTreeSet<_> = of.ring.iter().map(|seat| place(seat.site)).collect();
+                used.len()
+            };
+            count(self) >= count(all).min(factor)
+        })
     }
 
     /// Whether partitions can have `factor` replicas, with a majority of them alive.
@@ -110,8 +107,6 @@ impl Placement {
     fn replicas(&self, turn: usize, factor: usize, loads: &mut Loads) -> Vec<BrokerId> {
         let n = self.alive;
         let leader = turn % n;
-        let mut on_rack = vec![0; self.racks];
-        on_rack[self.ring[leader].rack] = 1;
         let mut chosen = vec![leader];
         while chosen.len() < factor {
             // Among equal candidates, choose the next one on the ring. Start one position further
@@ -122,21 +117,37 @@ impl Placement {
             };
             let rank = |seat: &usize| {
                 let pairs = loads.pairs.get(&(leader, *seat)).copied().unwrap_or(0);
-                let on_rack = on_rack[self.ring[*seat].rack];
-                (on_rack, pairs, loads.follows[*seat], distance(*seat))
+                let others = chosen.iter().map(|other| self.ring[*other].site);
+                let crowding = self.ring[*seat].site.crowding(others);
+                (crowding, pairs, loads.follows[*seat], distance(*seat))
             };
             let free = |seats: Range<usize>| seats.filter(|seat| !chosen.contains(seat));
             let follower = free(0..n)
                 .min_by_key(rank)
                 .or_else(|| free(n..self.ring.len()).min_by_key(rank))
                 .expect("there are at least as many brokers as replicas");
-            on_rack[self.ring[follower].rack] += 1;
             loads.follows[follower] += 1;
             *loads.pairs.entry((leader, follower)).or_insert(0) += 1;
             chosen.push(follower);
         }
         chosen.iter().map(|seat| self.ring[*seat].broker).collect()
     }
+}
+
+/// Selects the rack or the machine of a site.
+type FailureDomain = for<'a> fn(Site<'a>) -> Option<&'a str>;
+
+/// Takes the first broker of each place, then the second of each, and so on.
+fn stripe(seats: Vec<Seat<'_>>, place: FailureDomain) -> Vec<Seat<'_>> {
+    let mut taken: BTreeMap<_, usize> = BTreeMap::new();
+    let rows = seats.into_iter().map(|seat| {
+        let row = taken.entry(place(seat.site)).or_default();
+        *row += 1;
+        (*row, seat)
+    });
+    let mut rows: Vec<_> = rows.collect();
+    rows.sort_by_key(|(row, _)| *row);
+    rows.into_iter().map(|(_, seat)| seat).collect()
 }
 
 /// The replicas placed so far, by position on the ring.
@@ -148,8 +159,6 @@ struct Loads {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use rand_chacha::ChaCha8Rng;
     use rand_core::{RngCore, SeedableRng};
 
@@ -157,12 +166,21 @@ mod tests {
 
     type Racks = BTreeMap<BrokerId, Option<String>>;
 
-    fn placement_with(racks: &Racks, is_alive: impl Fn(BrokerId) -> bool) -> Placement {
-        let brokers = racks.iter().map(|(id, rack)| (*id, rack.as_deref()));
+    fn in_rack(rack: Option<&str>) -> Site<'_> {
+        Site {
+            rack,
+            machine: None,
+        }
+    }
+
+    fn placement_with(racks: &Racks, is_alive: impl Fn(BrokerId) -> bool) -> Placement<'_> {
+        let brokers = racks
+            .iter()
+            .map(|(id, rack)| (*id, in_rack(rack.as_deref())));
         Placement::on(brokers, is_alive)
     }
 
-    fn placement(racks: &Racks) -> Placement {
+    fn placement(racks: &Racks) -> Placement<'_> {
         placement_with(racks, |_| true)
     }
 
@@ -189,14 +207,14 @@ mod tests {
 
     #[test]
     fn a_single_broker_has_all_replicas() {
-        let one = Placement::on([(BrokerId(7), Some("a"))].into_iter(), |_| true);
+        let one = Placement::on([(BrokerId(7), in_rack(Some("a")))].into_iter(), |_| true);
         assert_eq!(one.place(9, 2, 2, 1), [[BrokerId(7)], [BrokerId(7)]]);
     }
 
     #[test]
     fn three_brokers_on_three_racks_share_all_partitions() {
         let racks = [(1, "a"), (2, "b"), (3, "c")];
-        let racks = racks.map(|(id, rack)| (BrokerId(id), Some(rack)));
+        let racks = racks.map(|(id, rack)| (BrokerId(id), in_rack(Some(rack))));
         let placed = Placement::on(racks.into_iter(), |_| true).place(0, 0, 4, 3);
         let ids = |ids: [i32; 3]| ids.map(BrokerId).to_vec();
         assert_eq!(placed[0], ids([1, 2, 3]));
@@ -275,6 +293,46 @@ mod tests {
                 *led.get_mut(&replicas[0]).expect("registered") += 1;
             }
             assert!(spread(led.values().copied()) <= 1, "round={round} {led:?}");
+        }
+    }
+
+    const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+
+    #[test]
+    fn brokers_that_are_numbered_machine_by_machine_take_turns_to_lead() {
+        let site = |id: i32| Site {
+            rack: None,
+            machine: Some(NAMES[id as usize / 4]),
+        };
+        let placement = Placement::on((0..12).map(|id| (BrokerId(id), site(id))), |_| true);
+        let placed = placement.place(0, 0, 4, 1);
+        assert_eq!(placed.concat(), [0, 4, 8, 1].map(BrokerId));
+    }
+
+    #[test]
+    fn replicas_share_a_machine_only_if_their_rack_has_no_free_one() {
+        let mut dice = ChaCha8Rng::seed_from_u64(2);
+        let mut below = |end: usize| dice.next_u32() as usize % end;
+        for round in 0..400 {
+            let (brokers, machines, racks) = (1 + below(16), 1 + below(6), below(4));
+            let site = |machine: usize| Site {
+                rack: machine.checked_rem(racks).map(|rack| NAMES[rack]),
+                machine: Some(NAMES[machine]),
+            };
+            let sites: Vec<_> = (0..brokers).map(|_| site(below(machines))).collect();
+            let placement = Placement::on((0..).map(BrokerId).zip(sites.clone()), |_| true);
+            let factor = 1 + below(brokers.min(5));
+            let mut led = vec![0; brokers];
+            for replicas in placement.place(below(100), 0, 1 + below(60), factor) {
+                let used: Vec<_> = replicas.iter().map(|id| sites[id.0 as usize]).collect();
+                for site in &used {
+                    let is_shared = site.crowding(used.iter().copied()).machine > 1;
+                    let is_free = |other: &Site| other.rack == site.rack && !used.contains(other);
+                    assert!(!(is_shared && sites.iter().any(is_free)), "round={round}");
+                }
+                led[replicas[0].0 as usize] += 1;
+            }
+            assert!(spread(led.iter().copied()) <= 1, "round={round} {led:?}");
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_metadata::{
-    BalanceMode, BrokerImage, Duty, MetadataRecord, PartitionImage, ReplicaImage, TopicImage,
+    BalanceMode, BrokerImage, Duty, MetadataRecord, PartitionImage, ReplicaImage, Site, TopicImage,
 };
 use klamm_model::{BrokerId, PartitionIndex, TopicPartition};
 
@@ -101,6 +101,18 @@ impl<'a> Cluster<'a> {
     /// The rack of a broker. Brokers without one share a rack, as for new partitions.
     pub(crate) fn rack(&self, broker: BrokerId) -> Option<&'a str> {
         self.brokers.get(&broker)?.rack()
+    }
+
+    /// Where a broker runs; nowhere if it has been removed.
+    pub(crate) fn site(&self, broker: BrokerId) -> Site<'a> {
+        let known = self.brokers.get(&broker);
+        known.map_or_else(Site::default, |known| known.image.site())
+    }
+
+    /// The number of machines that these brokers are on.
+    pub(crate) fn machine_count(&self, brokers: impl IntoIterator<Item = BrokerId>) -> usize {
+        let machines = brokers.into_iter().map(|id| self.site(id).machine);
+        machines.collect::<BTreeSet<_>>().len()
     }
 
     pub(crate) fn racks_of(

@@ -69,6 +69,7 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
     });
     let notes = outdated.into_iter().chain(pending).chain(votes);
     let notes = notes.chain(two_replicas(cluster));
+    let notes = notes.chain(shared_machines(cluster));
     notes.chain(alarms(cluster, false)).collect()
 }
 
@@ -115,6 +116,40 @@ fn two_replicas(cluster: &Cluster<'_>) -> Option<Reason> {
         list(&topics),
     );
     (!topics.is_empty()).then(|| Reason::new(Code::TwoReplicas, text))
+}
+
+/// The groups whose majority depends on one machine although they have several members. A cluster
+/// on a single machine is not meant to survive its loss.
+fn shared_machines(cluster: &Cluster<'_>) -> Option<Reason> {
+    let machines = cluster.machine_count(cluster.ids(|broker| !cluster.is_vacated(broker.id)));
+    if machines < 2 {
+        return None;
+    }
+    let is_exposed = |members: &[BrokerId]| {
+        let sites = || members.iter().map(|id| cluster.site(*id));
+        let known = sites().filter(|site| site.machine.is_some());
+        let mut together = known.map(|site| site.crowding(sites()).machine);
+        together.any(|count| count > 1 && 2 * count >= members.len())
+    };
+    let partitions = cluster.partitions.iter();
+    let partitions: Vec<_> = partitions.filter(|one| is_exposed(&one.target())).collect();
+    let mut exposed = Vec::new();
+    if is_exposed(&cluster.snapshot.voters) {
+        exposed.push("the metadata".to_owned());
+    }
+    if !partitions.is_empty() {
+        let counted = count(partitions.len(), "partition");
+        exposed.push(format!("{counted} ({})", names(&partitions)));
+    }
+    let advice = match machines {
+        2 => "add a third machine",
+        _ => "`klamm cluster balance` spreads replicas, if racks and disks allow it",
+    };
+    let text = format!(
+        "{} would stop if one machine failed: {advice}",
+        exposed.join(" and ")
+    );
+    (!exposed.is_empty()).then(|| Reason::new(Code::SharedMachine, text))
 }
 
 fn began(cluster: &Cluster<'_>, reason: Reason, ago: Duration) -> Reason {

@@ -5,7 +5,8 @@
 //! - A broker holds at most one replica of a partition, and the number of replicas stays the same.
 //! - The receiving broker is reachable, has the duty [`Full`](klamm_metadata::Duty::Full), and its
 //!   disk stays below the limit, including everything that is on its way there.
-//! - A replica goes to a rack without one if there is such a rack. Only a repair settles for less.
+//! - A replica goes to a rack without one if there is such a rack, and likewise to a machine. Only a
+//!   repair settles for less.
 //! - The partition has a leader. A reassignment in progress is changed only if it cannot succeed.
 //!
 //! Moves in progress count as done, so planning again right away finds nothing more to do.
@@ -32,6 +33,8 @@ pub enum Goal {
     Repair,
     /// Its partition has two replicas in one rack, and none in another.
     Racks,
+    /// Its partition has more replicas on one machine than necessary.
+    Machines,
     /// Its broker is being drained.
     Drain,
     /// Its broker's disk is above the limit.
@@ -49,6 +52,7 @@ impl Goal {
         match self {
             Self::Repair => "repair",
             Self::Racks => "racks",
+            Self::Machines => "machines",
             Self::Drain => "drain",
             Self::Disk => "disk",
             Self::Balance => "balance",
@@ -132,6 +136,7 @@ pub(crate) fn plan(cluster: &Cluster<'_>, scope: Scope, held: &BTreeSet<TopicId>
     let blocked = evacuating::vacate(&mut layout);
     if scope >= Scope::Necessary {
         evacuating::spread_over_racks(&mut layout);
+        evacuating::spread_over_machines(&mut layout);
         evacuating::relieve_disks(&mut layout);
     }
     let is_uneven = cluster.absent().is_empty()

@@ -78,6 +78,8 @@ codes! {
     InvalidAssignment = "invalid_assignment",
     /// Partitions have two replicas, so they stop while either broker is down.
     TwoReplicas = "two_replicas",
+    /// Partitions or the metadata stop if one machine with several brokers fails.
+    SharedMachine = "shared_machine",
     /// A broker cannot use the archive, or partitions cannot be archived.
     Archive = "archive",
     /// Clients wait for `klamm recover`.

@@ -2,6 +2,7 @@
 
 mod commands;
 mod health;
+mod machines;
 mod properties;
 mod responses;
 mod rounds;
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use klamm_metadata::{
     BalanceMode, BrokerLayers, Configs, KLAMM_VERSION, KLAMM_VERSION_LEVEL, MetadataImage,
-    MetadataRecord, PartitionImage, Table, TopicConfig,
+    MetadataRecord, PartitionImage, PeerAddress, Table, TopicConfig,
 };
 use klamm_model::{BrokerId, Instant, PartitionIndex, Timestamp, TopicId, TopicName};
 use serde_json::{Value, json};
@@ -130,6 +131,25 @@ impl World {
             listeners: Vec::new(),
             version,
         });
+    }
+
+    /// Puts the brokers 1, 2, … on these machines, each named by a letter.
+    fn put_on(&mut self, machines: &str) {
+        let brokers: Vec<_> = self.image.brokers().cloned().collect();
+        for (broker, machine) in brokers.into_iter().zip(machines.chars()) {
+            self.apply(&MetadataRecord::RegisterBroker {
+                id: broker.id,
+                incarnation: None,
+                disks: Vec::new(),
+                peer: Some(PeerAddress {
+                    host: machine.to_string(),
+                    port: 9192,
+                }),
+                rack: broker.rack,
+                listeners: Vec::new(),
+                version: broker.version,
+            });
+        }
     }
 
     fn machine(&mut self, id: i32) -> &mut Machine {

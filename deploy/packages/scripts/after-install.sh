@@ -7,7 +7,7 @@ set -e
 
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || true
-    if systemctl --quiet is-active klamm.service; then
+    if systemctl --quiet is-active klamm.service 'klamm@*.service'; then
         echo "The broker still runs the previous version. Restart one broker at a time:"
         echo "  klamm cluster health --before-stop self --wait 10m && systemctl restart klamm"
         exit 0

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stops the broker if the package is removed. This script also runs during upgrades, with another argument.
+# Stops the brokers if the package is removed. This script also runs during upgrades, with another argument.
 set -e
 
 # dpkg passes "remove"; rpm passes the number of versions that stay installed.
@@ -9,8 +9,8 @@ case $1 in
 esac
 
 if command -v systemctl >/dev/null; then
-    systemctl --quiet disable klamm.service || true
+    systemctl --quiet disable klamm.service klamm@.service || true
 fi
 if [ -d /run/systemd/system ]; then
-    systemctl stop klamm.service
+    systemctl stop klamm.service 'klamm@*.service'
 fi

@@ -41,7 +41,8 @@ def test_the_deb_has_its_version_and_the_binary_of_the_tarball():
     assert filecmp.cmp(folder / "usr/bin/klamm", unpacked_tarball() / "klamm", shallow=False)
     # needrestart would restart the broker after an upgrade. It evaluates the file as Perl, and skips services with 0.
     ask = "do $ARGV[0] or die; for (keys %{$nrconf{override_rc}}) { print $nrconf{override_rc}{$_} if $ARGV[1] =~ $_ }"
-    assert run("perl", "-e", ask, folder / "etc/needrestart/conf.d/klamm.conf", "klamm.service") == "0"
+    for unit in ["klamm.service", "klamm@b.service"]:
+        assert run("perl", "-e", ask, folder / "etc/needrestart/conf.d/klamm.conf", unit) == "0"
 
 
 def test_the_rpm_has_its_version_and_the_binary_of_the_tarball():

@@ -122,6 +122,31 @@ def test_a_removed_broker_is_not_restarted():
         assert state == ["78", "failed", "0"], state
 
 
+def test_the_template_runs_further_brokers_until_the_package_is_removed():
+    with installed() as machine:
+        for name, number in [("a", 1), ("b", 2)]:
+            settings = [
+                f"log.dirs=/var/lib/klamm-{name}",
+                f"listeners=PLAINTEXT://127.0.0.1:909{number}",
+                f"klamm.peer.listener=127.0.0.1:919{number}",
+                f"klamm.admin.listener=127.0.0.1:964{number}",
+                "klamm.http.listeners=",
+                "klamm.seed.brokers=127.0.0.1:9191,127.0.0.1:9192",
+            ]
+            file = f"/etc/klamm/{name}.properties"
+            machine.run("install", "--mode", "0640", "--group", "klamm", "/dev/stdin", file, stdin="\n".join(settings))
+        machine.run("systemctl", "enable", "--now", "klamm@a", "klamm@b")
+        machine.run("/usr/bin/klamm", "topic", "create", "greetings", "--replication", "2")
+        machine.run("/usr/bin/klamm", "produce", "greetings", stdin="hello\n")
+        assert all(machine.path(f"/var/lib/klamm-{name}/greetings-0").is_dir() for name in "ab")
+
+        assert "systemctl restart" in machine.run("dpkg", "--install", machine.upload(following().deb))
+        machine.run("dpkg", "--purge", "klamm")
+        assert machine.attempt("pgrep", "--exact", "klamm").returncode == 1
+        assert not list(machine.path("/etc/systemd/system/multi-user.target.wants").glob("klamm*"))
+        assert machine.path("/var/lib/klamm-b/greetings-0").is_dir()
+
+
 def test_the_health_check_of_the_image_follows_the_broker():
     with installed() as machine:
         check = ["setpriv", "--reuid", "10001", "--regid", "10001", "--clear-groups", *health_check()]

@@ -16,6 +16,7 @@ mod forming;
 mod forwarding;
 mod http_api;
 mod in_sync;
+mod machines;
 mod metrics;
 mod moves;
 mod nearby;
@@ -67,16 +68,31 @@ struct Slot {
     /// The disk with the broker's data, if that is not in `dir`.
     disk: Option<SmallDisk>,
     client_port: u16,
+    /// The last byte of its address for other brokers, on loopback.
+    host: u8,
     peer_port: u16,
     broker: Option<Broker>,
+}
+
+impl Slot {
+    fn peer_address(&self) -> String {
+        format!("127.0.0.{}:{}", self.host, self.peer_port)
+    }
 }
 
 impl Cluster {
     /// Creates a cluster with this number of brokers, and starts none of them.
     fn of(size: usize) -> Self {
+        Self::on_hosts(&vec![1; size])
+    }
+
+    /// Like [`of`](Self::of), with the [host](Slot::host) of each broker.
+    fn on_hosts(hosts: &[u8]) -> Self {
         let mut ports = Ports::default();
-        let slots: Vec<_> = (0..size)
-            .map(|_| Slot {
+        let slots: Vec<_> = hosts
+            .iter()
+            .map(|host| Slot {
+                host: *host,
                 dir: TempDir::new(),
                 disk: None,
                 client_port: ports.add(),
@@ -84,10 +100,7 @@ impl Cluster {
                 broker: None,
             })
             .collect();
-        let seeds: Vec<_> = slots
-            .iter()
-            .map(|slot| format!("127.0.0.1:{}", slot.peer_port))
-            .collect();
+        let seeds: Vec<_> = slots.iter().map(Slot::peer_address).collect();
         Self {
             slots,
             seeds: seeds.join(","),
@@ -160,7 +173,7 @@ impl Cluster {
         let dir = slot.disk.as_ref().map_or(&slot.dir, |disk| &disk.dir);
         let mut all = usual_settings(dir, &[("klamm.admin.listener", "127.0.0.1:0")]);
         all.set("listeners", format!("PLAINTEXT://127.0.0.1:{port}{more}"));
-        all.join(format!("127.0.0.1:{}", slot.peer_port), &self.seeds);
+        all.join(slot.peer_address(), &self.seeds);
         if slot.disk.is_none() {
             // Replicas move even if other programs have used up most of this machine's disk.
             all.set("klamm.balance.disk.percent", 100);

@@ -81,7 +81,8 @@ impl Controller<'_> {
     }
 
     /// Calls `place`, and again without each broker that would get more than it has room for, as
-    /// long as enough brokers and racks are left. If none of that helps, returns the first result.
+    /// long as enough brokers, racks and machines are left. If none of that helps, returns the first
+    /// result.
     pub(super) fn place_within(
         &self,
         room: &Room,
@@ -93,7 +94,7 @@ impl Controller<'_> {
         let mut full = Vec::from_iter(room.overflowing(&usual));
         while !full.is_empty() {
             let others = self.placement_without(&full);
-            if !others.fits(factor) || others.rack_count() < all.rack_count().min(factor) {
+            if !others.fits(factor) || !others.spreads_like(&all, factor) {
                 break;
             }
             let placed = place(&others);

@@ -1,9 +1,10 @@
-//! The goals that protect data: replicas leave lost and draining brokers, crowded racks and full
-//! disks.
+//! The goals that protect data: replicas leave lost and draining brokers, crowded racks and
+//! machines, and full disks.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use klamm_metadata::CrowdingScore;
 use klamm_model::BrokerId;
 
 use super::layout::Layout;
@@ -62,10 +63,15 @@ fn destination(
         return Err(Obstacle::NoLeader);
     }
     let mut candidates = cluster.ids(|to| to.has_share() && !layout.targets[at].contains(&to.id));
-    // A drain waits for the right rack. A repair cannot afford to; a later move corrects the racks.
-    let is_new_rack = |to: &BrokerId| layout.rack_mates(at, from, *to) == 0;
-    if goal == Goal::Drain && candidates.iter().any(is_new_rack) {
-        candidates.retain(is_new_rack);
+    // A drain waits for the right rack and machine. A repair cannot afford to; a later move corrects
+    // its choice.
+    let sharing = |to: &BrokerId| {
+        let CrowdingScore { rack, machine } = layout.crowding(at, from, *to);
+        (rack > 0, machine > 0)
+    };
+    if goal == Goal::Drain {
+        let least = candidates.iter().map(sharing).min();
+        candidates.retain(|to| Some(sharing(to)) == least);
     }
     let (ready, not_ready): (Vec<_>, Vec<_>) = candidates
         .into_iter()
@@ -86,20 +92,46 @@ pub(super) fn spread_over_racks(layout: &mut Layout<'_>) {
     if layout.racks.len() < 2 || layout.racks.contains(&None) {
         return;
     }
+    spread(layout, Goal::Racks, |from, to| {
+        from.rack > 0 && to.rack == 0
+    });
+}
+
+/// Moves one replica of each partition that has more on one machine than necessary.
+pub(super) fn spread_over_machines(layout: &mut Layout<'_>) {
+    let brokers = layout.cluster.ids(|_| true);
+    let machines = layout.cluster.machine_count(brokers.iter().copied());
+    if 1 < machines && machines < brokers.len() {
+        spread(layout, Goal::Machines, |from, to| to.machine < from.machine);
+    }
+}
+
+/// Moves one replica of each partition to a broker where its crowding `is_better`.
+fn spread(
+    layout: &mut Layout<'_>,
+    goal: Goal,
+    is_better: fn(CrowdingScore, CrowdingScore) -> bool,
+) {
     let receivers = layout.cluster.ids(Broker::can_receive);
     for at in 0..layout.targets.len() {
-        let replicas = layout.targets[at].iter().copied();
-        let crowded = replicas.filter(|id| layout.rack_mates(at, *id, *id) > 0);
-        let excess = |id: &BrokerId| layout.shares.excess(*id);
-        let from = crowded.max_by(|a, b| excess(a).total_cmp(&excess(b)));
-        let Some(from) = from.filter(|_| layout.is_movable(at)) else {
+        let here = |id: BrokerId| layout.crowding(at, id, id);
+        let mut crowded = layout.targets[at].clone();
+        crowded.retain(|id| is_better(here(*id), CrowdingScore::default()));
+        if crowded.is_empty() || !layout.is_movable(at) {
             continue;
-        };
-        let candidates = receivers.iter().copied().filter(|to| {
-            layout.rack_mates(at, from, *to) == 0 && layout.allows(at, from, *to, Goal::Racks)
+        }
+        let excess = |id: &BrokerId| layout.shares.excess(*id);
+        crowded.sort_by(|a, b| excess(a).total_cmp(&excess(b)));
+        let step = crowded.into_iter().rev().find_map(|from| {
+            let before = here(from);
+            let candidates = receivers.iter().copied().filter(|to| {
+                is_better(before, layout.crowding(at, from, *to))
+                    && layout.allows(at, from, *to, goal)
+            });
+            Some((from, layout.best(at, from, candidates)?))
         });
-        if let Some(to) = layout.best(at, from, candidates) {
-            layout.replace(at, from, to, Goal::Racks);
+        if let Some((from, to)) = step {
+            layout.replace(at, from, to, goal);
         }
     }
 }

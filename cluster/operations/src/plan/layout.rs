@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_metadata::CrowdingScore;
 use klamm_model::{BrokerId, TopicId};
 
 use super::shares::{Amounts, Shares, fair_by_rack};
@@ -85,7 +86,14 @@ impl<'a> Layout<'a> {
         let cluster = self.cluster;
         let mut racks: BTreeMap<_, Vec<BrokerId>> = BTreeMap::new();
         for id in cluster.ids(Broker::has_share) {
-            racks.entry(cluster.rack(id)).or_default().push(id);
+            // Within a single rack, machines limit the shares as racks would.
+            let site = cluster.site(id);
+            let rack = if self.racks.len() > 1 {
+                site.rack
+            } else {
+                site.machine
+            };
+            racks.entry(rack).or_default().push(id);
         }
         let partitions = || cluster.partitions.iter().map(amounts).zip(&self.targets);
         let is_shared =
@@ -125,20 +133,20 @@ impl<'a> Layout<'a> {
             && self.targets[at].iter().all(is_settled)
     }
 
-    /// The replicas of a partition in the rack of `broker`, without the one on `leaving` and others
-    /// that have to leave.
-    pub(super) fn rack_mates(&self, at: usize, leaving: BrokerId, broker: BrokerId) -> usize {
-        let (cluster, rack) = (self.cluster, self.cluster.rack(broker));
-        let is_mate = |other: &&BrokerId| {
-            **other != leaving && !cluster.is_vacated(**other) && cluster.rack(**other) == rack
-        };
-        self.targets[at].iter().filter(is_mate).count()
+    /// The replicas of a partition in the rack and on the machine of `broker`, without the one on
+    /// `leaving` and others that have to leave.
+    pub(super) fn crowding(&self, at: usize, leaving: BrokerId, broker: BrokerId) -> CrowdingScore {
+        let cluster = self.cluster;
+        let others = self.targets[at].iter().copied();
+        let staying = others.filter(|id| *id != leaving && !cluster.is_vacated(*id));
+        let sites = staying.map(|id| cluster.site(id));
+        cluster.site(broker).crowding(sites)
     }
 
     /// Whether the replica on `from` may go to `to` without being needed there.
     pub(super) fn allows(&self, at: usize, from: BrokerId, to: BrokerId, goal: Goal) -> bool {
         !self.targets[at].contains(&to)
-            && self.rack_mates(at, from, to) <= self.rack_mates(at, from, from)
+            && self.crowding(at, from, to) <= self.crowding(at, from, from)
             && self.has_room(at, to, goal)
     }
 
@@ -148,7 +156,9 @@ impl<'a> Layout<'a> {
         let percent = match goal {
             Goal::Repair => limit.max(REPAIR_PERCENT),
             Goal::Drain => limit,
-            Goal::Racks | Goal::Disk | Goal::Balance | Goal::Leaders => limit - MARGIN_PERCENT,
+            Goal::Racks | Goal::Machines | Goal::Disk | Goal::Balance | Goal::Leaders => {
+                limit - MARGIN_PERCENT
+            }
         };
         let fits = |disk: &Disk| disk.peak_bytes + partition.size_bytes <= disk.share(percent);
         // The limit of replicas leaves half of the files to connections, which a repair may use.
@@ -163,8 +173,9 @@ impl<'a> Layout<'a> {
         is_above.then(|| disk.final_bytes - disk.share(limit - MARGIN_PERCENT))
     }
 
-    /// The best of these brokers for the replica on `from`: in the rack with the fewest replicas,
-    /// then one that has the data already, then the one that is furthest below its share.
+    /// The best of these brokers for the replica on `from`: in the rack and on the machine with the
+    /// fewest replicas, then one that has the data already, then the one that is furthest below its
+    /// share.
     pub(super) fn best(
         &self,
         at: usize,
@@ -173,7 +184,7 @@ impl<'a> Layout<'a> {
     ) -> Option<BrokerId> {
         let partition = self.partition(at);
         let ranked = candidates.map(|to| {
-            let rank = (self.rack_mates(at, from, to), !partition.is_on(to));
+            let rank = (self.crowding(at, from, to), !partition.is_on(to));
             (rank, self.shares.strain(to, amounts(partition)), to)
         });
         let best = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));

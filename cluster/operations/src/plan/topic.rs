@@ -76,19 +76,15 @@ impl TopicPlacer<'_> {
             let (layout, partition) = (&self.layout, self.layout.partition(at));
             let dispensable = layout.targets[at].iter().max_by_key(|id| {
                 let is_behind = !partition.in_sync.contains(id);
-                (
-                    is_behind,
-                    layout.rack_mates(at, **id, **id),
-                    self.counts[id],
-                )
+                (is_behind, layout.crowding(at, **id, **id), self.counts[id])
             });
             self.remove(at, *dispensable?);
         }
         while self.layout.targets[at].len() < factor {
             let layout = &self.layout;
             let candidates = self.candidates(at);
-            let best = candidates
-                .min_by_key(|to| (layout.rack_mates(at, NOBODY, *to), self.counts[to]))?;
+            let best =
+                candidates.min_by_key(|to| (layout.crowding(at, NOBODY, *to), self.counts[to]))?;
             self.layout.add(at, best);
             self.layout.targets[at].push(best);
             self.counts.entry(best).and_modify(|count| *count += 1);

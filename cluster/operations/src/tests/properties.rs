@@ -42,6 +42,10 @@ fn disordered(draw: &mut Draw) -> World {
         _ => char::from(b'a' + draw.below(racks) as u8),
     };
     let mut world = World::of(&(0..brokers).map(|_| rack(draw)).collect::<String>());
+    if draw.below(2) == 0 {
+        let machine = |_| char::from(b'w' + draw.below(4) as u8);
+        world.put_on(&(0..brokers).map(machine).collect::<String>());
+    }
     let some = |draw: &mut Draw, count: usize| {
         let mut all: Vec<_> = (1..=brokers as i32).collect();
         (0..count)
@@ -136,6 +140,11 @@ fn every_move_is_legal_and_every_replica_that_cannot_leave_is_listed() {
             if !from.iter().any(|id| cluster.is_vacated(*id)) && step.goal != Goal::Repair {
                 assert!(!partition.image.is_reassigning());
                 assert!(racks(&step.to) >= racks(&from), "racks");
+                let machines = |brokers: &[BrokerId]| cluster.machine_count(brokers.to_vec());
+                let all_racks = world.racks_of(world.image.brokers().map(|one| one.id));
+                if all_racks.len() == 1 {
+                    assert!(machines(&step.to) >= machines(&from), "machines");
+                }
             }
             for to in step.to.iter().filter(|to| !from.contains(to)) {
                 assert!(world.is_up(*to) && world.image.duty(*to) == Duty::Full);
@@ -163,7 +172,7 @@ fn every_move_is_legal_and_every_replica_that_cannot_leave_is_listed() {
             }
         }
     });
-    assert_eq!(goals.borrow().len(), 6, "all goals occur");
+    assert_eq!(goals.borrow().len(), 7, "all goals occur");
 }
 
 #[test]

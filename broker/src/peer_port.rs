@@ -173,7 +173,7 @@ async fn read_link(
     greeting: Greeting,
 ) -> LinkError {
     let shard = &broker.shard;
-    let Channel { reader, writer } = channel;
+    let Channel { reader, writer } = channel.with_workers(&shard.net.workers);
     let incoming = Rc::new(IncomingConnection::new(greeting.incarnation));
     shard.incoming_link(from, &incoming, greeting.address);
     let replies = Replies::new(broker, writer);

@@ -79,6 +79,11 @@ impl FrameDecoder {
         self.received = BytesMut::new();
     }
 
+    /// Exchanges the buffer with its pending bytes, so that another thread can add to it.
+    pub fn replace_buffer(&mut self, buffer: BytesMut) -> BytesMut {
+        std::mem::replace(&mut self.received, buffer)
+    }
+
     /// Number of received bytes that are not part of a complete frame yet.
     pub fn pending_bytes(&self) -> usize {
         self.received.len()

@@ -35,3 +35,4 @@ mod small_disk;
 mod start;
 mod strace;
 mod transactions;
+mod workers;

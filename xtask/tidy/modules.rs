@@ -76,6 +76,7 @@ const DATA_PLANE: &[Layer] = &[
         ("quota", "what clients have used of their quotas"),
         ("throttle", "rate limit of bulk transfers"),
     ],
+    &[("workers", "threads for work that grows with bytes")],
     &[("background", "threads that may wait for a disk")],
     &[
         ("clock", "the system's clocks"),

@@ -40,7 +40,7 @@ impl Clock {
     }
 
     /// Runs `work` and returns how long it took.
-    pub(crate) fn timed<T>(&self, work: impl FnOnce() -> T) -> (T, Duration) {
+    pub fn timed<T>(&self, work: impl FnOnce() -> T) -> (T, Duration) {
         let begun = self.now();
         let result = work();
         (result, self.now().since(begun))

@@ -29,4 +29,5 @@ pub mod simulation;
 pub mod tasks;
 pub mod telemetry;
 pub mod throttle;
+pub mod workers;
 pub mod writer;

@@ -149,6 +149,11 @@ impl QuotaManager {
         }
     }
 
+    /// Records time that a worker has spent on a request.
+    pub fn worked(&self, metered: &MeteredRequest, spent: Duration, now: Instant) {
+        self.note_time(&metered.client, spent, now);
+    }
+
     /// Called when the request is about to be answered. Records the time spent on it so far, and
     /// returns the resulting throttle. Like Kafka's `ClientRequestQuotaManager`, limits the
     /// throttle to one sample of the window.

@@ -66,6 +66,7 @@ use crate::partition::{AckWhen, Leadership, Partition};
 use crate::peer::{LeaderAnnouncement, Peers, SUCCESSION_TIME};
 use crate::purgatory::Purgatory;
 use crate::tasks;
+use crate::writer::BULK_BYTES_MIN;
 
 /// The partitions, connections and disks of one data plane thread.
 ///
@@ -278,6 +279,7 @@ impl Shard {
         let resolved = self.config().under(&self.image());
         let limits = ConnectionLimits::of(&resolved.network);
         self.net.quota.set_limits(limits);
+        self.net.workers.resize(resolved.network.workers);
         self.copy_throttles.set_rates(&resolved.throttles);
         self.config.replace(Arc::new(resolved));
     }
@@ -583,7 +585,8 @@ impl Shard {
     ) -> Instant {
         while let Some(ticket) = partition.begin_write(now, wall) {
             let writer = partition.writer();
-            if writer.is_offloading(now) {
+            let is_bulk = ticket.size_bytes() >= BULK_BYTES_MIN && self.net.workers.exist();
+            if writer.is_offloading(now) || (is_bulk && writer.may_offload()) {
                 let written = writer.clone().write_offloaded(ticket);
                 self.await_offloaded_write(partition.clone(), written);
                 break;

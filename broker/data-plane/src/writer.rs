@@ -4,7 +4,7 @@
 //! filesystem can block a write for milliseconds, while it commits its journal or throttles dirty
 //! pages, and then all partitions and connections of the data plane would have to wait. So by
 //! default the data plane writes. When it has been blocked for longer than handing over would cost,
-//! the directory's thread takes over for a while.
+//! the directory's thread takes over for a while. It also gets large writes, if there are other cores.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -20,6 +20,9 @@ use crate::background::Background;
 use crate::clock::Clock;
 use crate::counters::Counters;
 use crate::process::thread_queue_time;
+
+/// From this size on, copying into the page cache takes longer than handing the write over.
+pub(crate) const BULK_BYTES_MIN: u64 = 128 << 10;
 
 /// Writes to one log directory.
 #[derive(Debug)]
@@ -56,6 +59,11 @@ impl Writer {
             WriterMode::Offload => true,
             WriterMode::Auto => self.stalls.borrow().is_offloading(now),
         }
+    }
+
+    /// Whether the settings allow the directory's thread to write.
+    pub(crate) fn may_offload(&self) -> bool {
+        self.mode != WriterMode::Inline
     }
 
     /// Writes on this thread. Also returns when the write ended.

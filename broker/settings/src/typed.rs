@@ -351,6 +351,8 @@ pub struct NetworkConfig {
     pub max_connections_per_ip: usize,
     /// `max.connections.per.ip.overrides`. The host names are resolved when the listeners start.
     pub max_connections_per_ip_overrides: BTreeMap<IpAddr, usize>,
+    /// `num.network.threads`, or a number derived from the cores.
+    pub workers: usize,
     /// `socket.request.max.bytes`.
     pub request_max_bytes: usize,
     /// `telemetry.max.bytes`.

@@ -7,15 +7,21 @@
 mod admit;
 mod pending;
 mod transaction;
+mod validation;
 
-use klamm_data_plane::partition::AckWhen;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use klamm_data_plane::partition::{AckWhen, Partition};
+use klamm_data_plane::tasks;
 use klamm_metadata::acl::Operation;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::ProduceRequest;
+use klamm_protocol::messages::{ProduceRequest, ProduceTopic};
 
 use self::admit::Admission;
 use self::pending::{PartitionReply, PendingProduce};
 use self::transaction::Transaction;
+use self::validation::{Validator, Verdict};
 use crate::handler::call::Call;
 use crate::handler::lookup;
 
@@ -49,47 +55,99 @@ impl Acks {
     }
 }
 
+/// The records for one partition of a request.
+struct IncomingBatch {
+    partition: Result<Rc<Partition>, ErrorCode>,
+    records: Option<Bytes>,
+    /// `None` unless a worker has validated the records.
+    verdict: Option<Verdict>,
+}
+
 /// Stages every batch of the request, in order.
-pub(crate) fn handle(mut call: Call, request: ProduceRequest) {
+pub(crate) fn handle(call: Call, request: ProduceRequest) {
     let transaction = match Transaction::of(&call, &request) {
         Ok(transaction) => transaction,
         Err(error) => return refuse(call, &request, error),
     };
-    let acks = Acks::of_wire(request.acks);
+    let (acks, timeout_ms) = (Acks::of_wire(request.acks), request.timeout_ms);
     if acks == Some(Acks::Zero) {
         call.exempt_time();
     }
-    let admission = acks.map(|acks| Admission::new(&call, acks, transaction));
     let pending = PendingProduce::new(&call, &request);
-    let mut part = 0;
-    for topic in request.topics {
+    let is_bulk = validation::is_bulk(&request) && call.broker.shard.net.workers.exist();
+    let mut batches = look_up(&call, request.topics);
+    if !is_bulk {
+        return stage(call, batches, (acks, transaction), pending, timeout_ms);
+    }
+    // The batches of later requests must not overtake these.
+    let hold = call.slot.connection().hold();
+    let shard = &call.broker.shard;
+    let tasks = batches.iter();
+    let tasks = tasks.map(|batch| (batch.partition.as_deref().ok(), batch.records.clone()));
+    let validating = Validator::new(shard, call.version()).on_worker(shard, tasks.collect());
+    tasks::spawn(async move {
+        let (verdicts, took) = validating.await;
+        for (batch, verdict) in batches.iter_mut().zip(verdicts) {
+            batch.verdict = verdict;
+        }
+        if acks != Some(Acks::Zero) {
+            call.add_time(took);
+        }
+        stage(call, batches, (acks, transaction), pending, timeout_ms);
+        drop(hold);
+    });
+}
+
+/// Finds the partition of each batch, if the client may write to it.
+fn look_up(call: &Call, topics: Vec<ProduceTopic>) -> Vec<IncomingBatch> {
+    let shard = &call.broker.shard;
+    let mut batches = Vec::with_capacity(topics.iter().map(|topic| topic.partitions.len()).sum());
+    for topic in topics {
         let id = (call.version() >= TOPIC_IDS_FROM).then_some(topic.topic_id);
-        let permitted = lookup::check_permission(&call, Operation::Write, id, &topic.name);
+        let permitted = lookup::check_permission(call, Operation::Write, id, &topic.name);
         for partition in topic.partitions {
-            let found = permitted.and_then(|()| match id {
-                Some(id) => lookup::by_id(&call.broker.shard, id, partition.index),
-                None => lookup::by_name(&call.broker.shard, &topic.name, partition.index),
+            batches.push(IncomingBatch {
+                partition: permitted.and_then(|()| match id {
+                    Some(id) => lookup::by_id(shard, id, partition.index),
+                    None => lookup::by_name(shard, &topic.name, partition.index),
+                }),
+                records: partition.records,
+                verdict: None,
             });
-            let outcome = match (found, &admission) {
-                (Ok(found), Some(admission)) => {
-                    admission.admit(&found, partition.records, &pending, part)
-                }
-                (Ok(_), None) => Err(PartitionReply::error(ErrorCode::InvalidRequiredAcks)),
-                (Err(error), _) => Err(PartitionReply::error(error)),
-            };
-            match outcome {
-                Ok(Some(reply)) => pending.staged(part, reply),
-                // The batch waits for the coordinator of its transaction.
-                Ok(None) => {}
-                Err(reply) => pending.refused(part, reply),
+        }
+    }
+    batches
+}
+
+/// Stages the batches, and lets the request wait for their acknowledgement. `acks` is `None` if the
+/// request has an invalid value.
+fn stage(
+    mut call: Call,
+    batches: Vec<IncomingBatch>,
+    (acks, transaction): (Option<Acks>, Option<Transaction>),
+    pending: Rc<PendingProduce>,
+    timeout_ms: i32,
+) {
+    let admission = acks.map(|acks| Admission::new(&call, acks, transaction));
+    for (part, batch) in batches.into_iter().enumerate() {
+        let outcome = match (batch.partition, &admission) {
+            (Ok(partition), Some(admission)) => {
+                admission.admit(&partition, batch.records, batch.verdict, &pending, part)
             }
-            part += 1;
+            (Ok(_), None) => Err(PartitionReply::error(ErrorCode::InvalidRequiredAcks)),
+            (Err(error), _) => Err(PartitionReply::error(error)),
+        };
+        match outcome {
+            Ok(Some(reply)) => pending.staged(part, reply),
+            // The batch waits for the coordinator of its transaction.
+            Ok(None) => {}
+            Err(reply) => pending.refused(part, reply),
         }
     }
     if let Some(admission) = admission {
         call.hold_back(admission.pause());
     }
-    pending.await_acknowledgement(call, request.timeout_ms);
+    pending.await_acknowledgement(call, timeout_ms);
 }
 
 /// Sends the same error for every partition.

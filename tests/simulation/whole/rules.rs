@@ -57,6 +57,8 @@ pub(super) struct Rules {
 const FIXED: &[(&str, &str)] = &[
     ("log.dirs", "/data"),
     ("auto.create.topics.enable", "false"),
+    // The default depends on the machine that runs the simulation.
+    ("num.network.threads", "1"),
     ("offsets.topic.num.partitions", "1"),
     ("transaction.state.log.num.partitions", "1"),
     ("log.segment.bytes", "1048576"),

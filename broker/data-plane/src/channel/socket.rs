@@ -1,13 +1,13 @@
 //! TCP sockets, or those of a [simulation](crate::simulation).
 
-use std::future::poll_fn;
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Write as _};
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncRead, Interest, ReadBuf};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, mpsc};
@@ -53,7 +53,7 @@ impl Stream {
         match self {
             Self::Tcp(stream) => {
                 let (reader, writer) = stream.into_split();
-                (ReadHalf::Tcp(reader), WriteHalf::Tcp(writer))
+                (ReadHalf::Tcp(reader), WriteHalf::Tcp(Arc::new(writer)))
             }
             Self::Simulated(socket) => {
                 let writer = WriteHalf::Simulated(SimulatedWriter(socket.clone()));
@@ -68,19 +68,22 @@ pub(super) fn reunite(reader: ReadHalf, writer: WriteHalf) -> io::Result<TcpStre
     let (ReadHalf::Tcp(reader), WriteHalf::Tcp(writer)) = (reader, writer) else {
         return Err(io::ErrorKind::Unsupported.into());
     };
-    let stream = reader.reunite(writer);
+    let stream = reader.reunite(Arc::into_inner(writer).expect("no worker has it"));
     Ok(stream.expect("both halves are of one socket"))
 }
 
 #[derive(Debug)]
 pub(super) enum ReadHalf {
     Tcp(OwnedReadHalf),
+    /// A worker has the socket.
+    Lent,
     Simulated(Rc<dyn SimulatedSocket>),
 }
 
 #[derive(Debug)]
 pub(super) enum WriteHalf {
-    Tcp(OwnedWriteHalf),
+    /// Shared with the worker that writes to it.
+    Tcp(Arc<OwnedWriteHalf>),
     Simulated(SimulatedWriter),
 }
 
@@ -95,13 +98,20 @@ impl Drop for SimulatedWriter {
 }
 
 impl ReadHalf {
-    pub(super) async fn readable(&self) -> io::Result<()> {
+    pub(super) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
-            Self::Tcp(socket) => socket.readable().await,
-            Self::Simulated(socket) => {
-                poll_fn(|context| socket.poll_readable(context).map(Ok)).await
-            }
+            Self::Tcp(socket) => socket.as_ref().poll_read_ready(context),
+            Self::Lent => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
+            Self::Simulated(socket) => socket.poll_readable(context).map(Ok),
         }
+    }
+
+    /// The number of bytes that a worker could read now.
+    pub(super) fn arrived_bytes(&self) -> usize {
+        let Self::Tcp(socket) = self else {
+            return 0;
+        };
+        rustix::io::ioctl_fionread(socket.as_ref()).map_or(0, |bytes| bytes as usize)
     }
 
     pub(super) fn poll_read(
@@ -111,6 +121,7 @@ impl ReadHalf {
     ) -> Poll<io::Result<()>> {
         match self {
             Self::Tcp(socket) => Pin::new(socket).poll_read(context, out),
+            Self::Lent => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
             Self::Simulated(socket) => {
                 ready!(socket.poll_readable(context));
                 Poll::Ready(socket.read(out))
@@ -120,16 +131,24 @@ impl ReadHalf {
 }
 
 impl WriteHalf {
-    pub(super) async fn writable(&self) -> io::Result<()> {
+    pub(super) fn poll_writable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
-            Self::Tcp(socket) => socket.writable().await,
+            Self::Tcp(socket) => stream_of(socket).poll_write_ready(context),
+            Self::Simulated(_) => Poll::Ready(Ok(())),
+        }
+    }
+
+    /// Fails with `WouldBlock` if the socket is known to be full.
+    pub(super) fn check_has_room(&self) -> io::Result<()> {
+        match self {
+            Self::Tcp(socket) => stream_of(socket).try_io(Interest::WRITABLE, || Ok(())),
             Self::Simulated(_) => Ok(()),
         }
     }
 
     pub(super) fn try_write_vectored(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            Self::Tcp(socket) => socket.try_write_vectored(pieces),
+            Self::Tcp(socket) => TcpWriter(socket).write_vectored(pieces),
             Self::Simulated(writer) => writer.0.write(pieces),
         }
     }
@@ -137,7 +156,7 @@ impl WriteHalf {
     /// Closes the connection in both directions.
     pub(super) fn shut_down(&self) -> io::Result<()> {
         match self {
-            Self::Tcp(socket) => socket2::SockRef::from(socket.as_ref()).shutdown(Shutdown::Both),
+            Self::Tcp(socket) => socket2::SockRef::from(stream_of(socket)).shutdown(Shutdown::Both),
             Self::Simulated(writer) => {
                 writer.0.shut_down(Shutdown::Both);
                 Ok(())
@@ -154,6 +173,31 @@ impl io::Write for &WriteHalf {
 
     fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         self.try_write_vectored(pieces)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn stream_of(socket: &OwnedWriteHalf) -> &TcpStream {
+    socket.as_ref()
+}
+
+/// Writes to a socket on any thread, without waiting.
+pub(super) struct TcpWriter<'a>(pub(super) &'a OwnedWriteHalf);
+
+impl io::Write for TcpWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.try_write(bytes)
+    }
+
+    fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        match pieces {
+            // `send` does not pass through the kernel's layer for files, as `writev` does.
+            [piece] => self.write(piece),
+            _ => self.0.try_write_vectored(pieces),
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,7 +1,12 @@
 //! Two ends of an encrypted connection over loopback.
 
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io::IoSlice;
 use std::sync::Arc;
 
+use bytes::{Buf, Bytes};
+use klamm_protocol::frame::FrameDecoder;
 use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::AsyncReadExt;
@@ -54,6 +59,14 @@ async fn encrypted_pair() -> (Channel, Channel) {
     )
 }
 
+async fn plain_pair() -> (Channel, Channel) {
+    let listener = TcpListener::bind("127.0.0.1:0").await;
+    let listener = listener.expect("a port is free");
+    let client = TcpStream::connect(listener.local_addr().expect("it is bound"));
+    let (client, (server, _)) = tokio::try_join!(client, listener.accept()).expect("it listens");
+    (client.into(), server.into())
+}
+
 fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -99,6 +112,117 @@ fn data_arrives_in_order_however_much_is_sent_and_read_at_once() {
     });
 }
 
+/// Sends frames as connections do.
+async fn send_frames(writer: &Writer, frames: &[Bytes]) {
+    let with_length = |frame: &Bytes| {
+        [
+            (frame.len() as u32).to_be_bytes().to_vec().into(),
+            frame.clone(),
+        ]
+    };
+    let mut queue: VecDeque<Bytes> = frames.iter().flat_map(with_length).collect();
+    while !queue.is_empty() {
+        match writer.try_write_front(&queue, queue.iter().map(Bytes::len).sum()) {
+            Ok(mut written) => {
+                while let Some(piece) = queue.pop_front_if(|piece| piece.len() <= written) {
+                    written -= piece.len();
+                }
+                queue
+                    .iter_mut()
+                    .take(1)
+                    .for_each(|piece| piece.advance(written));
+            }
+            Err(error) => {
+                assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
+                writer.writable().await.expect("it is open");
+            }
+        }
+    }
+    writer.write_all(&[]).await.expect("the rest is sent");
+}
+
+/// Receives frames as connections do. Also returns how often a worker has read.
+async fn receive_frames(reader: &mut Reader, count: usize) -> (Vec<Bytes>, usize) {
+    let (mut decoder, mut frames, mut by_workers) = (FrameDecoder::new(usize::MAX), Vec::new(), 0);
+    while frames.len() < count {
+        let arrival = poll_fn(|context| reader.poll_receive(context, &mut decoder)).await;
+        match arrival.expect("it is valid") {
+            Arrival::Read(bytes) => assert!(bytes > 0, "it is open"),
+            Arrival::Bulk(bytes) => {
+                let read = reader.receive_bulk(&mut decoder, bytes).await;
+                by_workers += usize::from(read.expect("it is valid") > 0);
+            }
+        }
+        frames.extend(std::iter::from_fn(|| {
+            decoder.next_frame().expect("it is valid")
+        }));
+    }
+    (frames, by_workers)
+}
+
+#[test]
+fn small_and_large_frames_pass_in_both_directions_at_once_with_any_number_of_workers() {
+    let sizes = [1, 5_000_000, 7, 40_000, 200_000, 3, 3_000_000, 16_384, 9];
+    let frames = sizes.map(|size| Bytes::from(pattern(size)));
+    run(async {
+        for (is_encrypted, threads) in [(true, 0), (true, 1), (true, 4), (false, 1), (false, 4)] {
+            let workers = Rc::new(Workers::default());
+            workers.resize(threads);
+            let ends = match is_encrypted {
+                true => encrypted_pair().await,
+                false => plain_pair().await,
+            };
+            let (mut one, mut other) =
+                (ends.0.with_workers(&workers), ends.1.with_workers(&workers));
+            let ((), (), there, back) = tokio::join!(
+                send_frames(&one.writer, &frames),
+                send_frames(&other.writer, &frames),
+                receive_frames(&mut other.reader, frames.len()),
+                receive_frames(&mut one.reader, frames.len()),
+            );
+            let case = format!("encrypted: {is_encrypted}, {threads} workers");
+            assert!(there.0 == frames && back.0 == frames, "{case}");
+            assert!(threads > 0 || there.1 + back.1 == 0, "{case}");
+        }
+    });
+}
+
+#[test]
+fn a_worker_reads_what_has_piled_up_and_reports_damage() {
+    run(async {
+        let workers = Rc::new(Workers::default());
+        workers.resize(1);
+        let (client, server) = encrypted_pair().await;
+        let mut server = server.with_workers(&workers);
+        let mut decoder = FrameDecoder::new(usize::MAX);
+        decoder.buffer().extend_from_slice(b"begun");
+        let sent = pattern(40_000);
+        client.writer.write_all(&sent).await.expect("it fits");
+        let forged = [&[23, 3, 3, 0, 20][..], &[0; 20]].concat();
+        let socket = &client.writer.socket;
+        let written = socket.try_write_vectored(&[IoSlice::new(&forged)]);
+        assert_eq!(written.expect("it fits"), forged.len());
+        while server.reader.socket.arrived_bytes() < sent.len() {
+            tokio::task::yield_now().await;
+        }
+        let arrival = poll_fn(|context| server.reader.poll_receive(context, &mut decoder)).await;
+        let Ok(Arrival::Bulk(bytes)) = arrival else {
+            panic!("{arrival:?}");
+        };
+        let error = match server.reader.receive_bulk(&mut decoder, bytes).await {
+            Err(error) => error,
+            // The forged record had not arrived yet.
+            Ok(_) => server
+                .reader
+                .read_to_end(&mut Vec::new())
+                .await
+                .unwrap_err(),
+        };
+        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
+        assert!(decoder.pending_bytes() > 32 << 10);
+    });
+}
+
 #[test]
 fn data_that_is_encrypted_but_not_sent_is_known() {
     run(async {
@@ -128,7 +252,8 @@ fn data_decrypted_earlier_can_be_read_without_waiting_for_the_socket() {
         client.writer.write_all(b"ab").await.expect("it is sent");
         assert_eq!(server.reader.read_u8().await.expect("it arrives"), b'a');
         // The socket is empty now, and stays so.
-        server.reader.readable().await.expect("it is open");
+        let readable = poll_fn(|context| server.reader.poll_readable(context));
+        readable.await.expect("it is open");
         assert_eq!(server.reader.read_u8().await.expect("it is there"), b'b');
     });
 }

@@ -4,7 +4,8 @@
 mod reply_slot;
 
 use std::cell::{Cell, RefCell};
-use std::io::{self, IoSlice};
+use std::future::poll_fn;
+use std::io;
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -12,7 +13,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_model::{Instant, Principal};
 use klamm_protocol::frame::{FrameDecoder, FrameError};
-use tokio::io::AsyncReadExt;
 use tokio::sync::Notify;
 
 use super::address_rates::AddressRates;
@@ -25,11 +25,12 @@ use super::outbox::{Outbox, SlotNumber};
 use super::quota::ConnectionQuota;
 use super::session::{Authentication, Session};
 use super::unread::{self, UnreadReplies};
-use crate::channel::{Channel, Reader, Writer};
+use crate::channel::{Arrival, Channel, Reader, Writer};
 use crate::counters::Refusal;
 use crate::counters::meter::Meter;
 use crate::log_limit::LogLimit;
 use crate::quota::client::CachedClient;
+use crate::workers::Workers;
 
 pub use reply_slot::ReplySlot;
 
@@ -57,8 +58,6 @@ const LOGIN_TIME: Duration = Duration::from_secs(30);
 const STORED_BYTES_MAX: usize = 1 << 20;
 /// Size of the length field before each frame.
 const LENGTH_BYTES: usize = 4;
-/// Maximum number of pieces in one vectored write; the kernel accepts at most 1,024.
-const WRITE_PIECES_MAX: usize = 256;
 /// How much is encrypted for one connection before others get their turn.
 const ENCRYPTED_BYTES_MAX: usize = 256 << 10;
 
@@ -77,6 +76,8 @@ pub struct NetShared {
     pub quota: ConnectionQuota,
     /// Limits the new connections of each address.
     pub address_rates: AddressRates,
+    /// The threads for work that grows with bytes.
+    pub workers: Rc<Workers>,
     pub(crate) meter: Meter,
     open: RefCell<Vec<Weak<Connection>>>,
     /// Number of connections whose sockets are not closed yet.
@@ -102,6 +103,7 @@ impl NetShared {
             unread,
             quota,
             address_rates: AddressRates::default(),
+            workers: Rc::default(),
             meter,
             open: RefCell::default(),
             serving: Cell::new(0),
@@ -313,7 +315,7 @@ impl Connection {
         shared: Rc<NetShared>,
         handler: Rc<dyn FrameHandler>,
     ) {
-        let Channel { reader, writer } = channel;
+        let Channel { reader, writer } = channel.with_workers(&shared.workers);
         let connection = Rc::new(Connection {
             peer: origin.peer,
             sender: origin.sender,
@@ -497,25 +499,21 @@ impl Connection {
     }
 
     fn try_flush(&self) -> io::Result<()> {
-        self.writer.try_flush()?;
         let mut outbox = self.outbox.borrow_mut();
         let mut encrypted_bytes = 0;
         while outbox.unsent_bytes() > 0 {
             if encrypted_bytes >= ENCRYPTED_BYTES_MAX {
                 return Err(io::ErrorKind::WouldBlock.into());
             }
-            let mut slices: Vec<IoSlice<'_>> = Vec::with_capacity(16);
-            outbox.gather(&mut slices, WRITE_PIECES_MAX);
-            let written = self.writer.try_write_vectored(&slices)?;
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
+            let written = self
+                .writer
+                .try_write_front(outbox.unsent(), outbox.unsent_bytes())?;
             outbox.advance(written);
             if self.writer.encrypts() {
                 encrypted_bytes += written;
             }
         }
-        Ok(())
+        self.writer.try_flush()
     }
 }
 
@@ -592,9 +590,11 @@ impl ConnectionTask {
                     Err(error) => return End::Socket(error),
                 },
                 read = read_some(&mut self.reader, &mut self.decoder), if may_read => match read {
-                    Ok(0) => return End::ByClient,
-                    Ok(bytes) => {
-                        shared.budget.charge(bytes);
+                    Ok(Arrival::Read(0)) => return End::ByClient,
+                    Ok(arrival) => {
+                        if let Err(error) = self.receive(arrival).await {
+                            return End::Socket(error);
+                        }
                         deadlines.data_arrived(tokio::time::Instant::now());
                     }
                     Err(error) => return End::Socket(error),
@@ -621,6 +621,24 @@ impl ConnectionTask {
                 }
             }
         }
+    }
+
+    /// Counts bytes that have arrived against the budget, and reads them if that is still to do.
+    async fn receive(&mut self, arrival: Arrival) -> io::Result<()> {
+        let budget = &self.connection.shared.budget;
+        match arrival {
+            Arrival::Read(bytes) => budget.charge(bytes),
+            Arrival::Bulk(bytes) => {
+                // In advance, or all connections could pass the budget at the same time.
+                let before = self.decoder.pending_bytes();
+                budget.charge(bytes);
+                let read = self.reader.receive_bulk(&mut self.decoder, bytes).await;
+                budget.charge(self.decoder.pending_bytes() - before);
+                budget.release(bytes);
+                read?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether reading has to stop because the memory for requests is used up. Also tells the
@@ -693,10 +711,9 @@ async fn sleep_until_unmuted(shared: &NetShared, until: Option<Instant>) {
 }
 
 /// Waits for data before it allocates a buffer, so that idle connections need none.
-async fn read_some(reader: &mut Reader, decoder: &mut FrameDecoder) -> io::Result<usize> {
+async fn read_some(reader: &mut Reader, decoder: &mut FrameDecoder) -> io::Result<Arrival> {
     if decoder.pending_bytes() == 0 {
         decoder.release_buffer();
-        reader.readable().await?;
     }
-    reader.read_buf(decoder.buffer()).await
+    poll_fn(|context| reader.poll_receive(context, decoder)).await
 }

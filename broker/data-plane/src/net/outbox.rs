@@ -5,7 +5,6 @@
 //! bytes to be written.
 
 use std::collections::VecDeque;
-use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
 
@@ -134,14 +133,9 @@ impl Outbox {
         };
     }
 
-    /// Returns the next pieces to write, up to the limit.
-    pub(crate) fn gather<'a>(&'a self, slices: &mut Vec<IoSlice<'a>>, pieces_max: usize) {
-        slices.extend(
-            self.unsent
-                .iter()
-                .take(pieces_max)
-                .map(|piece| IoSlice::new(piece)),
-        );
+    /// The pieces that can be written now.
+    pub(crate) fn unsent(&self) -> &VecDeque<Bytes> {
+        &self.unsent
     }
 
     /// Removes the first `bytes` bytes after they have been written.
@@ -237,8 +231,6 @@ mod tests {
             (unsent(&outbox), outbox.unsent_bytes()),
             (b"ef".to_vec(), 2)
         );
-        let mut slices = Vec::new();
-        outbox.gather(&mut slices, 8);
-        assert_eq!(slices.len(), 1);
+        assert_eq!(outbox.unsent().len(), 1);
     }
 }

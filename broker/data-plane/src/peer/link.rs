@@ -7,7 +7,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::io::{self, IoSlice};
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,6 +30,7 @@ use super::wire::{
 use crate::channel::{Channel, Writer};
 use crate::clock::Clock;
 use crate::log_limit::LogLimit;
+use crate::workers::Workers;
 
 /// The link to one broker. It lasts across lost connections.
 #[derive(Debug)]
@@ -84,8 +85,6 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// How many bytes may wait for a broker that does not read. Beyond that, the connection is
 /// replaced, and replicas continue from where the other broker is by then.
 const UNSENT_BYTES_MAX: usize = 256 << 20;
-/// Maximum number of pieces in one vectored write; the kernel accepts at most 1,024.
-const WRITE_PIECES_MAX: usize = 256;
 
 impl Link {
     pub(super) fn new(broker: BrokerId, address: Address, now: Instant) -> Self {
@@ -295,6 +294,7 @@ impl Link {
         &self,
         greeting: &Greeting,
         encryption: &Encryption,
+        workers: &Rc<Workers>,
         clock: Clock,
     ) -> Result<(NewConnection, GreetingAcceptance), LinkError> {
         let address = self.address();
@@ -305,7 +305,7 @@ impl Link {
                 return Err(error);
             }
         };
-        let Channel { reader, writer } = channel;
+        let Channel { reader, writer } = channel.with_workers(workers);
         let writer = Rc::new(writer);
         self.broken.take();
         self.since.set(clock.now());
@@ -414,17 +414,13 @@ impl OpenConnection {
     }
 
     fn write(&mut self) -> io::Result<()> {
-        self.writer.try_flush()?;
-        while self.unsent.bytes() > 0 {
-            let mut slices: Vec<IoSlice<'_>> = Vec::with_capacity(16);
-            self.unsent.gather(&mut slices, WRITE_PIECES_MAX);
-            let written = self.writer.try_write_vectored(&slices)?;
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
+        while let queued_bytes @ 1.. = self.unsent.bytes() {
+            let written = self
+                .writer
+                .try_write_front(self.unsent.pieces(), queued_bytes)?;
             self.unsent.advance(written);
         }
-        Ok(())
+        self.writer.try_flush()
     }
 }
 

@@ -2,7 +2,6 @@
 //! are kept as they are.
 
 use std::collections::VecDeque;
-use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -58,11 +57,10 @@ impl SendBuffer {
         }
     }
 
-    /// Collects the first pieces for one vectored write, at most `pieces_max`.
-    pub(super) fn gather<'a>(&'a mut self, slices: &mut Vec<IoSlice<'a>>, pieces_max: usize) {
+    /// All waiting bytes, in pieces.
+    pub(super) fn pieces(&mut self) -> &VecDeque<Bytes> {
         self.seal();
-        let first = self.pieces.iter().take(pieces_max);
-        slices.extend(first.map(|piece| IoSlice::new(piece)));
+        &self.pieces
     }
 
     /// Removes bytes that were written.
@@ -103,9 +101,7 @@ mod tests {
         assert_eq!(unsent.bytes(), expected.len());
         let mut written = Vec::new();
         while unsent.bytes() > 0 {
-            let mut slices = Vec::new();
-            unsent.gather(&mut slices, 4);
-            let all: Vec<u8> = slices.iter().flat_map(|slice| slice.to_vec()).collect();
+            let all: Vec<u8> = unsent.pieces().iter().take(4).flatten().copied().collect();
             let part = all.len().min(1_000);
             written.extend_from_slice(&all[..part]);
             unsent.advance(part);

@@ -1,5 +1,6 @@
 //! Sockets between brokers: connecting, exchanging greetings, and reading frames.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use super::wire::{
     Address, Cause, GREETING_BYTES_MAX, Greeting, GreetingAcceptance, GreetingRefusal,
     LENGTH_BYTES, WireError, frame_length,
 };
-use crate::channel::{Channel, Reader, Stream};
+use crate::channel::{Arrival, Channel, Reader, Stream};
 use crate::simulation;
 
 /// How long connecting and exchanging greetings may take.
@@ -109,10 +110,18 @@ impl Frames {
 
     /// Waits for data from a broker that sends keepalives. Fails if the broker has been silent for
     /// too long. Data that has already arrived is read first, so that a pause of this process is
-    /// not mistaken for the loss of the other broker.
+    /// not mistaken for the loss of the other broker. Not cancel-safe.
     pub async fn read_with_timeout(&mut self) -> Result<(), LinkError> {
-        let read = timeout(SILENCE_MAX, self.read()).await;
-        read.unwrap_or(Err(LinkError::Silent))
+        let arrival = poll_fn(|context| self.reader.poll_receive(context, &mut self.decoder));
+        let arrival = timeout(SILENCE_MAX, arrival).await;
+        match arrival.map_err(|_| LinkError::Silent)?? {
+            Arrival::Read(0) => return Err(LinkError::Closed),
+            Arrival::Read(_) => {}
+            Arrival::Bulk(bytes) => {
+                self.reader.receive_bulk(&mut self.decoder, bytes).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Waits for the next frame.

@@ -80,7 +80,10 @@ impl Shard {
         while !link.is_closed() {
             let greeting = self.peers.greeting(Purpose::Link, Some(link.broker()));
             let encryption = self.peers.encryption();
-            match link.connect(&greeting, encryption, self.clock).await {
+            match link
+                .connect(&greeting, encryption, &self.net.workers, self.clock)
+                .await
+            {
                 Ok((connected, welcome)) => {
                     pause = RETRY_FIRST;
                     self.learn_controller(&welcome);

@@ -40,6 +40,7 @@ impl Resolver<'_> {
                 &self.text("max.connections.per.ip.overrides"),
             )
             .unwrap_or_default(),
+            workers: self.workers(),
             request_max_bytes: self.size("socket.request.max.bytes"),
             telemetry_max_bytes: self.size("telemetry.max.bytes"),
             queued_max_request_bytes: self.queued_max_request_bytes()?,
@@ -91,6 +92,12 @@ impl Resolver<'_> {
         Ok(usize::try_from(share)
             .unwrap_or(usize::MAX)
             .max(clamp(request)))
+    }
+
+    fn workers(&self) -> usize {
+        usize::try_from(self.number("num.network.threads")).unwrap_or_else(|_| {
+            std::thread::available_parallelism().map_or(0, |cores| cores.get() - 1)
+        })
     }
 
     fn queued_max_response_bytes(&self) -> usize {

@@ -12,7 +12,7 @@ const ZOOKEEPER: &str = "there is no ZooKeeper: the brokers elect a controller t
 const CONTROLLER: &str =
     "there are no controller processes: the brokers elect a controller themselves";
 const METADATA_LOG: &str = "the metadata log is small and stored beside the other logs";
-const THREADS: &str = "one thread serves clients, and the other thread pools have fixed sizes";
+const THREADS: &str = "one thread handles requests, `num.network.threads` help it, and the other thread pools have fixed sizes";
 const QUEUE: &str =
     "requests are limited by queued.max.request.bytes and klamm.requests.in.flight.max";
 const PURGATORY: &str = "a waiting request is removed as soon as it is answered";
@@ -77,7 +77,6 @@ pub(super) const ROWS: &[Setting] = &[
     absent("metadata.*", METADATA_LOG),
     absent("internal.metadata.*", METADATA_LOG),
     absent("num.io.threads", THREADS),
-    absent("num.network.threads", THREADS),
     absent("background.threads", THREADS),
     absent("num.recovery.threads.per.data.dir", THREADS),
     absent("num.replica.alter.log.dirs.threads", THREADS),

@@ -27,6 +27,10 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::AtLeast(0))
         .at_once()
         .says("Maximum number of new connections per second; further ones wait. Those between brokers do not count. With the prefix of a listener, an additional limit for that listener."),
+    int("num.network.threads", "-1")
+        .valid(ValidValues::AtLeast(-1))
+        .at_once()
+        .says("Number of workers, which encrypt, check, decompress and copy large requests and responses. They run only while they have work. -1 is one for each core but the first, within the limit of the container. (In Kafka, these threads handle all requests, and there are 3.)"),
     int("socket.request.max.bytes", "104857600")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))

@@ -49,6 +49,14 @@ impl Call {
         }
     }
 
+    /// Counts time that a worker has spent on this request.
+    pub(crate) fn add_time(&self, spent: Duration) {
+        if let Some(call) = &self.metered {
+            let now = self.broker.shard.clock.now();
+            self.broker.quotas.worked(&call.metered, spent, now);
+        }
+    }
+
     /// Stops reading from the client for `time`, and tells the client so in the response.
     pub(crate) fn hold_back(&mut self, time: Duration) {
         if !time.is_zero() {

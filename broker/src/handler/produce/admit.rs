@@ -13,34 +13,18 @@ use klamm_data_plane::partition::{AckWhen, Partition};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
-use klamm_model::record_batch::{BatchHeader, Compression};
+use klamm_model::record_batch::BatchHeader;
 use klamm_partition::{AppendOrigin, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::validate::{Depth, ProduceError, ProduceRules, ValidBatch, validate};
-use klamm_settings::ProduceValidation;
+use klamm_protocol::validate::{ProduceError, ValidBatch};
 
 use super::Acks;
 use super::pending::{PartitionReply, PendingProduce};
 use super::transaction::Transaction;
+use super::validation::{Validator, Verdict};
 use crate::broker::Broker;
 use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
-
-/// Decompressed size that is allowed for every batch, however small.
-const INFLATED_BYTES_FLOOR: usize = 64 << 20;
-/// How many times its own size a batch may decompress to, if that is more.
-const INFLATED_TIMES: usize = 16;
-
-/// Decompressed size that all batches of a request may have together, beside [`INFLATED_TIMES`]
-/// their size: one thread decompresses them, and a hundred thousand bytes can hold gigabytes.
-const INFLATED_BYTES_OF_REQUEST: usize = 1 << 30;
-
-/// The largest decompressed size of a batch, since all of it is held in memory. Logs can compress
-/// to a hundredth and less, so a small batch may grow by a larger factor than a large one.
-fn inflated_bytes_max(config: &TopicConfig) -> usize {
-    let of_batch = (config.max_message_bytes as usize).saturating_mul(INFLATED_TIMES);
-    of_batch.max(INFLATED_BYTES_FLOOR)
-}
 
 /// A replica counts for `min.insync.replicas` if the leader has heard from it within this time.
 /// Replicas report every 100 ms.
@@ -53,14 +37,11 @@ const ADMIN_CLIENT: &str = "__admin_client";
 pub(super) struct Admission {
     broker: Rc<Broker>,
     connection: Rc<Connection>,
-    version: i16,
     acks: Acks,
     transaction: Option<Transaction>,
-    depth: Depth,
+    validator: Cell<Validator>,
     now: Timestamp,
     internal_topics_allowed: bool,
-    /// Decompressed size that is left for the remaining batches.
-    inflated_bytes_left: Cell<usize>,
     pause: Cell<Duration>,
 }
 
@@ -112,6 +93,10 @@ struct AdmittedBatch {
 
 impl AdmittedBatch {
     fn stage(self, origin: AppendOrigin) -> Result<PartitionReply, StageError> {
+        // The batch may have waited for a worker, or for its coordinator.
+        if self.partition.is_deleted() {
+            return Err(StageError::NotLeader);
+        }
         let log_append_time = self.validated.log_append_time;
         let target = Some((self.pending as Rc<_>, self.part));
         let batch = self.validated.batch;
@@ -140,17 +125,11 @@ impl AdmittedBatch {
 impl Admission {
     pub(super) fn new(call: &Call, acks: Acks, transaction: Option<Transaction>) -> Self {
         let shard = &call.broker.shard;
-        let depth = match shard.config().producers.validation {
-            ProduceValidation::Header => Depth::Header,
-            ProduceValidation::Records => Depth::Records,
-        };
         Self {
-            version: call.version(),
             acks,
             transaction,
             internal_topics_allowed: call.client_id() == ADMIN_CLIENT,
-            depth,
-            inflated_bytes_left: Cell::new(INFLATED_BYTES_OF_REQUEST),
+            validator: Cell::new(Validator::new(shard, call.version())),
             pause: Cell::default(),
             now: shard.clock.wall(),
             broker: call.broker.clone(),
@@ -160,16 +139,17 @@ impl Admission {
 
     /// Stages the batch. `pending` is notified, with the number `part`, once the batch is
     /// replicated far enough. Returns `None` if the batch has to wait for the coordinator of its
-    /// transaction; `pending` gets the reply later.
+    /// transaction; `pending` gets the reply later. `verdict` is a worker's, if there is one.
     pub(super) fn admit(
         &self,
         partition: &Rc<Partition>,
         records: Option<Bytes>,
+        verdict: Option<Verdict>,
         pending: &Rc<PendingProduce>,
         part: usize,
     ) -> Result<Option<PartitionReply>, PartitionReply> {
         let header = records.as_deref().map(BatchHeader::peek);
-        let admitted = self.try_admit(partition, records, pending, part);
+        let admitted = self.try_admit(partition, records, verdict, pending, part);
         let (Err(reply), Some(Ok(header))) = (&admitted, header) else {
             return admitted;
         };
@@ -253,6 +233,7 @@ impl Admission {
         &self,
         partition: &Rc<Partition>,
         records: Option<Bytes>,
+        verdict: Option<Verdict>,
         pending: &Rc<PendingProduce>,
         part: usize,
     ) -> Result<Option<PartitionReply>, PartitionReply> {
@@ -267,7 +248,7 @@ impl Admission {
         self.check_replicas(partition)?;
         self.check_room(partition, &config)?;
         let validated = self
-            .validate(records, &config)
+            .validate(records, verdict, &config)
             .map_err(|error| self.refusal(partition, &error))?;
         let staging = AdmittedBatch {
             shard: self.broker.shard.clone(),
@@ -365,42 +346,26 @@ impl Admission {
         }
     }
 
-    /// Checks the records, and subtracts their decompressed size from what the request has left.
+    /// Validates the records, unless a worker has.
     fn validate(
         &self,
         records: Option<Bytes>,
+        verdict: Option<Verdict>,
         config: &TopicConfig,
-    ) -> Result<ValidBatch, ProduceError> {
-        let size_bytes = records.as_ref().map_or(0, Bytes::len);
-        let left = self.inflated_bytes_left.get() + INFLATED_TIMES * size_bytes;
-        let mut rules = self.rules(config);
-        rules.inflated_bytes_max = rules.inflated_bytes_max.min(left);
-        let mut inflated_bytes = 0;
-        let validated = validate(records, &rules, self.now, &mut inflated_bytes);
-        self.inflated_bytes_left
-            .set(left - inflated_bytes.min(left));
-        validated
-    }
-
-    fn rules(&self, config: &TopicConfig) -> ProduceRules {
-        let level = |codec| match codec {
-            Compression::Gzip => config.compression_gzip_level,
-            Compression::Lz4 => config.compression_lz4_level,
-            Compression::Zstd => config.compression_zstd_level,
-            Compression::None | Compression::Snappy => 0,
+    ) -> Verdict {
+        let Some(verdict) = verdict else {
+            let mut validator = self.validator.get();
+            let verdict = validator.validate(records, validator.rules(config), self.now);
+            self.validator.set(validator);
+            return verdict;
         };
-        ProduceRules {
-            version: self.version,
-            batch_bytes_max: config.max_message_bytes as usize,
-            inflated_bytes_max: inflated_bytes_max(config),
-            record_bytes_max: config.max_decompressed_message_bytes as usize,
-            compression: config.compression_type.map(|codec| (codec, level(codec))),
-            compacted: config.cleanup_policy.compact,
-            timestamp_type: config.message_timestamp_type,
-            timestamp_before_max_ms: config.message_timestamp_before_max_ms,
-            timestamp_after_max_ms: config.message_timestamp_after_max_ms,
-            depth: self.depth,
+        let mut valid = verdict?;
+        // Other batches may have been appended meanwhile, and the times in a log must not go back.
+        if ![Timestamp::NONE, self.now].contains(&valid.log_append_time) {
+            valid.batch.stamp_log_append_time(self.now);
+            valid.log_append_time = self.now;
         }
+        Ok(valid)
     }
 
     fn refusal(&self, partition: &Partition, error: &ProduceError) -> PartitionReply {

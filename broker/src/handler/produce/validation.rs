@@ -1,0 +1,137 @@
+//! Validates the batches of one request: on the data plane, or on a worker if that takes long.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::shard::Shard;
+use klamm_metadata::TopicConfig;
+use klamm_model::Timestamp;
+use klamm_model::record_batch::{BatchHeader, Compression};
+use klamm_protocol::messages::ProduceRequest;
+use klamm_protocol::validate::{Depth, ProduceError, ProduceRules, ValidBatch, validate};
+use klamm_settings::ProduceValidation;
+
+/// Decompressed size that is allowed for every batch, however small.
+const INFLATED_BYTES_FLOOR: usize = 64 << 20;
+/// How many times its own size a batch may decompress to, if that is more.
+const INFLATED_TIMES: usize = 16;
+
+/// Decompressed size that all batches of a request may have together, beside [`INFLATED_TIMES`]
+/// their size: one thread decompresses them, and a hundred thousand bytes can hold gigabytes.
+const INFLATED_BYTES_OF_REQUEST: usize = 1 << 30;
+
+/// From this size on, checking uncompressed records takes longer than handing them to a worker.
+const BULK_BYTES_MIN: usize = 256 << 10;
+/// A compressed byte takes about this many times as long to check.
+const COMPRESSED_WEIGHT: usize = 32;
+
+/// The result for one batch.
+pub(super) type Verdict = Result<ValidBatch, ProduceError>;
+
+/// Whether a worker should validate the batches of this request.
+pub(super) fn is_bulk(request: &ProduceRequest) -> bool {
+    let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    let batches = partitions.filter_map(|partition| partition.records.as_deref());
+    let weight = |records: &[u8]| {
+        let is_plain = |header: BatchHeader| header.compression() == Some(Compression::None);
+        match BatchHeader::peek(records).is_ok_and(is_plain) {
+            true => records.len(),
+            false => records.len() * COMPRESSED_WEIGHT,
+        }
+    };
+    // Small requests need no look at their headers.
+    batches.clone().map(<[u8]>::len).sum::<usize>() * COMPRESSED_WEIGHT >= BULK_BYTES_MIN
+        && batches.map(weight).sum::<usize>() >= BULK_BYTES_MIN
+}
+
+/// Validates the batches of one request.
+#[derive(Clone, Copy)]
+pub(super) struct Validator {
+    version: i16,
+    depth: Depth,
+    /// Decompressed size that is left for the remaining batches.
+    inflated_bytes_left: usize,
+}
+
+impl Validator {
+    pub(super) fn new(shard: &Shard, version: i16) -> Self {
+        Self {
+            version,
+            depth: match shard.config().producers.validation {
+                ProduceValidation::Header => Depth::Header,
+                ProduceValidation::Records => Depth::Records,
+            },
+            inflated_bytes_left: INFLATED_BYTES_OF_REQUEST,
+        }
+    }
+
+    /// Checks the records, and subtracts their decompressed size from what the request has left.
+    pub(super) fn validate(
+        &mut self,
+        records: Option<Bytes>,
+        mut rules: ProduceRules,
+        now: Timestamp,
+    ) -> Verdict {
+        let size_bytes = records.as_ref().map_or(0, Bytes::len);
+        let left = self.inflated_bytes_left + INFLATED_TIMES * size_bytes;
+        rules.inflated_bytes_max = rules.inflated_bytes_max.min(left);
+        let mut inflated_bytes = 0;
+        let validated = validate(records, &rules, now, &mut inflated_bytes);
+        self.inflated_bytes_left = left - inflated_bytes.min(left);
+        validated
+    }
+
+    /// Lets a worker validate each batch that has a partition which this broker leads. Also returns
+    /// how long the worker took.
+    pub(super) fn on_worker(
+        mut self,
+        shard: &Shard,
+        batches: Vec<(Option<&Partition>, Option<Bytes>)>,
+    ) -> impl Future<Output = (Vec<Option<Verdict>>, Duration)> + use<> {
+        let tasks = batches.into_iter().map(|(partition, records)| {
+            let partition = partition.filter(|partition| partition.driver().is_leader())?;
+            Some((records, self.rules(&partition.config())))
+        });
+        let tasks: Vec<_> = tasks.collect();
+        let (clock, now) = (shard.clock, shard.clock.wall());
+        shard.net.workers.start(move || {
+            let mut verdict = |(records, rules)| self.validate(records, rules, now);
+            clock.timed(|| {
+                tasks
+                    .into_iter()
+                    .map(|task| task.map(&mut verdict))
+                    .collect()
+            })
+        })
+    }
+
+    /// The requirements for the batches of a topic.
+    pub(super) fn rules(&self, config: &TopicConfig) -> ProduceRules {
+        let level = |codec| match codec {
+            Compression::Gzip => config.compression_gzip_level,
+            Compression::Lz4 => config.compression_lz4_level,
+            Compression::Zstd => config.compression_zstd_level,
+            Compression::None | Compression::Snappy => 0,
+        };
+        ProduceRules {
+            version: self.version,
+            batch_bytes_max: config.max_message_bytes as usize,
+            inflated_bytes_max: inflated_bytes_max(config),
+            record_bytes_max: config.max_decompressed_message_bytes as usize,
+            compression: config.compression_type.map(|codec| (codec, level(codec))),
+            compacted: config.cleanup_policy.compact,
+            timestamp_type: config.message_timestamp_type,
+            timestamp_before_max_ms: config.message_timestamp_before_max_ms,
+            timestamp_after_max_ms: config.message_timestamp_after_max_ms,
+            depth: self.depth,
+        }
+    }
+}
+
+/// The largest decompressed size of a batch, since all of it is held in memory. Logs can compress
+/// to a hundredth and less, so a small batch may grow by a larger factor than a large one.
+fn inflated_bytes_max(config: &TopicConfig) -> usize {
+    let of_batch = (config.max_message_bytes as usize).saturating_mul(INFLATED_TIMES);
+    of_batch.max(INFLATED_BYTES_FLOOR)
+}

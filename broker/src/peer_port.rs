@@ -22,6 +22,7 @@ use klamm_data_plane::peer::wire::{
 };
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
+use klamm_data_plane::wakeup::Alarm;
 use klamm_identity::cluster::user_of;
 use klamm_model::{BrokerId, Principal};
 use tokio::sync::Mutex;
@@ -178,16 +179,15 @@ async fn read_link(
     shard.incoming_link(from, &incoming, greeting.address);
     let replies = Replies::new(broker, writer);
     let mut frames = Frames::new(reader, FRAME_BYTES_MAX);
+    let mut alarm = Alarm::new(shard.clock, shard.clock.now());
     let mut silences = 0;
     let mut has_more = false;
     let end = loop {
-        let read = tokio::select! {
-            biased;
-            () = incoming.superseded() => {
-                break LinkError::ClosedHere("a newer connection has replaced it");
-            }
-            () = tokio::task::yield_now(), if has_more => Ok(()),
-            read = frames.read_with_timeout(), if !has_more => read,
+        let read = if has_more {
+            tokio::task::yield_now().await;
+            incoming.still_current().await
+        } else {
+            frames.read_from(&incoming, &mut alarm).await
         };
         match read {
             Ok(()) => silences = 0,

@@ -21,6 +21,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 pub use klamm_archive::http_client::{ResponseFuture, WebAnswer, WebClient, WebRequest};
 pub use klamm_archive::{BucketOpener, OpeningBucket};
 use klamm_data_plane::background::{self, Background};
@@ -227,9 +228,12 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: BinaryHooks) -> Resul
     let (pools, threads) = Threads::start(&config, outside).map_err(ServeError::Process)?;
     let tls = (certificates, tls_listeners);
     let served = serve(clock, config, threads, admin_state, tls);
-    let result = LocalSet::new().block_on(&runtime, served);
+    // `block_on` polls its future whenever any task is woken, and this set passes on only its own
+    // wake-ups. It cannot be a task, because others would still run after it has closed the logs.
+    let mut served = FuturesUnordered::from_iter([served]);
+    let result = LocalSet::new().block_on(&runtime, served.next());
     pools.into_iter().for_each(Runtime::shutdown_background);
-    result
+    result.expect("the set has one future")
 }
 
 /// The data plane's part of the state that it shares with the admin port.

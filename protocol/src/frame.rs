@@ -16,6 +16,8 @@ const LENGTH_BYTES: usize = 4;
 pub struct FrameDecoder {
     received: BytesMut,
     frame_bytes_max: usize,
+    /// Whether the buffer was made for a large frame. A small one must not keep it in memory.
+    has_grown: bool,
 }
 
 /// Why a connection must be closed: the boundaries between frames are lost.
@@ -40,6 +42,7 @@ impl FrameDecoder {
         Self {
             received: BytesMut::new(),
             frame_bytes_max,
+            has_grown: false,
         }
     }
 
@@ -53,6 +56,7 @@ impl FrameDecoder {
     pub fn buffer(&mut self) -> &mut BytesMut {
         let spare = self.received.capacity() - self.received.len();
         if spare < READ_BYTES / 4 {
+            self.has_grown |= !self.received.is_empty();
             let doubling = self.received.len().max(READ_BYTES);
             self.received
                 .reserve(self.missing_bytes().clamp(READ_BYTES, doubling));
@@ -73,14 +77,28 @@ impl FrameDecoder {
         Ok(Some(self.received.split_to(length).freeze()))
     }
 
-    /// Frees the buffer while the connection is idle. No bytes may be pending.
-    pub fn release_buffer(&mut self) {
-        assert!(self.received.is_empty(), "no received bytes are discarded");
-        self.received = BytesMut::new();
+    /// Takes the `spare` buffer of many connections, unless this decoder has one. Small frames of all
+    /// connections then lie side by side, and cost no allocation.
+    pub fn borrow_buffer(&mut self, spare: &mut BytesMut) {
+        if self.received.capacity() == 0 {
+            std::mem::swap(&mut self.received, spare);
+            self.has_grown = false;
+        }
+    }
+
+    /// Gives the buffer up unless bytes are pending, so that an idle connection needs none.
+    pub fn return_buffer(&mut self, spare: &mut BytesMut) {
+        if self.received.is_empty() {
+            let rest = std::mem::take(&mut self.received);
+            if !std::mem::take(&mut self.has_grown) && rest.capacity() > spare.capacity() {
+                *spare = rest;
+            }
+        }
     }
 
     /// Exchanges the buffer with its pending bytes, so that another thread can add to it.
     pub fn replace_buffer(&mut self, buffer: BytesMut) -> BytesMut {
+        self.has_grown = true;
         std::mem::replace(&mut self.received, buffer)
     }
 
@@ -165,6 +183,30 @@ mod tests {
             b"GET / HTTP/1.1",
             "frame is larger than allowed length=1195725856 max=1000000 (an HTTP client?)",
         );
+    }
+
+    #[test]
+    fn decoders_pass_a_small_buffer_on_but_neither_pending_bytes_nor_a_large_buffer() {
+        let mut spare = BytesMut::new();
+        let [mut first, mut second] = [(); 2].map(|()| FrameDecoder::new(1 << 20));
+        feed(&mut first, b"\0\0\0\x01a\0\0");
+        let a = first.next_frame().unwrap().unwrap();
+        first.return_buffer(&mut spare);
+        assert_eq!((spare.capacity(), first.pending_bytes()), (0, 2));
+        feed(&mut first, b"\0\0");
+        assert_eq!(first.next_frame().unwrap().unwrap(), &b""[..]);
+        first.return_buffer(&mut spare);
+        second.borrow_buffer(&mut spare);
+        feed(&mut second, b"\0\0\0\x01b");
+        let b = second.next_frame().unwrap().unwrap();
+        assert_eq!(b.as_ptr().addr() - a.as_ptr().addr(), 9);
+
+        feed(&mut second, &100_000_i32.to_be_bytes());
+        while second.next_frame().unwrap().is_none() {
+            feed(&mut second, &[0; 1_000]);
+        }
+        second.return_buffer(&mut spare);
+        assert_eq!((spare.capacity(), second.received.capacity()), (0, 0));
     }
 
     #[test]

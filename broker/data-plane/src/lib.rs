@@ -29,5 +29,6 @@ pub mod simulation;
 pub mod tasks;
 pub mod telemetry;
 pub mod throttle;
+pub mod wakeup;
 pub mod workers;
 pub mod writer;

@@ -45,7 +45,7 @@ pub fn thread_cpu_time() -> Duration {
 }
 
 thread_local! {
-    /// Kept open, because it is read up to a thousand times per second.
+    /// Kept open, because it is read up to fifty times per second.
     static SCHEDULING: Option<File> = File::open("/proc/thread-self/schedstat").ok();
 }
 

@@ -546,7 +546,7 @@ impl Shard {
     }
 
     fn turn_touched(self: &Rc<Self>) {
-        let touched = self.touched.take();
+        let mut touched = self.touched.take();
         if touched.is_empty() {
             return self.net.meter.end_idle();
         }
@@ -573,6 +573,10 @@ impl Shard {
             self.sync_when_due(partition, now);
             self.prepare_when_due(partition);
         }
+        // Reuses the allocation.
+        touched.clear();
+        touched.append(&mut self.touched.borrow_mut());
+        self.touched.replace(touched);
     }
 
     /// Writes the pending entries of the partition's replica, or hands them to another thread.

@@ -162,10 +162,11 @@ thread_local! {
 }
 
 /// How old the result of [`recent_queue_time`] may be.
-const QUEUE_TIME_AGE: Duration = Duration::from_millis(1);
+const QUEUE_TIME_AGE: Duration = Duration::from_millis(20);
 
 /// How long this thread has waited for a processor, up to a moment ago. Asking the kernel before
-/// every write would cost 4 % of the CPU time of a small one.
+/// every write would cost 4 % of the CPU time of a small one. Waiting since that moment makes a write
+/// look less blocked than it was, which matters only while the machine is short of processors.
 fn recent_queue_time(now: Instant) -> Duration {
     let recent = QUEUE_TIME.get();
     let recent = recent.filter(|(read_at, _)| now.since(*read_at) < QUEUE_TIME_AGE);

@@ -51,12 +51,12 @@ impl Reader {
         context: &mut Context<'_>,
         decoder: &mut FrameDecoder,
     ) -> Poll<io::Result<Arrival>> {
-        ready!(self.poll_readable(context))?;
         // Small requests arrive whole, so they never cost the system call that asks for the size.
-        if decoder.pending_bytes() > 0
-            && let Some(bytes) = self.bulk_bytes()
-        {
-            return Poll::Ready(Ok(Arrival::Bulk(bytes)));
+        if decoder.pending_bytes() > 0 {
+            ready!(self.poll_readable(context))?;
+            if let Some(bytes) = self.bulk_bytes() {
+                return Poll::Ready(Ok(Arrival::Bulk(bytes)));
+            }
         }
         let read = pin!(self.read_buf(decoder.buffer())).poll(context);
         read.map_ok(Arrival::Read)

@@ -5,17 +5,17 @@
 //! requests that were answered in it. A measured latency is at most one turn too long. It is too
 //! short only by the time that the request waited in the kernel.
 //!
-//! A request, or a response outside a turn, always causes a turn, even if there is nothing to
-//! append. Otherwise a broker that only serves reads would never read the clock again.
+//! If the requests of a connection need no turn, they end when the connection has handled them. Any
+//! other response outside a turn causes one.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use klamm_model::Instant;
-use tokio::sync::Notify;
 
 use super::{Counters, RequestKind, Stage};
 use crate::clock::Clock;
+use crate::wakeup::Wakeup;
 
 /// The stopwatch of turns and requests.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub struct Meter {
     batches: Cell<u64>,
     records: Cell<u64>,
     is_wanted: Cell<bool>,
-    turn_wanted: Notify,
+    turn_wanted: Wakeup,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ impl Meter {
             batches: Cell::new(0),
             records: Cell::new(0),
             is_wanted: Cell::new(false),
-            turn_wanted: Notify::new(),
+            turn_wanted: Wakeup::default(),
         }
     }
 
@@ -75,25 +75,32 @@ impl Meter {
     /// Requests a turn, which starts after everything that is ready now has been handled.
     pub(crate) fn want_turn(&self) {
         if !self.is_wanted.replace(true) {
-            self.turn_wanted.notify_one();
+            self.turn_wanted.set();
         }
     }
 
     /// Waits until a turn is requested.
     pub(crate) async fn turn_wanted(&self) {
-        self.turn_wanted.notified().await;
+        self.turn_wanted.wait().await;
     }
 
     // ---- Between two turns ----
 
-    /// Called when a request has been read. Returns its arrival time.
+    /// Called when a request has been read. Returns its arrival time. The caller calls
+    /// [`handled`](Self::handled) before it waits for anything.
     pub(crate) fn arrived(&self) -> Instant {
         self.begun.get().unwrap_or_else(|| {
             let now = self.clock.now();
             self.begun.set(Some(now));
-            self.want_turn();
             now
         })
+    }
+
+    /// Called when a connection has handled the requests that it has read.
+    pub(crate) fn handled(&self) {
+        if !self.is_wanted.get() {
+            self.end_idle();
+        }
     }
 
     /// Called when a batch has been staged.
@@ -107,14 +114,18 @@ impl Meter {
         self.answered
             .borrow_mut()
             .push(AnsweredRequest { kind, arrived });
-        self.want_turn();
+        if self.begun.get().is_none() {
+            self.want_turn();
+        }
     }
 
     // ---- The end of a turn ----
 
     /// Ends a turn that had nothing to append.
     pub(crate) fn end_idle(&self) {
-        self.count_answered(self.clock.now());
+        if !self.answered.borrow().is_empty() {
+            self.count_answered(self.clock.now());
+        }
         self.begun.set(None);
         self.is_wanted.set(false);
     }
@@ -209,13 +220,23 @@ mod tests {
     }
 
     #[test]
-    fn each_turn_reads_the_clock_again() {
+    fn a_response_outside_a_connection_or_a_turn_causes_a_turn() {
+        let meter = meter();
+        meter.answered(RequestKind::DelayedFetch, at(0));
+        assert!(meter.is_wanted.get());
+        let arrived = meter.arrived();
+        meter.handled();
+        assert_eq!(meter.begun.get(), Some(arrived), "the turn ends both");
+    }
+
+    #[test]
+    fn requests_that_need_no_turn_end_when_they_are_handled() {
         let meter = meter();
         let first = meter.arrived();
-        assert!(meter.is_wanted.get(), "so that the time does not grow old");
         assert_eq!(meter.arrived(), first);
         meter.answered(RequestKind::Fetch, first);
-        meter.end_idle();
+        assert!(!meter.is_wanted.get());
+        meter.handled();
         assert_eq!(meter.begun.get(), None);
         assert!(!meter.is_wanted.get());
         assert_eq!(

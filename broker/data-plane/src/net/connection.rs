@@ -8,12 +8,12 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use klamm_model::{Instant, Principal};
 use klamm_protocol::frame::{FrameDecoder, FrameError};
-use tokio::sync::Notify;
 
 use super::address_rates::AddressRates;
 use super::budget::{OVERDRAFT_TIME, ReaderId, RequestBudget};
@@ -30,6 +30,7 @@ use crate::counters::Refusal;
 use crate::counters::meter::Meter;
 use crate::log_limit::LogLimit;
 use crate::quota::client::CachedClient;
+use crate::wakeup::{Alarm, Wakeup};
 use crate::workers::Workers;
 
 pub use reply_slot::ReplySlot;
@@ -84,6 +85,8 @@ pub struct NetShared {
     serving: Cell<usize>,
     flush_queue: RefCell<Vec<Rc<Connection>>>,
     batching: Cell<bool>,
+    /// The buffer for the next connection that reads. Idle connections have none.
+    spare_buffer: RefCell<BytesMut>,
     muted: Cell<usize>,
     failed_handshakes: LogLimit,
 }
@@ -109,6 +112,7 @@ impl NetShared {
             serving: Cell::new(0),
             flush_queue: RefCell::default(),
             batching: Cell::new(false),
+            spare_buffer: RefCell::default(),
             muted: Cell::new(0),
             failed_handshakes: LogLimit::default(),
         }
@@ -264,7 +268,7 @@ pub struct Connection {
     /// (KIP-219).
     muted_until: Cell<Option<Instant>>,
     unfinished: UnfinishedRequests,
-    changed: Notify,
+    changed: Wakeup,
     /// Waiting requests, which are dropped if the client disconnects.
     parked: RefCell<Vec<Rc<dyn ParkedRequest>>>,
 }
@@ -294,7 +298,7 @@ impl Drop for Hold {
         let connection = &self.0;
         connection.unfinished.release();
         if connection.unfinished.admits_waiting() == Some(true) {
-            connection.changed.notify_one();
+            connection.changed.set();
         }
     }
 }
@@ -334,12 +338,18 @@ impl Connection {
             paused: Cell::new(false),
             muted_until: Cell::new(None),
             unfinished: UnfinishedRequests::default(),
-            changed: Notify::new(),
+            changed: Wakeup::default(),
             parked: RefCell::default(),
         });
         connection.shared.opened(&connection);
         let has_to_log_in = connection.authentication.session().is_none();
+        let clock = connection.shared.meter.clock();
+        let now = clock.now();
+        let mut deadlines = Deadlines::new(&connection.shared.config, now);
+        deadlines.set_login_deadline(has_to_log_in.then(|| now + LOGIN_TIME));
         let mut task = ConnectionTask {
+            alarm: Alarm::new(clock, deadlines.next()),
+            deadlines,
             decoder: FrameDecoder::new(match has_to_log_in {
                 true => connection.shared.config.login_bytes_max[connection.listener],
                 false => connection.shared.config.request_bytes_max,
@@ -391,7 +401,7 @@ impl Connection {
     pub(crate) fn close(&self) {
         self.closing.set(true);
         self.shared.unread.change(self.held_bytes.take(), 0);
-        self.changed.notify_one();
+        self.changed.set();
     }
 
     /// Makes later requests wait, because the current one has no place in its log yet.
@@ -433,13 +443,35 @@ impl Connection {
         }
         self.muted_until.set(Some(until));
         // The task may be reading at the moment.
-        self.changed.notify_one();
+        self.changed.set();
     }
 
     fn unmute(&self) {
         if self.muted_until.take().is_some() {
             self.shared.muted.set(self.shared.muted.get() - 1);
         }
+    }
+
+    /// Waits for an event, or until a connection that is muted or `starved` of memory may go on.
+    async fn until_released(
+        &self,
+        starved: bool,
+        event: impl Future<Output = io::Result<Event>>,
+    ) -> io::Result<Event> {
+        let muted_until = self.muted_until.get();
+        let unmuted_at = self.shared.meter.clock().at(muted_until.unwrap_or_default());
+        tokio::select! {
+            biased;
+            event = event => return event,
+            () = self.shared.budget.released(), if starved => {}
+            () = tokio::time::sleep_until(unmuted_at), if muted_until.is_some() => {
+                // The connection may have been muted for longer meanwhile.
+                if self.muted_until.get() == muted_until {
+                    self.unmute();
+                }
+            }
+        }
+        Ok(Event::Changed)
     }
 
     /// Whether the next request can be handled.
@@ -467,7 +499,7 @@ impl Connection {
         let unsent_bytes = self.outbox.borrow().unsent_bytes();
         match self.try_flush() {
             Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.changed.notify_one(),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.changed.set(),
             Err(_) => self.close(),
         }
         if self.outbox.borrow().has_ended() && !self.has_unsent() {
@@ -476,7 +508,7 @@ impl Connection {
         let made_progress = self.outbox.borrow().unsent_bytes() < unsent_bytes;
         self.note_unread(made_progress);
         if self.has_unsent() || (self.paused.get() && self.may_accept()) {
-            self.changed.notify_one();
+            self.changed.set();
         }
     }
 
@@ -543,6 +575,8 @@ struct ConnectionTask {
     connection: Rc<Connection>,
     handler: Rc<dyn FrameHandler>,
     reader_id: ReaderId,
+    deadlines: Deadlines,
+    alarm: Alarm,
     /// A request that waits for earlier ones.
     postponed: Option<(Bytes, ReplySlot)>,
     /// Whether a request was completed since the deadlines were last updated.
@@ -551,17 +585,23 @@ struct ConnectionTask {
     frame_error: Option<FrameError>,
 }
 
+/// Why the task of a connection has woken up.
+enum Event {
+    /// Something has changed that decides whether the connection is read.
+    Changed,
+    Writable,
+    Received(Arrival),
+    /// A deadline has passed.
+    Due,
+}
+
 impl ConnectionTask {
     async fn run(&mut self) -> End {
         let connection = self.connection.clone();
-        let shared = connection.shared.clone();
-        let now = tokio::time::Instant::now();
-        let mut deadlines = Deadlines::new(&shared.config, now);
-        deadlines.set_login_deadline(self.has_to_log_in.then(|| now + LOGIN_TIME));
-        let timer = tokio::time::sleep_until(deadlines.next());
-        tokio::pin!(timer);
+        let shared = &connection.shared;
         loop {
             let drained = self.handle_frames();
+            shared.meter.handled();
             if connection.closing.get() {
                 return self.frame_error.take().map_or(End::ByBroker, End::Frame);
             }
@@ -573,54 +613,70 @@ impl ConnectionTask {
             if self.has_to_log_in && connection.authentication.session().is_some() {
                 self.has_to_log_in = false;
                 self.decoder.set_limit(shared.config.request_bytes_max);
-                deadlines.set_login_deadline(None);
+                self.deadlines.set_login_deadline(None);
                 continue;
             }
-            let starved = self.is_starved(&mut deadlines);
+            let starved = self.is_starved();
             let may_read = !connection.paused.get() && !starved;
-            let muted_until = connection.muted_until.get();
-            if deadlines.next() < timer.deadline() {
-                timer.as_mut().reset(deadlines.next());
-            }
-            tokio::select! {
-                biased;
-                () = connection.changed.notified() => {}
-                ready = connection.writer.writable(), if connection.has_unsent() => match ready {
-                    Ok(()) => connection.flush(),
-                    Err(error) => return End::Socket(error),
-                },
-                read = read_some(&mut self.reader, &mut self.decoder), if may_read => match read {
-                    Ok(Arrival::Read(0)) => return End::ByClient,
-                    Ok(arrival) => {
-                        if let Err(error) = self.receive(arrival).await {
-                            return End::Socket(error);
-                        }
-                        deadlines.data_arrived(tokio::time::Instant::now());
+            let event = poll_fn(|context| self.poll_event(context, may_read));
+            let event = match starved || connection.muted_until.get().is_some() {
+                // Boxed, so that only these connections need the memory.
+                true => Box::pin(connection.until_released(starved, event)).await,
+                false => event.await,
+            };
+            match event {
+                Ok(Event::Changed) => {}
+                Ok(Event::Writable) => connection.flush(),
+                Ok(Event::Received(Arrival::Read(0))) => return End::ByClient,
+                Ok(Event::Received(arrival)) => {
+                    if let Err(error) = self.receive(arrival).await {
+                        return End::Socket(error);
                     }
-                    Err(error) => return End::Socket(error),
-                },
-                () = shared.budget.released(), if starved => {}
-                () = sleep_until_unmuted(&shared, muted_until), if muted_until.is_some() => {
-                    // The connection may have been muted for longer meanwhile.
-                    if connection.muted_until.get() == muted_until {
-                        connection.unmute();
+                    self.deadlines.data_arrived(shared.meter.arrived());
+                }
+                Ok(Event::Due) => {
+                    if let Some(end) = self.check_deadlines() {
+                        return end;
                     }
                 }
-                () = &mut timer => {
-                    let now = tokio::time::Instant::now();
-                    if deadlines.is_slow(now) {
-                        return End::Slow;
-                    }
-                    if deadlines.is_idle(now) {
-                        if connection.outbox.borrow().in_flight() == 0 {
-                            return End::Idle;
-                        }
-                        deadlines.data_arrived(now);
-                    }
-                    timer.as_mut().reset(deadlines.next());
-                }
+                Err(error) => return End::Socket(error),
             }
         }
+    }
+
+    fn poll_event(&mut self, context: &mut Context<'_>, may_read: bool) -> Poll<io::Result<Event>> {
+        let connection = &self.connection;
+        if connection.changed.poll(context).is_ready() {
+            return Poll::Ready(Ok(Event::Changed));
+        }
+        if connection.has_unsent() && connection.writer.poll_writable(context)?.is_ready() {
+            return Poll::Ready(Ok(Event::Writable));
+        }
+        let spare = &mut *connection.shared.spare_buffer.borrow_mut();
+        if may_read {
+            self.decoder.borrow_buffer(spare);
+            if let Poll::Ready(arrival) = self.reader.poll_receive(context, &mut self.decoder)? {
+                return Poll::Ready(Ok(Event::Received(arrival)));
+            }
+        }
+        self.decoder.return_buffer(spare);
+        let due = self.alarm.poll(context, self.deadlines.next());
+        due.map(|()| Ok(Event::Due))
+    }
+
+    /// Why the connection has to end, if it has missed a deadline.
+    fn check_deadlines(&mut self) -> Option<End> {
+        let now = self.alarm.clock().now();
+        if self.deadlines.is_slow(now) {
+            return Some(End::Slow);
+        }
+        if self.deadlines.is_idle(now) {
+            if self.connection.outbox.borrow().in_flight() == 0 {
+                return Some(End::Idle);
+            }
+            self.deadlines.data_arrived(now);
+        }
+        None
     }
 
     /// Counts bytes that have arrived against the budget, and reads them if that is still to do.
@@ -643,8 +699,8 @@ impl ConnectionTask {
 
     /// Whether reading has to stop because the memory for requests is used up. Also tells the
     /// deadlines whether a request is arriving, and how long it may take.
-    fn is_starved(&mut self, deadlines: &mut Deadlines) -> bool {
-        let budget = &self.connection.shared.budget;
+    fn is_starved(&mut self) -> bool {
+        let (budget, deadlines) = (&self.connection.shared.budget, &mut self.deadlines);
         let is_arriving = self.decoder.pending_bytes() > 0 && !self.connection.paused.get();
         // The next request may have begun right after the one that was just completed.
         if std::mem::take(&mut self.completed_request) || !is_arriving {
@@ -661,7 +717,7 @@ impl ConnectionTask {
             return false;
         }
         if budget.may_overdraw(self.reader_id) {
-            deadlines.set_overdraft_deadline(tokio::time::Instant::now(), OVERDRAFT_TIME);
+            deadlines.set_overdraft_deadline(self.alarm.clock().now(), OVERDRAFT_TIME);
             return false;
         }
         true
@@ -700,20 +756,4 @@ impl ConnectionTask {
             false
         })
     }
-}
-
-/// Sleeps until the throttle time is over. Creates no timer for connections that are not throttled.
-async fn sleep_until_unmuted(shared: &NetShared, until: Option<Instant>) {
-    match until {
-        Some(until) => tokio::time::sleep_until(shared.meter.clock().at(until)).await,
-        None => std::future::pending().await,
-    }
-}
-
-/// Waits for data before it allocates a buffer, so that idle connections need none.
-async fn read_some(reader: &mut Reader, decoder: &mut FrameDecoder) -> io::Result<Arrival> {
-    if decoder.pending_bytes() == 0 {
-        decoder.release_buffer();
-    }
-    poll_fn(|context| reader.poll_receive(context, decoder)).await
 }

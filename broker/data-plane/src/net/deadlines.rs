@@ -1,11 +1,10 @@
 //! Deadlines of a connection: for the start of a request, and for its complete arrival.
 //!
-//! They are plain points in time with one timer, which is only reset when it expires: reads are
-//! frequent, and expired deadlines are rare.
+//! They are plain points in time, for one [`Alarm`](crate::wakeup::Alarm).
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use klamm_model::Instant;
 
 use super::connection::ConnectionConfig;
 
@@ -102,7 +101,7 @@ mod tests {
     #[test]
     fn a_request_has_less_time_to_arrive_when_memory_is_short() {
         const SECOND: Duration = Duration::from_secs(1);
-        let begin = Instant::now();
+        let begin = Instant::START;
         let at = |seconds: u32| begin + seconds * SECOND;
         let mut deadlines = Deadlines {
             idle_max: 600 * SECOND,

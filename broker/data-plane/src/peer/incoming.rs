@@ -1,15 +1,20 @@
 //! The connection over which another broker sends to this one.
 
+use std::future::poll_fn;
+use std::task::{Context, Poll};
+
 use klamm_model::TopicId;
-use tokio::sync::Notify;
+
+use super::socket::LinkError;
+use crate::wakeup::Wakeup;
 
 /// A connection that another broker has made.
 #[derive(Debug)]
 pub struct IncomingConnection {
     /// Identifies the process at the other end.
     pub(super) incarnation: TopicId,
-    /// Notified when a newer connection replaces this one, whose messages no longer count.
-    superseded: Notify,
+    /// Set when a newer connection replaces this one, whose messages no longer count.
+    superseded: Wakeup,
 }
 
 impl IncomingConnection {
@@ -17,16 +22,24 @@ impl IncomingConnection {
     pub fn new(incarnation: TopicId) -> Self {
         Self {
             incarnation,
-            superseded: Notify::new(),
+            superseded: Wakeup::default(),
         }
     }
 
-    /// Waits until a newer connection replaces this one.
-    pub async fn superseded(&self) {
-        self.superseded.notified().await;
+    /// Fails if a newer connection has replaced this one. Otherwise the task is woken when one does.
+    pub(super) fn check_current(&self, context: &mut Context<'_>) -> Result<(), LinkError> {
+        match self.superseded.poll(context) {
+            Poll::Ready(()) => Err(LinkError::ClosedHere("a newer connection has replaced it")),
+            Poll::Pending => Ok(()),
+        }
+    }
+
+    /// Fails if a newer connection has replaced this one. Never waits.
+    pub async fn still_current(&self) -> Result<(), LinkError> {
+        poll_fn(|context| Poll::Ready(self.check_current(context))).await
     }
 
     pub(super) fn supersede(&self) {
-        self.superseded.notify_one();
+        self.superseded.set();
     }
 }

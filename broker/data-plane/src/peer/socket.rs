@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,12 +15,14 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::encryption::Encryption;
+use super::incoming::IncomingConnection;
 use super::wire::{
     Address, Cause, GREETING_BYTES_MAX, Greeting, GreetingAcceptance, GreetingRefusal,
     LENGTH_BYTES, WireError, frame_length,
 };
 use crate::channel::{Arrival, Channel, Reader, Stream};
 use crate::simulation;
+use crate::wakeup::Alarm;
 
 /// How long connecting and exchanging greetings may take.
 const GREETING_TIME: Duration = Duration::from_secs(2);
@@ -109,19 +112,27 @@ impl Frames {
     }
 
     /// Waits for data from a broker that sends keepalives. Fails if the broker has been silent for
-    /// too long. Data that has already arrived is read first, so that a pause of this process is
-    /// not mistaken for the loss of the other broker. Not cancel-safe.
-    pub async fn read_with_timeout(&mut self) -> Result<(), LinkError> {
-        let arrival = poll_fn(|context| self.reader.poll_receive(context, &mut self.decoder));
-        let arrival = timeout(SILENCE_MAX, arrival).await;
-        match arrival.map_err(|_| LinkError::Silent)?? {
-            Arrival::Read(0) => return Err(LinkError::Closed),
-            Arrival::Read(_) => {}
-            Arrival::Bulk(bytes) => {
-                self.reader.receive_bulk(&mut self.decoder, bytes).await?;
+    /// too long, or if its connection is superseded. Data that has already arrived is read first, so
+    /// that a pause of this process is not mistaken for the loss of the other broker. Not cancel-safe.
+    pub async fn read_from(
+        &mut self,
+        incoming: &IncomingConnection,
+        alarm: &mut Alarm,
+    ) -> Result<(), LinkError> {
+        let deadline = alarm.clock().now() + SILENCE_MAX;
+        let arrival = poll_fn(|context| {
+            incoming.check_current(context)?;
+            match self.reader.poll_receive(context, &mut self.decoder)? {
+                Poll::Ready(arrival) => Poll::Ready(Ok(arrival)),
+                Poll::Pending => alarm.poll(context, deadline).map(|()| Err(LinkError::Silent)),
             }
-        }
-        Ok(())
+        });
+        match arrival.await? {
+            Arrival::Read(0) => return Err(LinkError::Closed),
+            Arrival::Read(_) => return Ok(()),
+            Arrival::Bulk(bytes) => self.reader.receive_bulk(&mut self.decoder, bytes).await?,
+        };
+        incoming.still_current().await
     }
 
     /// Waits for the next frame.

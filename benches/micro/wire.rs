@@ -105,7 +105,7 @@ pub(crate) fn fetch(criterion: &mut Criterion) {
         group.bench_function(format!("encode {partitions} partitions"), |bencher| {
             bencher.iter_batched(
                 || Response::Fetch(response.clone()),
-                |response| response.encode(&header).expect("valid").into_pieces(),
+                |response| response.encode(&header).expect("valid"),
                 BatchSize::SmallInput,
             );
         });

@@ -192,7 +192,7 @@ mod tests {
     fn quirk_3_the_response_to_an_unknown_version_has_version_0_and_one_api() {
         let answer = unsupported_api_versions_response(7);
         assert_eq!(
-            answer.pieces().concat(),
+            Vec::from_iter(answer.into_pieces().flatten()),
             b"\0\0\0\x10\0\0\0\x07\0\x23\0\0\0\x01\0\x12\0\0\0\x05"
         );
     }

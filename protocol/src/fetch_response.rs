@@ -1,5 +1,5 @@
-//! The Fetch response, versions 4 to 18. Record bytes are not copied, but inserted between the
-//! encoded fields.
+//! The Fetch response, versions 4 to 18. Record bytes are inserted between the encoded fields, and
+//! copied only if they are few.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -183,7 +183,7 @@ impl FetchablePartition {
         }
         writer.count(self.record_bytes());
         for piece in self.records.iter().filter(|piece| !piece.is_empty()) {
-            writer.shared(piece.clone());
+            writer.shared(piece);
         }
         if version >= 12 {
             self.encode_tags(writer);
@@ -213,17 +213,21 @@ impl FetchablePartition {
             });
         }
         if let Some(leader) = self.current_leader {
-            writer.tag(1, |field| {
-                field.int32(leader.leader_id);
-                field.int32(leader.leader_epoch);
-                field.no_tags();
-            });
+            writer.tag(1, |field| leader.encode(field));
         }
     }
 }
 
+impl LeaderIdAndEpoch {
+    pub(crate) fn encode(self, writer: &mut Writer) {
+        writer.int32(self.leader_id);
+        writer.int32(self.leader_epoch);
+        writer.no_tags();
+    }
+}
+
 impl NodeEndpoint {
-    fn encode(writer: &mut Writer, endpoint: &Self) {
+    pub(crate) fn encode(writer: &mut Writer, endpoint: &Self) {
         writer.int32(endpoint.node_id);
         writer.text(&endpoint.host);
         writer.int32(endpoint.port);

@@ -81,7 +81,7 @@ impl FrameDecoder {
     /// connections then lie side by side, and cost no allocation.
     pub fn borrow_buffer(&mut self, spare: &mut BytesMut) {
         if self.received.capacity() == 0 {
-            std::mem::swap(&mut self.received, spare);
+            self.received = std::mem::take(spare);
             self.has_grown = false;
         }
     }

@@ -20,6 +20,7 @@ pub mod fetch_session;
 pub mod frame;
 pub mod messages;
 mod produce_request;
+mod produce_response;
 mod refusable;
 pub mod request;
 pub mod response;

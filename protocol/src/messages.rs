@@ -1,7 +1,7 @@
 //! Kafka's messages: those of the `kafka-protocol` crate, and Klamm's own.
 //!
 //! There is one module per message, such as [`metadata_response`], because structs of different
-//! messages have the same names. Klamm has its own Produce and Fetch requests and Fetch response
+//! messages have the same names. Klamm has its own Produce and Fetch messages
 //! (for speed), and its own ApiVersions and WriteTxnMarkers requests, DeleteGroups response and
 //! TxnOffsetCommit messages (with fields that the crate does not know).
 //!
@@ -43,12 +43,12 @@ pub use kafka_protocol::messages::{
     list_partition_reassignments_response, list_transactions_request, list_transactions_response,
     metadata_request, metadata_response, offset_commit_request, offset_commit_response,
     offset_delete_request, offset_delete_response, offset_fetch_request, offset_fetch_response,
-    offset_for_leader_epoch_request, offset_for_leader_epoch_response, produce_response,
-    push_telemetry_request, push_telemetry_response, renew_delegation_token_request,
-    renew_delegation_token_response, sasl_authenticate_request, sasl_authenticate_response,
-    sasl_handshake_request, sasl_handshake_response, sync_group_request, sync_group_response,
-    unregister_broker_request, unregister_broker_response, update_features_request,
-    update_features_response, write_txn_markers_response,
+    offset_for_leader_epoch_request, offset_for_leader_epoch_response, push_telemetry_request,
+    push_telemetry_response, renew_delegation_token_request, renew_delegation_token_response,
+    sasl_authenticate_request, sasl_authenticate_response, sasl_handshake_request,
+    sasl_handshake_response, sync_group_request, sync_group_response, unregister_broker_request,
+    unregister_broker_response, update_features_request, update_features_response,
+    write_txn_markers_response,
 };
 pub use kafka_protocol::protocol::StrBytes;
 pub use uuid::Uuid;
@@ -61,6 +61,7 @@ pub use crate::fetch_response::{
     LeaderIdAndEpoch, NodeEndpoint,
 };
 pub use crate::produce_request::{ProducePartition, ProduceRequest, ProduceTopic};
+pub use crate::produce_response::{ProduceResponse, ProducedPartition, ProducedTopic};
 pub use crate::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 pub use crate::write_txn_markers_request::{WritableMarker, WriteTxnMarkersRequest};
 

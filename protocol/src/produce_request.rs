@@ -43,6 +43,11 @@ pub struct ProducePartition {
 const TOPIC_IDS_FROM: i16 = 13;
 
 impl ProduceRequest {
+    /// The number of partitions of all topics.
+    pub fn partition_count(&self) -> usize {
+        self.topics.iter().map(|topic| topic.partitions.len()).sum()
+    }
+
     pub(crate) fn decode(reader: &mut Reader, version: i16) -> Result<Self, Fault> {
         let request = Self {
             transactional_id: reader.nullable_text()?,

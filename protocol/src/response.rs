@@ -6,20 +6,24 @@ mod log_dirs;
 mod offsets;
 mod throttle;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::messages as kafka;
 use kafka_protocol::protocol::Encodable;
 
 use crate::api::ApiKey;
-use crate::messages::{DeleteGroupsResponse, FetchResponse, TxnOffsetCommitResponse};
+use crate::messages::{
+    DeleteGroupsResponse, FetchResponse, ProduceResponse, TxnOffsetCommitResponse,
+};
 use crate::request::{RequestHeader, version_in_crate};
 use crate::wire::Writer;
 
 /// An encoded response: pieces that together are the frame, including its length field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedResponse {
-    pieces: Vec<Bytes>,
-    size_bytes: usize,
+    /// Most responses have only this piece.
+    first: Bytes,
+    rest: Vec<Bytes>,
+    shared_bytes: usize,
 }
 
 /// Initial buffer size, sufficient for most responses.
@@ -56,7 +60,7 @@ macro_rules! responses {
             }
 
             /// Encodes messages that the `kafka-protocol` crate supports. Does nothing for others.
-            fn encode_by_crate(&self, body: &mut BytesMut, version: i16) -> Result<(), String> {
+            fn encode_by_crate(&self, body: &mut Vec<u8>, version: i16) -> Result<(), String> {
                 match self {
                     $(Self::$own(_) => Ok(()),)+
                     $(Self::$api(message) => message
@@ -82,12 +86,12 @@ macro_rules! responses {
 
 responses! {
     own {
+        Produce(ProduceResponse),
         Fetch(FetchResponse),
         DeleteGroups(DeleteGroupsResponse),
         TxnOffsetCommit(TxnOffsetCommitResponse),
     }
     crate {
-        Produce(kafka::ProduceResponse),
         ListOffsets(kafka::ListOffsetsResponse),
         Metadata(kafka::MetadataResponse),
         OffsetCommit(kafka::OffsetCommitResponse),
@@ -166,13 +170,18 @@ impl Response {
         downgrade::to_version(&mut self, version);
         let api = self.api_key().api();
         let flexible = api.is_flexible(version);
-        let mut writer = Writer::new(INITIAL_BYTES, flexible);
+        let record_bytes = match &self {
+            Self::Fetch(message) => message.record_bytes().min(Writer::COPIED_BYTES_MAX),
+            _ => 0,
+        };
+        let mut writer = Writer::new(INITIAL_BYTES + record_bytes, flexible);
         writer.int32(0); // the length, written last
         writer.int32(correlation_id);
         if api.has_flexible_response_header(version) {
             writer.no_tags();
         }
         match (&self, version) {
+            (Self::Produce(message), _) => message.encode(&mut writer, version),
             (Self::Fetch(message), _) => message.encode(&mut writer, version),
             (Self::DeleteGroups(message), _) => message.encode(&mut writer, version),
             (Self::TxnOffsetCommit(message), _) => message.encode(&mut writer, version),
@@ -193,23 +202,23 @@ impl Response {
 
 impl EncodedResponse {
     pub(crate) fn of_writer(writer: Writer) -> Self {
-        let (pieces, size_bytes) = writer.into_frame();
-        Self { pieces, size_bytes }
+        let shared_bytes = writer.shared_bytes();
+        let (first, rest) = writer.into_frame();
+        Self {
+            first,
+            rest,
+            shared_bytes,
+        }
     }
 
     /// The pieces in order. None is empty, and the first one begins with the length field.
-    pub fn pieces(&self) -> &[Bytes] {
-        &self.pieces
+    pub fn into_pieces(self) -> impl Iterator<Item = Bytes> {
+        std::iter::once(self.first).chain(self.rest)
     }
 
-    /// Returns the pieces without copying them.
-    pub fn into_pieces(self) -> Vec<Bytes> {
-        self.pieces
-    }
-
-    /// Size of all pieces, including the length field.
-    pub fn size_bytes(&self) -> usize {
-        self.size_bytes
+    /// How many bytes of records the pieces refer to, instead of holding a copy.
+    pub fn shared_bytes(&self) -> usize {
+        self.shared_bytes
     }
 }
 

@@ -77,7 +77,10 @@ const DATA_PLANE: &[Layer] = &[
         ("throttle", "rate limit of bulk transfers"),
     ],
     &[("workers", "threads for work that grows with bytes")],
-    &[("background", "threads that may wait for a disk")],
+    &[
+        ("background", "threads that may wait for a disk"),
+        ("wakeup", "signals and deadlines of tasks"),
+    ],
     &[
         ("clock", "the system's clocks"),
         ("entropy", "random numbers"),

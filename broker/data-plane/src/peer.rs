@@ -25,10 +25,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use klamm_metadata::MetadataImage;
 use klamm_model::{BrokerId, Instant, TopicId};
-use klamm_replication::frame::Format;
+use klamm_partition::OutgoingMessage;
 use tokio::sync::Notify;
 
 use self::encryption::Encryption;
@@ -254,15 +253,10 @@ impl Peers {
         }
     }
 
-    /// The message format for replicas on another broker; `None` while there is no connection to
-    /// it.
-    pub(crate) fn format(&self, to: BrokerId) -> Option<Format> {
-        self.links.borrow().get(&to)?.format()
-    }
-
-    pub(crate) fn send(&self, to: BrokerId, group: Group, envelope: Vec<Bytes>) {
+    /// Queues a message for a replica on another broker. Without a connection, it is dropped.
+    pub(crate) fn send(&self, to: BrokerId, group: Group, message: &OutgoingMessage) {
         if let Some(link) = self.links.borrow().get(&to) {
-            link.send_message(group, envelope);
+            link.send_message(group, message);
         }
     }
 

@@ -358,6 +358,7 @@ fn encode(header: &RequestHeader, response: impl Into<Response>) -> Vec<Bytes> {
     encoded
         .expect("short responses can be encoded")
         .into_pieces()
+        .collect()
 }
 
 /// Whether a client may send this request before it is logged in.

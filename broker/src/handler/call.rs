@@ -2,6 +2,7 @@
 
 mod metered;
 
+use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -32,7 +33,24 @@ impl Client {
 }
 
 /// A request with its client and the place for its response.
-pub(crate) struct Call {
+pub(crate) struct Call(Box<CallState>);
+
+impl Deref for Call {
+    type Target = CallState;
+
+    fn deref(&self) -> &CallState {
+        &self.0
+    }
+}
+
+impl DerefMut for Call {
+    fn deref_mut(&mut self) -> &mut CallState {
+        &mut self.0
+    }
+}
+
+/// The contents of a [`Call`]. They are boxed, because a call is passed on a dozen times.
+pub(crate) struct CallState {
     pub(crate) broker: Rc<Broker>,
     pub(crate) header: RequestHeader,
     pub(crate) slot: ReplySlot,
@@ -64,7 +82,7 @@ impl Call {
             request: AuditedRequest::Api(header.api_key),
             listener: connection.listener,
         };
-        Self {
+        Self(Box::new(CallState {
             rights: Rights::new(&broker.shard, client, auditor),
             broker,
             header,
@@ -72,7 +90,7 @@ impl Call {
             metered,
             held_back: Duration::ZERO,
             archived_bytes: 0,
-        }
+        }))
     }
 
     /// The API version of the request.
@@ -116,17 +134,16 @@ impl Call {
     }
 
     fn send(self, response: Response) {
-        let page_bytes = match &response {
-            Response::Fetch(response) => {
-                response.record_bytes().saturating_sub(self.archived_bytes)
-            }
-            _ => 0,
-        };
         match response.encode(&self.header) {
-            Ok(encoded) => self.slot.send_with_pages(encoded.into_pieces(), page_bytes),
+            Ok(encoded) => {
+                let page_bytes = encoded.shared_bytes().saturating_sub(self.archived_bytes);
+                self.0
+                    .slot
+                    .send_with_pages(encoded.into_pieces(), page_bytes);
+            }
             Err(error) => {
                 tracing::error!(%error, "response cannot be encoded");
-                self.slot.close();
+                self.0.slot.close();
             }
         }
     }

@@ -10,6 +10,7 @@ use klamm_data_plane::peer::{Group, Leader};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{BrokerImage, ListenerAddress, MetadataImage};
 use klamm_model::{BrokerId, PartitionIndex, TopicId};
+use klamm_protocol::messages::{NodeEndpoint, text_of};
 
 /// A broker with its address for the listener that the client uses.
 pub(crate) struct BrokerAddress {
@@ -157,7 +158,16 @@ impl LeaderHints {
     }
 
     /// The leaders' addresses, sorted by broker id.
-    pub(crate) fn into_brokers(self) -> impl Iterator<Item = BrokerAddress> {
-        self.brokers.into_values()
+    pub(crate) fn into_endpoints(self) -> Vec<NodeEndpoint> {
+        if self.brokers.is_empty() {
+            return Vec::new();
+        }
+        let endpoint = |broker: BrokerAddress| NodeEndpoint {
+            node_id: broker.id.0,
+            host: text_of(&broker.host),
+            port: i32::from(broker.port),
+            rack: broker.rack.as_deref().map(text_of),
+        };
+        self.brokers.into_values().map(endpoint).collect()
     }
 }

@@ -73,7 +73,7 @@ pub(crate) fn handle(call: Call, request: ProduceRequest) {
     if acks == Some(Acks::Zero) {
         call.exempt_time();
     }
-    let pending = PendingProduce::new(&call, &request);
+    let pending = PendingProduce::new(&request);
     let is_bulk = validation::is_bulk(&request) && call.broker.shard.net.workers.exist();
     let mut batches = look_up(&call, request.topics);
     if !is_bulk {
@@ -152,13 +152,8 @@ fn stage(
 
 /// Sends the same error for every partition.
 fn refuse(call: Call, request: &ProduceRequest, error: ErrorCode) {
-    let pending = PendingProduce::new(&call, request);
-    let parts: usize = request
-        .topics
-        .iter()
-        .map(|topic| topic.partitions.len())
-        .sum();
-    for part in 0..parts {
+    let pending = PendingProduce::new(request);
+    for part in 0..request.partition_count() {
         pending.refused(part, PartitionReply::error(error));
     }
     pending.await_acknowledgement(call, request.timeout_ms);

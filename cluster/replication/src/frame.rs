@@ -28,7 +28,7 @@ use klamm_model::record_batch::BatchError;
 use crate::MembersError;
 
 pub use decode::decode;
-pub use encode::encode;
+pub use encode::{Sink, encode, size_bytes};
 
 /// The version of the message format. Brokers agree on one when they connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,6 @@ const OPERATIONS_UNKNOWN: i32 = i32::MIN;
 
 pub(super) fn to_version(response: &mut Response, version: i16) {
     match response {
-        Response::Produce(message) if version < 10 => drop_leader_hints(message),
         Response::ListOffsets(message) if version < 4 => {
             let topics = message.topics.iter_mut();
             topics
@@ -30,15 +29,6 @@ pub(super) fn to_version(response: &mut Response, version: i16) {
         Response::DescribeQuorum(message) if version < 2 => message.nodes.clear(),
         Response::DescribeCluster(message) => downgrade_cluster(message, version),
         _ => {}
-    }
-}
-
-fn drop_leader_hints(message: &mut kafka::ProduceResponse) {
-    message.node_endpoints.clear();
-    let topics = message.responses.iter_mut();
-    let partitions = topics.flat_map(|topic| &mut topic.partition_responses);
-    for partition in partitions {
-        partition.current_leader = kafka::produce_response::LeaderIdAndEpoch::default();
     }
 }
 

@@ -16,9 +16,8 @@ impl Response {
     fn for_each_code(&self, found: &mut dyn FnMut(i16)) {
         match self {
             Self::Produce(message) => {
-                let topics = message.responses.iter();
-                let partitions = topics.flat_map(|topic| &topic.partition_responses);
-                partitions.for_each(|partition| found(partition.error_code));
+                let partitions = message.partitions.iter();
+                partitions.for_each(|partition| found(partition.error.code()));
             }
             Self::Fetch(message) => {
                 found(message.error_code);
@@ -219,18 +218,18 @@ mod tests {
 
     #[test]
     fn errors_are_found_at_every_depth_and_success_is_none() {
-        let partition = |code| {
-            kafka::produce_response::PartitionProduceResponse::default().with_error_code(code)
+        use kafka::list_offsets_response::{
+            ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
         };
+        let partition = |code| ListOffsetsPartitionResponse::default().with_error_code(code);
         let topic = |codes: &[i16]| {
             let partitions = codes.iter().map(|code| partition(*code)).collect();
-            kafka::produce_response::TopicProduceResponse::default()
-                .with_partition_responses(partitions)
+            ListOffsetsTopicResponse::default().with_partitions(partitions)
         };
-        let produced = kafka::ProduceResponse::default()
-            .with_responses(vec![topic(&[0, 3]), topic(&[-1, 0, 3])]);
+        let listed = kafka::ListOffsetsResponse::default()
+            .with_topics(vec![topic(&[0, 3]), topic(&[-1, 0, 3])]);
         let mut codes = Vec::new();
-        Response::from(produced).for_each_error(&mut |code| codes.push(code));
+        Response::from(listed).for_each_error(&mut |code| codes.push(code));
         assert_eq!(codes, [3, -1, 3]);
     }
 }

@@ -10,7 +10,7 @@ use crate::api::APIS;
 use crate::api_versions::{Feature, api_versions_response};
 use crate::messages::{
     AbortedTransaction, DeletableGroupResult, EpochEndOffset, FetchablePartition, FetchableTopic,
-    LeaderIdAndEpoch, NodeEndpoint, uuid_of,
+    LeaderIdAndEpoch, NodeEndpoint, ProducedPartition, ProducedTopic, uuid_of,
 };
 
 const CORRELATION_ID: i32 = 0x0102_0304;
@@ -23,9 +23,9 @@ fn topic_id() -> TopicId {
 fn body_of(response: Response, version: i16) -> Bytes {
     let api = response.api_key().api();
     let encoded = response.encode_as(version, CORRELATION_ID).unwrap();
-    let frame = encoded.pieces().concat();
-    assert_eq!(frame.len(), encoded.size_bytes());
-    assert!(encoded.pieces().iter().all(|piece| !piece.is_empty()));
+    let pieces = Vec::from_iter(encoded.into_pieces());
+    let frame = pieces.concat();
+    assert!(pieces.iter().all(|piece| !piece.is_empty()));
     let length = i32::from_be_bytes(*frame.first_chunk().unwrap());
     assert_eq!(length as usize, frame.len() - 4);
     assert_eq!(frame[4..8], CORRELATION_ID.to_be_bytes());
@@ -43,7 +43,7 @@ fn blank_responses() -> Vec<Response> {
         };
     }
     blank! {
-        Produce(kafka::ProduceResponse),
+        Produce(ProduceResponse),
         Fetch(FetchResponse),
         ListOffsets(kafka::ListOffsetsResponse),
         Metadata(kafka::MetadataResponse),
@@ -225,8 +225,9 @@ fn quirk_2_the_response_to_api_versions_has_header_0_in_every_version() {
         let frame = Response::from(response)
             .encode_as(version, CORRELATION_ID)
             .unwrap()
-            .pieces()
-            .concat();
+            .into_pieces()
+            .flatten()
+            .collect::<Vec<_>>();
         assert_eq!(
             frame[8..10],
             [0, 0],
@@ -381,21 +382,21 @@ fn check_read(read: &kafka::fetch_response::PartitionData, version: i16) {
 }
 
 #[test]
-fn record_bytes_are_sent_without_copying() {
-    let response = full_fetch_response();
-    let first = response.topics[0].partitions[0].records[0].clone();
+fn only_a_few_record_bytes_are_copied() {
+    let records = [100, 5_000, 6_000, 10].map(|bytes| Bytes::from(vec![bytes as u8; bytes]));
+    let mut response = full_fetch_response();
+    response.topics[0].partitions[0].records = records.to_vec();
+    let mut body = body_of(response.clone().into(), 18);
+    let theirs = kafka::FetchResponse::decode(&mut body, 18).unwrap();
+    let read = &theirs.responses[0].partitions[0].records;
+    assert_eq!(read.as_deref(), Some(&records.concat()[..]));
+
     let encoded = Response::from(response).encode_as(18, 1).unwrap();
-    assert!(
-        encoded
-            .pieces()
-            .iter()
-            .any(|piece| piece.as_ptr() == first.as_ptr())
-    );
-    assert_eq!(
-        encoded.pieces().len(),
-        4,
-        "fields, two pieces of records, fields"
-    );
+    assert_eq!(encoded.shared_bytes(), 11_000);
+    let pieces = Vec::from_iter(encoded.into_pieces());
+    assert_eq!(pieces.len(), 4, "fields, two pieces of records, fields");
+    assert_eq!(pieces[1].as_ptr(), records[1].as_ptr());
+    assert_eq!(pieces[2].as_ptr(), records[2].as_ptr());
 }
 
 #[test]
@@ -507,7 +508,40 @@ fn describe_log_dirs_5_equals_that_of_the_java_client() {
 }
 
 /// A response with both name and id of a topic, errors with messages, and leaders with addresses.
-fn full_produce_response() -> kafka::ProduceResponse {
+fn full_produce_response() -> ProduceResponse {
+    let partition = ProducedPartition {
+        index: 3,
+        error: ErrorCode::NotLeaderOrFollower,
+        base_offset: 7,
+        log_append_time_ms: 8,
+        log_start_offset: 10,
+        record_errors: vec![(1, "no key".to_owned())],
+        message: Some("why".to_owned()),
+        current_leader: Some(LeaderIdAndEpoch {
+            leader_id: 2,
+            leader_epoch: 6,
+        }),
+    };
+    let topic = |partition_count| ProducedTopic {
+        name: StrBytes::from_static_str("t"),
+        topic_id: topic_id(),
+        partition_count,
+    };
+    ProduceResponse {
+        topics: vec![topic(1), topic(0), topic(2)],
+        partitions: vec![partition; 3],
+        throttle_time_ms: 5,
+        node_endpoints: vec![NodeEndpoint {
+            node_id: 2,
+            host: StrBytes::from_static_str("host"),
+            port: 9092,
+            rack: None,
+        }],
+    }
+}
+
+/// The same response for the schema crate, which refuses leaders in versions without them.
+fn their_produce_response(version: i16) -> kafka::ProduceResponse {
     use kafka::produce_response as produce;
     let leader = produce::LeaderIdAndEpoch::default()
         .with_leader_id(2.into())
@@ -518,23 +552,41 @@ fn full_produce_response() -> kafka::ProduceResponse {
     let partition = produce::PartitionProduceResponse::default()
         .with_index(3)
         .with_error_code(ErrorCode::NotLeaderOrFollower.code())
-        .with_base_offset(-1)
-        .with_log_append_time_ms(-1)
+        .with_base_offset(7)
+        .with_log_append_time_ms(8)
         .with_log_start_offset(10)
         .with_record_errors(vec![fault])
         .with_error_message(Some(StrBytes::from_static_str("why")))
-        .with_current_leader(leader);
-    let topic = produce::TopicProduceResponse::default()
-        .with_name(StrBytes::from_static_str("t").into())
-        .with_topic_id(uuid_of(topic_id()))
-        .with_partition_responses(vec![partition]);
+        .with_current_leader(if version >= 10 {
+            leader
+        } else {
+            Default::default()
+        });
+    let topic = |partitions| {
+        produce::TopicProduceResponse::default()
+            .with_name(StrBytes::from_static_str("t").into())
+            .with_topic_id(uuid_of(topic_id()))
+            .with_partition_responses(vec![partition.clone(); partitions])
+    };
     let endpoint = produce::NodeEndpoint::default()
         .with_node_id(2.into())
         .with_host(StrBytes::from_static_str("host"))
         .with_port(9092);
     kafka::ProduceResponse::default()
-        .with_responses(vec![topic])
-        .with_node_endpoints(vec![endpoint])
+        .with_responses(vec![topic(1), topic(0), topic(2)])
+        .with_throttle_time_ms(5)
+        .with_node_endpoints(vec![endpoint; usize::from(version >= 10)])
+}
+
+#[test]
+fn a_produce_response_has_the_bytes_that_the_schema_crate_writes() {
+    for version in 3..=13 {
+        let mut theirs = Vec::new();
+        let response = their_produce_response(version);
+        response.encode(&mut theirs, version).unwrap();
+        let ours = body_of(full_produce_response().into(), version);
+        assert_eq!(ours, theirs, "version {version}");
+    }
 }
 
 #[test]

@@ -1,30 +1,29 @@
 //! Appends primitive types to a buffer.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use klamm_model::TopicId;
 
 /// A message that is being written: own bytes, with shared bytes in between.
 #[derive(Debug)]
 pub(crate) struct Writer {
-    /// Bytes written before the first shared bytes, if there are any.
-    head: Option<BytesMut>,
-    /// The pieces after the head.
-    pieces: Vec<Bytes>,
-    /// Bytes written after the last piece.
-    bytes: BytesMut,
+    bytes: Vec<u8>,
+    /// Each with the number of own bytes before it.
+    shared: Vec<(usize, Bytes)>,
     flexible: bool,
 }
 
-/// Buffer size for the fields after shared bytes, which are short.
+/// Buffer size for a tagged field.
 const TAG_BYTES: usize = 32;
 
 impl Writer {
+    /// Up to this size, a message in one piece costs less than the copy of its records.
+    pub(crate) const COPIED_BYTES_MAX: usize = 4 << 10;
+
     /// Creates a buffer for `capacity` bytes. `flexible` selects the compact types (KIP-482).
     pub(crate) fn new(capacity: usize, flexible: bool) -> Self {
         Self {
-            head: None,
-            pieces: Vec::new(),
-            bytes: BytesMut::with_capacity(capacity),
+            bytes: Vec::with_capacity(capacity),
+            shared: Vec::new(),
             flexible,
         }
     }
@@ -36,71 +35,75 @@ impl Writer {
     }
 
     /// The buffer, for encoders outside of this crate.
-    pub(crate) fn buffer(&mut self) -> &mut BytesMut {
+    pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }
 
-    /// Appends bytes without copying them.
-    pub(crate) fn shared(&mut self, bytes: Bytes) {
-        if !self.bytes.is_empty() {
-            self.cut();
+    /// Appends bytes without copying them, unless the message is small.
+    pub(crate) fn shared(&mut self, bytes: &Bytes) {
+        match self.bytes.len() + bytes.len() <= Self::COPIED_BYTES_MAX {
+            true => self.raw(bytes),
+            false => self.shared.push((self.bytes.len(), bytes.clone())),
         }
-        self.pieces.push(bytes);
     }
 
-    /// Finishes a frame. Returns its pieces and total size. The caller has reserved the first four
-    /// bytes for the length field, which is set here.
-    pub(crate) fn into_frame(mut self) -> (Vec<Bytes>, usize) {
-        if !self.bytes.is_empty() {
-            self.cut();
-        }
-        let mut head = self.head.expect("a frame begins with its length");
-        let size = head.len() + self.pieces.iter().map(Bytes::len).sum::<usize>();
+    /// How many bytes were not copied.
+    pub(crate) fn shared_bytes(&self) -> usize {
+        self.shared.iter().map(|(_, bytes)| bytes.len()).sum()
+    }
+
+    /// Finishes a frame. Returns its first piece and the others. The caller has reserved the first
+    /// four bytes for the length field, which is set here.
+    pub(crate) fn into_frame(mut self) -> (Bytes, Vec<Bytes>) {
+        let size = self.bytes.len() + self.shared_bytes();
         let length = i32::try_from(size - 4).expect("answers are smaller than 2 GiB");
-        head[..4].copy_from_slice(&length.to_be_bytes());
-        self.pieces.insert(0, head.freeze());
-        (self.pieces, size)
-    }
-
-    fn cut(&mut self) {
-        let written = self.bytes.split();
-        if self.head.is_none() {
-            self.head = Some(written);
-        } else {
-            self.pieces.push(written.freeze());
+        self.bytes[..4].copy_from_slice(&length.to_be_bytes());
+        let mut own = Bytes::from(self.bytes);
+        let Some(&(mut taken, _)) = self.shared.first() else {
+            return (own, Vec::new());
+        };
+        let first = own.split_to(taken);
+        let mut rest = Vec::with_capacity(2 * self.shared.len());
+        for (position, shared) in self.shared {
+            rest.extend([own.split_to(position - taken), shared]);
+            taken = position;
         }
+        rest.push(own);
+        rest.retain(|piece| !piece.is_empty());
+        (first, rest)
     }
 
     pub(crate) fn boolean(&mut self, value: bool) {
-        self.bytes.put_u8(u8::from(value));
+        self.bytes.push(u8::from(value));
     }
 
     pub(crate) fn int16(&mut self, value: i16) {
-        self.bytes.put_i16(value);
+        self.raw(&value.to_be_bytes());
     }
 
     pub(crate) fn int32(&mut self, value: i32) {
-        self.bytes.put_i32(value);
+        self.raw(&value.to_be_bytes());
     }
 
     pub(crate) fn int64(&mut self, value: i64) {
-        self.bytes.put_i64(value);
+        self.raw(&value.to_be_bytes());
     }
 
     pub(crate) fn topic_id(&mut self, value: TopicId) {
-        self.bytes.put_slice(value.as_bytes());
+        self.raw(value.as_bytes());
     }
 
+    #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
-        self.bytes.put_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
     }
 
     pub(crate) fn unsigned(&mut self, mut value: u32) {
         while value >= 0x80 {
-            self.bytes.put_u8(value as u8 | 0x80);
+            self.bytes.push(value as u8 | 0x80);
             value >>= 7;
         }
-        self.bytes.put_u8(value as u8);
+        self.bytes.push(value as u8);
     }
 
     /// Writes a string. It must not be longer than `i16::MAX` bytes.

@@ -23,7 +23,7 @@ const ID: &str = "p";
 const STEPS: [(&str, u32); 6] = [
     ("pwritev", 1),
     ("fdatasync", 1),
-    ("writev", 1),
+    ("sendto", 1),
     ("pwritev", 2),
     ("pwritev", 3),
     ("pwritev", 4),

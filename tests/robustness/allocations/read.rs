@@ -61,7 +61,7 @@ fn the_answer_to_a_fetch_allocates_no_more_than_this() {
         let encoded = Response::Fetch(response)
             .encode(header)
             .expect("it is valid");
-        assert_eq!(encoded.into_pieces().len(), 3);
+        assert_eq!(encoded.into_pieces().count(), 1);
     };
     let count = per_turn(&mut (header, records), || (), answer, |_| {});
     assert!(count <= ANSWER_MAX, "{count} allocations");

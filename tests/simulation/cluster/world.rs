@@ -227,8 +227,9 @@ impl<'a> World<'a> {
             self.trace
                 .note(format!("{}: send {}", at + 1, outgoing.envelope));
             let to = place(outgoing.envelope.to);
-            let bytes = frame::encode(&outgoing.envelope, &outgoing.entries, frame::Format::Three);
-            self.network.send(at, to, bytes.concat().into());
+            let (format, mut bytes) = (frame::Format::Three, Vec::new());
+            frame::encode(&outgoing.envelope, &outgoing.entries, format, &mut bytes);
+            self.network.send(at, to, bytes.into());
         }
         for outcome in outcomes {
             self.trace.note(format!("{}: {outcome:?}", at + 1));

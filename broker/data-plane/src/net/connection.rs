@@ -459,7 +459,11 @@ impl Connection {
         event: impl Future<Output = io::Result<Event>>,
     ) -> io::Result<Event> {
         let muted_until = self.muted_until.get();
-        let unmuted_at = self.shared.meter.clock().at(muted_until.unwrap_or_default());
+        let unmuted_at = self
+            .shared
+            .meter
+            .clock()
+            .at(muted_until.unwrap_or_default());
         tokio::select! {
             biased;
             event = event => return event,

@@ -20,15 +20,6 @@ enum Slot {
     End,
 }
 
-impl Slot {
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Done(pieces) => pieces.iter().map(Bytes::len).sum(),
-            Self::Waiting | Self::End => 0,
-        }
-    }
-}
-
 /// A connection's outstanding and unsent responses.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
@@ -52,40 +43,63 @@ impl Outbox {
     }
 
     /// Fills a slot with the pieces of its response, or with none if the request gets no response.
-    pub(crate) fn complete(&mut self, number: SlotNumber, pieces: Vec<Bytes>) {
-        self.fill(number, Slot::Done(pieces));
+    pub(crate) fn complete(&mut self, number: SlotNumber, pieces: impl IntoIterator<Item = Bytes>) {
+        let Some(position) = self.position_of(number) else {
+            return;
+        };
+        let before = self.stored_bytes();
+        if position == 0 {
+            self.release(pieces);
+            self.release_completed();
+        } else {
+            let pieces = Vec::from_iter(pieces);
+            self.held_bytes += pieces.iter().map(Bytes::len).sum::<usize>();
+            self.slots[position] = Slot::Done(pieces);
+        }
+        self.memory_bytes += self.stored_bytes().saturating_sub(before);
     }
 
     /// Ends the connection instead of sending a response. Earlier responses are still sent, later
     /// ones are not.
     pub(crate) fn end_at(&mut self, number: SlotNumber) {
-        self.fill(number, Slot::End);
+        if let Some(position) = self.position_of(number) {
+            self.slots[position] = Slot::End;
+            self.release_completed();
+        }
     }
 
-    fn fill(&mut self, number: SlotNumber, content: Slot) {
+    /// Where a request waits for its response; `None` if the connection has ended.
+    fn position_of(&self, number: SlotNumber) -> Option<usize> {
         if self.ended {
-            return;
+            return None;
         }
         let position = usize::try_from(number.0 - self.first).expect("slots are few");
-        let slot = &mut self.slots[position];
-        assert!(matches!(slot, Slot::Waiting), "a request is answered once");
-        self.held_bytes += content.bytes();
-        self.memory_bytes += content.bytes();
-        *slot = content;
-        while let Some(slot) = self
-            .slots
-            .pop_front_if(|slot| !matches!(slot, Slot::Waiting))
-        {
-            self.first += 1;
-            let bytes = slot.bytes();
-            self.held_bytes -= bytes;
-            match slot {
-                Slot::Done(pieces) => {
-                    self.unsent_bytes += bytes;
-                    self.unsent
-                        .extend(pieces.into_iter().filter(|piece| !piece.is_empty()));
+        let is_waiting = matches!(self.slots[position], Slot::Waiting);
+        assert!(is_waiting, "a request is answered once");
+        Some(position)
+    }
+
+    /// Removes the first slot, and queues its response for the socket.
+    fn release(&mut self, pieces: impl IntoIterator<Item = Bytes>) {
+        self.slots.pop_front();
+        self.first += 1;
+        for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
+            self.unsent_bytes += piece.len();
+            self.unsent.push_back(piece);
+        }
+    }
+
+    /// Releases the responses that no longer wait for an earlier one.
+    fn release_completed(&mut self) {
+        loop {
+            match self.slots.front_mut() {
+                None | Some(Slot::Waiting) => return,
+                Some(Slot::Done(pieces)) => {
+                    let pieces = std::mem::take(pieces);
+                    self.held_bytes -= pieces.iter().map(Bytes::len).sum::<usize>();
+                    self.release(pieces);
                 }
-                Slot::End | Slot::Waiting => {
+                Some(Slot::End) => {
                     self.ended = true;
                     self.slots.clear();
                     self.held_bytes = 0;

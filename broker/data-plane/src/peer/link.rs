@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::{BrokerId, Instant, TopicId};
+use klamm_partition::OutgoingMessage;
 use klamm_protocol::ErrorCode;
-use klamm_replication::frame::Format;
+use klamm_replication::frame::{self, Format};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::MissedTickBehavior;
 
@@ -191,22 +192,26 @@ impl Link {
     // ---- Sending ----
 
     /// Queues a message of a replica for the next [`flush`](Self::flush).
-    pub(super) fn send_message(&self, group: Group, envelope: Vec<Bytes>) {
+    pub(super) fn send_message(&self, group: Group, message: &OutgoingMessage) {
+        let Some(format) = self.format() else {
+            return;
+        };
+        let OutgoingMessage { envelope, entries } = message;
         self.send(|unsent| {
-            let bytes = envelope.iter().map(Bytes::len).sum();
+            let bytes = frame::size_bytes(envelope, entries, format);
             unsent.push_with(|out| wire::put_message_head(out, group, bytes));
-            envelope.into_iter().for_each(|piece| unsent.push(piece));
+            frame::encode(envelope, entries, format, unsent);
         });
     }
 
     pub(super) fn send_leaders(&self, leaders: &[LeaderAnnouncement]) {
-        self.send(|unsent| unsent.push(wire::leaders(leaders)));
+        self.send(|unsent| unsent.push(&wire::leaders(leaders)));
     }
 
     /// Tells the other broker which replicas here should not lead, if its version understands that.
     pub(super) fn send_unfit(&self, replicas: &UnfitReplicas) {
         if self.level() >= Levels::FITNESS {
-            self.send(|unsent| unsent.push(wire::unfit(replicas)));
+            self.send(|unsent| unsent.push(&wire::unfit(replicas)));
         }
     }
 
@@ -263,7 +268,7 @@ impl Link {
         let (sender, receiver) = oneshot::channel();
         self.pending_requests.borrow_mut().insert(number, sender);
         let frame = wire::request(number, &request.encode());
-        self.send(|unsent| unsent.push(frame));
+        self.send(|unsent| unsent.push(&frame));
         self.flush();
         let answer = receiver.await.ok();
         self.pending_requests.borrow_mut().remove(&number);

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes, BytesMut};
+use klamm_replication::frame::Sink;
 
 /// The buffer of one connection.
 #[derive(Debug, Default)]
@@ -25,14 +26,13 @@ impl SendBuffer {
         self.bytes
     }
 
-    pub(super) fn push(&mut self, piece: Bytes) {
-        self.bytes += piece.len();
+    pub(super) fn push(&mut self, piece: &Bytes) {
         if piece.len() <= COPIED_BYTES_MAX {
-            self.room(piece.len()).extend_from_slice(&piece);
-        } else {
-            self.seal();
-            self.pieces.push_back(piece);
+            return self.put_slice(piece);
         }
+        self.bytes += piece.len();
+        self.seal();
+        self.pieces.push_back(piece.clone());
     }
 
     /// Lets `write` add a few bytes.
@@ -81,6 +81,18 @@ impl SendBuffer {
     }
 }
 
+impl Sink for SendBuffer {
+    #[inline]
+    fn put_slice(&mut self, bytes: &[u8]) {
+        self.bytes += bytes.len();
+        self.room(bytes.len()).extend_from_slice(bytes);
+    }
+
+    fn put_records(&mut self, records: &Bytes) {
+        self.push(records);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -95,7 +107,7 @@ mod tests {
             if number % 3 == 0 && piece.len() <= 64 {
                 unsent.push_with(|out| out.extend_from_slice(&piece));
             } else {
-                unsent.push(piece.into());
+                unsent.push(&piece.into());
             }
         }
         assert_eq!(unsent.bytes(), expected.len());

@@ -124,7 +124,9 @@ impl Frames {
             incoming.check_current(context)?;
             match self.reader.poll_receive(context, &mut self.decoder)? {
                 Poll::Ready(arrival) => Poll::Ready(Ok(arrival)),
-                Poll::Pending => alarm.poll(context, deadline).map(|()| Err(LinkError::Silent)),
+                Poll::Pending => alarm
+                    .poll(context, deadline)
+                    .map(|()| Err(LinkError::Silent)),
             }
         });
         match arrival.await? {

@@ -73,11 +73,11 @@ impl Call {
 
     /// Whether the client is throttled and gets an empty response instead of `bytes` of records.
     pub(crate) fn withholds(&mut self, bytes: usize) -> bool {
-        let Some(call) = &mut self.metered else {
+        let Some(call) = &mut self.0.metered else {
             return false;
         };
-        let quotas = &self.broker.quotas;
-        let now = self.broker.shard.clock.now();
+        let quotas = &self.0.broker.quotas;
+        let now = self.0.broker.shard.clock.now();
         let answering = quotas.answering(&call.metered, now);
         let verdict = quotas.fetching(&call.metered, bytes, answering, now);
         call.decided = Some((verdict.throttle, now));
@@ -87,13 +87,13 @@ impl Call {
     /// Ends the call without a response, because the client wants none.
     pub(crate) fn reply_nothing(self) {
         self.count_silent();
-        self.slot.send_nothing();
+        self.0.slot.send_nothing();
     }
 
     /// Closes the connection instead of sending a response.
     pub(crate) fn close(self) {
         self.count_silent();
-        self.slot.close();
+        self.0.slot.close();
     }
 
     /// Counts the bytes of a produce request that gets no response. Its time is exempt.

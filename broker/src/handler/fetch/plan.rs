@@ -14,7 +14,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::fetch_session::FetchContext;
 use klamm_protocol::messages::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchablePartition, FetchableTopic,
-    LeaderIdAndEpoch, NodeEndpoint, text_of,
+    LeaderIdAndEpoch,
 };
 use klamm_storage::PopulateDone;
 
@@ -22,7 +22,7 @@ use super::nearby;
 use super::read::PlanReadResult;
 use crate::broker::Broker;
 use crate::handler::call::Call;
-use crate::handler::cluster::{BrokerAddress, LeaderHints};
+use crate::handler::cluster::LeaderHints;
 use crate::handler::{lookup, succession};
 
 /// The first version in which requests name topics by id only (KIP-516).
@@ -217,9 +217,7 @@ impl Plan {
             last_topic = Some(planned.nth_topic);
             left -= 1;
         }
-        response
-            .node_endpoints
-            .extend(hints.into_brokers().map(endpoint));
+        response.node_endpoints = hints.into_endpoints();
         broker
             .fetch_sessions
             .borrow_mut()
@@ -248,15 +246,6 @@ impl Plan {
                 leader_epoch: leader.epoch.0,
             });
         }
-    }
-}
-
-fn endpoint(broker: BrokerAddress) -> NodeEndpoint {
-    NodeEndpoint {
-        node_id: broker.id.0,
-        host: text_of(&broker.host),
-        port: i32::from(broker.port),
-        rack: broker.rack.as_deref().map(text_of),
     }
 }
 

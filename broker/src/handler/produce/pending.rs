@@ -5,26 +5,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::acks::AckTarget;
-use klamm_data_plane::peer::Leader;
 use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::tasks;
-use klamm_model::{Offset, PartitionIndex, Timestamp};
+use klamm_model::{Offset, PartitionIndex, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
-    ProduceResponse, TopicProduceResponse,
+use klamm_protocol::messages::{
+    LeaderIdAndEpoch, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic,
 };
-use klamm_protocol::messages::{BrokerId, ProduceRequest, StrBytes, TopicName, text_of, uuid_of};
 
-use super::TOPIC_IDS_FROM;
 use crate::handler::call::Call;
-use crate::handler::cluster::{BrokerAddress, LeaderHints};
+use crate::handler::cluster::LeaderHints;
 use crate::handler::succession;
-
-/// The first version whose responses name the invalid records (KIP-467).
-const RECORD_ERRORS_FROM: i16 = 8;
-/// The first version whose responses name the current leader (KIP-951).
-const LEADER_HINTS_FROM: i16 = 10;
 
 /// The response for one partition.
 #[derive(Clone, Debug)]
@@ -57,20 +48,31 @@ struct Part {
     done: bool,
 }
 
-struct TopicParts {
-    name: StrBytes,
-    id: klamm_model::TopicId,
-    parts: usize,
+impl Part {
+    fn into_response(self) -> ProducedPartition {
+        let timed_out = || PartitionReply::error(ErrorCode::RequestTimedOut);
+        let reply = self.reply.unwrap_or_else(timed_out);
+        let offset = |offset: Option<Offset>| offset.map_or(-1, Offset::get);
+        ProducedPartition {
+            index: self.index,
+            error: reply.error,
+            base_offset: offset(reply.base_offset.filter(|_| reply.error.is_none())),
+            log_append_time_ms: reply.log_append_time.millis(),
+            log_start_offset: offset(reply.log_start_offset),
+            record_errors: reply.record_errors,
+            message: reply.message,
+            current_leader: None,
+        }
+    }
 }
 
 /// A Produce request whose response is incomplete. A *part* is one partition of the request. Parts are numbered across all
 /// topics, in the order of the request.
 pub(super) struct PendingProduce {
-    version: i16,
     /// `acks=0`: the producer wants no response. Its batches still count as in flight until they
     /// are written.
     is_silent: bool,
-    topics: Vec<TopicParts>,
+    topics: RefCell<Vec<ProducedTopic>>,
     parts: RefCell<Vec<Part>>,
     waiting: Cell<usize>,
     call: RefCell<Option<Call>>,
@@ -78,24 +80,23 @@ pub(super) struct PendingProduce {
 }
 
 impl PendingProduce {
-    pub(super) fn new(call: &Call, request: &ProduceRequest) -> Rc<Self> {
-        let topics = request.topics.iter().map(|topic| TopicParts {
+    pub(super) fn new(request: &ProduceRequest) -> Rc<Self> {
+        let topics = request.topics.iter().map(|topic| ProducedTopic {
             name: topic.name.clone(),
-            id: topic.topic_id,
-            parts: topic.partitions.len(),
+            topic_id: topic.topic_id,
+            partition_count: topic.partitions.len(),
         });
-        let indexes = request.topics.iter().flat_map(|topic| &topic.partitions);
-        let parts: Vec<Part> = indexes
-            .map(|partition| Part {
+        let mut parts = Vec::with_capacity(request.partition_count());
+        for topic in &request.topics {
+            parts.extend(topic.partitions.iter().map(|partition| Part {
                 index: partition.index,
                 reply: None,
                 done: false,
-            })
-            .collect();
+            }));
+        }
         Rc::new(Self {
-            version: call.version(),
             is_silent: request.acks == 0,
-            topics: topics.collect(),
+            topics: RefCell::new(topics.collect()),
             waiting: Cell::new(parts.len()),
             parts: RefCell::new(parts),
             call: RefCell::new(None),
@@ -195,9 +196,9 @@ impl PendingProduce {
         }
         let parts = self.parts.borrow();
         let mut parts = parts.iter();
-        self.topics.iter().any(|topic| {
-            let mut of_topic = parts.by_ref().take(topic.parts);
-            let id = topic.id(call);
+        self.topics.borrow().iter().any(|topic| {
+            let mut of_topic = parts.by_ref().take(topic.partition_count);
+            let id = id_of(topic, call);
             let is_open = of_topic.any(|part| {
                 let reply = part.reply.as_ref();
                 let is_in_vain =
@@ -222,96 +223,48 @@ impl PendingProduce {
     }
 
     fn response(&self, call: &Call) -> ProduceResponse {
-        let mut parts = self.parts.take().into_iter();
-        let mut hints = LeaderHints::default();
-        let topics = self.topics.iter().map(|topic| {
-            let partitions: Vec<_> = parts
-                .by_ref()
-                .take(topic.parts)
-                .map(|part| self.partition_response(call, topic, part, &mut hints))
-                .collect();
-            let response = TopicProduceResponse::default().with_partition_responses(partitions);
-            if self.version >= TOPIC_IDS_FROM {
-                response.with_topic_id(uuid_of(topic.id))
-            } else {
-                response.with_name(TopicName(topic.name.clone()))
-            }
-        });
-        let response = ProduceResponse::default().with_responses(topics.collect());
-        response.with_node_endpoints(hints.into_brokers().map(endpoint).collect())
-    }
-
-    fn partition_response(
-        &self,
-        call: &Call,
-        topic: &TopicParts,
-        part: Part,
-        hints: &mut LeaderHints,
-    ) -> PartitionProduceResponse {
-        let reply = part
-            .reply
-            .unwrap_or_else(|| PartitionReply::error(ErrorCode::RequestTimedOut));
-        let offset = |offset: Option<Offset>| offset.map_or(-1, Offset::get);
-        let failed = !reply.error.is_none();
-        let mut response = PartitionProduceResponse::default()
-            .with_index(part.index)
-            .with_error_code(reply.error.code())
-            .with_base_offset(if failed {
-                -1
-            } else {
-                offset(reply.base_offset)
-            })
-            .with_log_append_time_ms(reply.log_append_time.millis())
-            .with_log_start_offset(offset(reply.log_start_offset));
-        if self.version >= RECORD_ERRORS_FROM {
-            response.error_message = reply.message.map(StrBytes::from_string);
-            response.record_errors = reply
-                .record_errors
-                .into_iter()
-                .map(|(position, text)| {
-                    BatchIndexAndErrorMessage::default()
-                        .with_batch_index(position)
-                        .with_batch_index_error_message(Some(StrBytes::from_string(text)))
-                })
-                .collect();
-        }
-        if self.version >= LEADER_HINTS_FROM
-            && reply.error == ErrorCode::NotLeaderOrFollower
-            && let Some(leader) = topic.leader_of(call, part.index, hints)
+        let parts = self.parts.take().into_iter();
+        let mut response = ProduceResponse {
+            topics: self.topics.take(),
+            partitions: parts.map(Part::into_response).collect(),
+            ..ProduceResponse::default()
+        };
+        let is_misled = |one: &ProducedPartition| one.error == ErrorCode::NotLeaderOrFollower;
+        if call.version() >= ProduceResponse::LEADER_HINTS_FROM
+            && response.partitions.iter().any(is_misled)
         {
-            response.current_leader = LeaderIdAndEpoch::default()
-                .with_leader_id(BrokerId(leader.broker.0))
-                .with_leader_epoch(leader.epoch.0);
+            hint_at_leaders(call, &mut response);
         }
         response
     }
 }
 
-impl TopicParts {
-    fn id(&self, call: &Call) -> Option<klamm_model::TopicId> {
-        match self.id.is_zero() {
-            true => Some(call.broker.shard.image().topic(&self.name)?.id),
-            false => Some(self.id),
+/// Names the current leaders to a producer that has reached the wrong broker (KIP-951).
+fn hint_at_leaders(call: &Call, response: &mut ProduceResponse) {
+    let mut hints = LeaderHints::default();
+    let mut partitions = response.partitions.iter_mut();
+    for topic in &response.topics {
+        let id = id_of(topic, call);
+        for partition in partitions.by_ref().take(topic.partition_count) {
+            let Some(id) = id.filter(|_| partition.error == ErrorCode::NotLeaderOrFollower) else {
+                continue;
+            };
+            let index = PartitionIndex(partition.index);
+            let leader = hints.add(&call.broker.shard, call.listener(), id, index);
+            partition.current_leader = leader.map(|leader| LeaderIdAndEpoch {
+                leader_id: leader.broker.0,
+                leader_epoch: leader.epoch.0,
+            });
         }
     }
-
-    fn leader_of(&self, call: &Call, index: i32, hints: &mut LeaderHints) -> Option<Leader> {
-        let id = self.id(call)?;
-        hints.add(
-            &call.broker.shard,
-            call.listener(),
-            id,
-            PartitionIndex(index),
-        )
-    }
+    response.node_endpoints = hints.into_endpoints();
 }
 
-fn endpoint(broker: BrokerAddress) -> NodeEndpoint {
-    NodeEndpoint::default()
-        .with_node_id(BrokerId(broker.id.0))
-        .with_host(text_of(&broker.host))
-        .with_port(i32::from(broker.port))
-        .with_rack(broker.rack.as_deref().map(text_of))
+fn id_of(topic: &ProducedTopic, call: &Call) -> Option<TopicId> {
+    match topic.topic_id.is_zero() {
+        true => Some(call.broker.shard.image().topic(&topic.name)?.id),
+        false => Some(topic.topic_id),
+    }
 }
 
 impl AckTarget for PendingProduce {

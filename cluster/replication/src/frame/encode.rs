@@ -1,33 +1,56 @@
 //! Encodes messages.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use klamm_model::Term;
 use klamm_model::raft::{LogEntry, MetaKind, Placement};
 
 use super::{Format, entry, flag, kind};
 use crate::envelope::{EntryId, Envelope, PeerMessage};
 
-/// The message as a list of pieces, to be written in this order. Leaves out what the format
-/// does not support.
-pub fn encode(envelope: &Envelope, entries: &[LogEntry], format: Format) -> Vec<Bytes> {
-    let mut pieces = Vec::with_capacity(1 + 2 * entries.len());
-    let mut head = BytesMut::with_capacity(96);
-    head.put_u8(format.number());
+/// Receives the bytes of a message, in order.
+pub trait Sink {
+    /// Appends a few bytes.
+    fn put_slice(&mut self, bytes: &[u8]);
+
+    /// Appends the records of a batch, which need not be copied.
+    fn put_records(&mut self, records: &Bytes) {
+        self.put_slice(records);
+    }
+}
+
+impl Sink for Vec<u8> {
+    fn put_slice(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+}
+
+struct ByteCount(usize);
+
+impl Sink for ByteCount {
+    fn put_slice(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len();
+    }
+}
+
+/// The number of bytes that [`encode`] writes.
+pub fn size_bytes(envelope: &Envelope, entries: &[LogEntry], format: Format) -> usize {
+    let mut count = ByteCount(0);
+    encode(envelope, entries, format, &mut count);
+    count.0
+}
+
+/// Writes a message. Leaves out what the format does not support.
+pub fn encode(envelope: &Envelope, entries: &[LogEntry], format: Format, out: &mut impl Sink) {
     let (kind, flags) = kind_and_flags(&envelope.message);
-    head.put_u8(kind);
-    head.put_u8(flags);
-    head.put_u64(envelope.from.get());
-    head.put_u64(envelope.to.get());
-    put_term(&mut head, envelope.term);
-    head.put_u64(envelope.visible.0);
-    put_fields(&mut head, &envelope.message);
+    out.put_slice(&[format.number(), kind, flags]);
+    out.put_slice(&envelope.from.get().to_be_bytes());
+    out.put_slice(&envelope.to.get().to_be_bytes());
+    put_term(out, envelope.term);
+    out.put_slice(&envelope.visible.0.to_be_bytes());
+    put_fields(out, &envelope.message);
     for entry in entries {
-        put_entry(&mut head, &mut pieces, entry, format);
+        put_entry(out, entry, format);
     }
-    if !head.is_empty() {
-        pieces.push(head.freeze());
-    }
-    pieces
 }
 
 fn kind_and_flags(message: &PeerMessage) -> (u8, u8) {
@@ -57,46 +80,46 @@ fn kind_and_flags(message: &PeerMessage) -> (u8, u8) {
     }
 }
 
-fn put_fields(head: &mut BytesMut, message: &PeerMessage) {
+fn put_fields(out: &mut impl Sink, message: &PeerMessage) {
     match message {
         PeerMessage::VoteRequest { last, commit, .. } => {
-            put_entry_id(head, *last);
-            put_entry_id(head, *commit);
+            put_entry_id(out, *last);
+            put_entry_id(out, *commit);
         }
-        PeerMessage::VoteResponse { commit, .. } => put_entry_id(head, *commit),
+        PeerMessage::VoteResponse { commit, .. } => put_entry_id(out, *commit),
         PeerMessage::Append {
             previous,
             commit,
             count,
             ..
         } => {
-            put_entry_id(head, *previous);
-            head.put_u64(commit.0);
-            head.put_u32(*count);
+            put_entry_id(out, *previous);
+            out.put_slice(&commit.0.to_be_bytes());
+            out.put_slice(&count.to_be_bytes());
         }
         PeerMessage::Accepted { through, commit } => {
-            head.put_u64(through.0);
-            head.put_u64(commit.0);
+            out.put_slice(&through.0.to_be_bytes());
+            out.put_slice(&commit.0.to_be_bytes());
         }
-        PeerMessage::Written { through } => head.put_u64(through.0),
+        PeerMessage::Written { through } => out.put_slice(&through.0.to_be_bytes()),
         PeerMessage::Rejected {
             previous,
             hint,
             commit,
         } => {
-            head.put_u64(previous.0);
-            put_entry_id(head, *hint);
-            head.put_u64(commit.0);
+            out.put_slice(&previous.0.to_be_bytes());
+            put_entry_id(out, *hint);
+            out.put_slice(&commit.0.to_be_bytes());
         }
-        PeerMessage::TakeCopy { unless } => put_entry_id(head, *unless),
+        PeerMessage::TakeCopy { unless } => put_entry_id(out, *unless),
         PeerMessage::Heartbeat { commit, .. } | PeerMessage::HeartbeatResponse { commit, .. } => {
-            head.put_u64(commit.0);
+            out.put_slice(&commit.0.to_be_bytes());
         }
         PeerMessage::TimeoutNow => {}
-        PeerMessage::Recovering { life } => head.put_u64(*life),
+        PeerMessage::Recovering { life } => out.put_slice(&life.to_be_bytes()),
         PeerMessage::CatchUpTo { life, through } => {
-            head.put_u64(*life);
-            head.put_u64(through.0);
+            out.put_slice(&life.to_be_bytes());
+            out.put_slice(&through.0.to_be_bytes());
         }
         PeerMessage::Holds {
             life,
@@ -104,60 +127,62 @@ fn put_fields(head: &mut BytesMut, message: &PeerMessage) {
             commit,
             configuration,
         } => {
-            head.put_u64(*life);
-            put_entry_id(head, *last);
-            put_entry_id(head, *commit);
-            head.put_u64(configuration.since.0);
+            out.put_slice(&life.to_be_bytes());
+            put_entry_id(out, *last);
+            put_entry_id(out, *commit);
+            out.put_slice(&configuration.since.0.to_be_bytes());
             let members = match configuration.members.voters.is_empty() {
                 true => Bytes::new(),
                 false => configuration.members.encode(),
             };
-            put_sized(head, &members);
+            put_sized(out, &members);
         }
     }
 }
 
-fn put_entry(head: &mut BytesMut, pieces: &mut Vec<Bytes>, entry: &LogEntry, format: Format) {
+fn put_entry(out: &mut impl Sink, entry: &LogEntry, format: Format) {
     match entry {
         LogEntry::Records(entry) => {
             let [header, _] = entry.batch.as_slices();
-            head.put_u8(match (entry.placement, format) {
+            let kind = match (entry.placement, format) {
                 (Placement::Undecided, _) | (_, Format::One) => entry::RECORDS,
                 (Placement::Begins, _) => entry::BEGINS,
                 (Placement::Continues, _) => entry::CONTINUES,
-            });
-            head.put_slice(header);
-            pieces.push(head.split().freeze());
-            pieces.push(entry.batch.record_bytes().clone());
+            };
+            out.put_slice(&[kind]);
+            out.put_slice(header);
+            out.put_records(entry.batch.record_bytes());
         }
         LogEntry::Meta(meta) => {
-            head.put_u8(match meta.kind {
+            let kind = match meta.kind {
                 MetaKind::Noop => entry::NOOP,
                 MetaKind::Membership(_) => entry::MEMBERSHIP,
                 MetaKind::Archive(_) => entry::ARCHIVE,
-            });
-            put_term(head, meta.term);
-            head.put_i64(meta.at_offset.get());
+            };
+            out.put_slice(&[kind]);
+            put_term(out, meta.term);
+            out.put_slice(&meta.at_offset.get().to_be_bytes());
             match &meta.kind {
                 MetaKind::Noop => {}
-                MetaKind::Membership(members) => put_sized(head, members),
-                MetaKind::Archive(state) => put_sized(head, &state.encode()),
+                MetaKind::Membership(members) => put_sized(out, members),
+                MetaKind::Archive(state) => put_sized(out, &state.encode()),
             }
         }
     }
 }
 
-fn put_sized(head: &mut BytesMut, bytes: &Bytes) {
+fn put_sized(out: &mut impl Sink, bytes: &Bytes) {
     let length = u32::try_from(bytes.len()).expect("the number of replicas is small");
-    head.put_u32(length);
-    head.put_slice(bytes);
+    out.put_slice(&length.to_be_bytes());
+    out.put_slice(bytes);
 }
 
-fn put_entry_id(head: &mut BytesMut, id: EntryId) {
-    head.put_u64(id.index.0);
-    put_term(head, id.term);
+fn put_entry_id(out: &mut impl Sink, id: EntryId) {
+    out.put_slice(&id.index.0.to_be_bytes());
+    put_term(out, id.term);
 }
 
-fn put_term(head: &mut BytesMut, term: Term) {
-    head.put_u32(u32::try_from(term.get()).expect("a term fits a leader epoch"));
+fn put_term(out: &mut impl Sink, term: Term) {
+    let term = u32::try_from(term.get()).expect("a term fits a leader epoch");
+    out.put_slice(&term.to_be_bytes());
 }

@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{DataEntry, LogEntry, MetaEntry, MetaKind, Placement};
 use klamm_model::{LogIndex, Offset, Term};
-use klamm_replication::frame::{Format, FrameError, decode, encode};
+use klamm_replication::frame::{Format, FrameError, decode, encode, size_bytes};
 use klamm_replication::{Configuration, EntryId, Envelope, Members, PeerMessage, ReplicaId};
 use proptest::prelude::*;
 
@@ -144,12 +144,15 @@ fn whole() -> impl Strategy<Value = (Envelope, Vec<LogEntry>)> {
     })
 }
 
-fn bytes(envelope: &Envelope, entries: &[LogEntry]) -> BytesMut {
-    let mut bytes = BytesMut::new();
-    for piece in encode(envelope, entries, Format::Three) {
-        bytes.extend_from_slice(&piece);
-    }
+fn bytes_in(format: Format, envelope: &Envelope, entries: &[LogEntry]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(envelope, entries, format, &mut bytes);
+    assert_eq!(size_bytes(envelope, entries, format), bytes.len());
     bytes
+}
+
+fn bytes(envelope: &Envelope, entries: &[LogEntry]) -> BytesMut {
+    bytes_in(Format::Three, envelope, entries)[..].into()
 }
 
 /// The parts by which entries are compared. Batches cannot be compared directly.
@@ -180,7 +183,7 @@ proptest! {
 
     #[test]
     fn the_first_format_has_no_placements((envelope, mut entries) in whole()) {
-        let bytes = encode(&envelope, &entries, Format::One).concat();
+        let bytes = bytes_in(Format::One, &envelope, &entries);
         let (read, read_entries) = decode(bytes.into()).unwrap();
         prop_assert_eq!(read, envelope);
         for entry in &mut entries {
@@ -207,7 +210,7 @@ proptest! {
         let at = at.index(whole.len());
         whole[at] = byte;
         if let Ok((envelope, entries)) = decode(whole.freeze()) {
-            let _ = encode(&envelope, &entries, Format::One);
+            bytes_in(Format::One, &envelope, &entries);
         }
     }
 }

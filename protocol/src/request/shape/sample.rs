@@ -26,8 +26,8 @@ pub fn sample_frame(key: ApiKey, version: i16, seed: u64) -> Bytes {
     sample.writer.set_flexible(flexible);
     sample.writer.no_tags();
     sample.fields(table::fields(key), version);
-    let (pieces, _) = sample.writer.into_frame();
-    pieces[0].slice(4..)
+    let (frame, _) = sample.writer.into_frame();
+    frame.slice(4..)
 }
 
 struct Sample {

@@ -89,23 +89,23 @@ impl ReplySlot {
     }
 
     /// Sends a response: the pieces of one frame.
-    pub fn send(mut self, pieces: Vec<Bytes>) {
+    pub fn send(mut self, pieces: impl IntoIterator<Item = Bytes>) {
         self.complete(pieces, 0);
     }
 
     /// Like [`send`](Self::send). `page_bytes` of the response come from mapped files and do not
     /// count as memory.
-    pub fn send_with_pages(mut self, pieces: Vec<Bytes>, page_bytes: usize) {
+    pub fn send_with_pages(mut self, pieces: impl IntoIterator<Item = Bytes>, page_bytes: usize) {
         self.complete(pieces, page_bytes);
     }
 
     /// Completes a request that gets no response (Produce with acks=0).
     pub fn send_nothing(mut self) {
-        self.complete(Vec::new(), 0);
+        self.complete([], 0);
     }
 
     /// Sends a response, and then closes the connection.
-    pub fn send_last(self, pieces: Vec<Bytes>) {
+    pub fn send_last(self, pieces: impl IntoIterator<Item = Bytes>) {
         let connection = self.connection.clone();
         connection.ending.set(true);
         self.send(pieces);
@@ -118,7 +118,7 @@ impl ReplySlot {
         drop(self);
     }
 
-    fn complete(&mut self, pieces: Vec<Bytes>, page_bytes: usize) {
+    fn complete(&mut self, pieces: impl IntoIterator<Item = Bytes>, page_bytes: usize) {
         self.answered = true;
         self.end();
         let connection = &self.connection;

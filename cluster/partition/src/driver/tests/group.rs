@@ -114,7 +114,8 @@ impl Group {
 
     pub(super) fn deliver(&mut self, messages: Vec<OutgoingMessage>) {
         for OutgoingMessage { envelope, entries } in messages {
-            let bytes = frame::encode(&envelope, &entries, self.format).concat();
+            let mut bytes = Vec::new();
+            frame::encode(&envelope, &entries, self.format, &mut bytes);
             let (envelope, entries) = frame::decode(bytes.into()).unwrap();
             let records = entries.iter().filter_map(|entry| match entry {
                 LogEntry::Records(entry) => Some(entry.placement),

@@ -292,7 +292,8 @@ impl<'a> World<'a> {
             let from = previous.index.0 as usize;
             entries = self.nodes[at].log[from..from + *count as usize].to_vec();
         }
-        let bytes = frame::encode(&envelope, &entries, frame::Format::Three).concat();
+        let mut bytes = Vec::new();
+        frame::encode(&envelope, &entries, frame::Format::Three, &mut bytes);
         self.network.send(at, to, bytes.into());
         if let Some(through) = cut {
             let to = envelope.to;

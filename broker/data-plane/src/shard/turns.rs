@@ -197,11 +197,13 @@ impl Shard {
     }
 
     /// Waits until no write to any of these partitions is in progress.
-    pub async fn finish_writes(&self, partitions: &[Rc<Partition>]) {
-        while partitions
-            .iter()
-            .any(|partition| partition.driver().is_writing())
-        {
+    pub async fn finish_writes(self: &Rc<Self>, partitions: &[Rc<Partition>]) {
+        loop {
+            // Entries that have just arrived wait for a turn, and only offloaded writes notify.
+            self.turn();
+            if !partitions.iter().any(|one| one.driver().is_writing()) {
+                return;
+            }
             self.written.notified().await;
         }
     }

@@ -1,6 +1,6 @@
 //! Brokers with a secret encrypt their connections and refuse others.
 
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{TryRecvError, channel};
 
 use super::{Cluster, Follower, numbers};
 use crate::broker::{Broker, serve};
@@ -35,7 +35,7 @@ fn restart_under_load(
                 None => Follower::new(others, "t"),
                 Some((producer, sent)) => Follower::resumed(others, "t", producer, sent),
             };
-            while stopped.try_recv().is_err() {
+            while stopped.try_recv() == Err(TryRecvError::Empty) {
                 follower.produce();
             }
             (follower.producer, follower.sent)

@@ -1,5 +1,6 @@
 //! Planned restarts: brokers hand over their leaderships when they stop, and get them back later.
 
+use std::sync::mpsc::TryRecvError;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -24,7 +25,7 @@ fn a_rolling_restart_under_load_loses_nothing_and_causes_no_long_wait() {
                     None => Follower::new(cluster, "t"),
                     Some(producer) => Follower::resumed(cluster, "t", producer, sent),
                 };
-                while stopped.try_recv().is_err() {
+                while stopped.try_recv() == Err(TryRecvError::Empty) {
                     follower.produce();
                 }
                 (follower.producer, follower.sent, follower.longest)

@@ -25,9 +25,9 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .says("How long the first batch of a transaction waits for the end of the producer's previous one."),
-    int("transaction.state.log.num.partitions", "50")
+    int("transaction.state.log.num.partitions", "8")
         .valid(ValidValues::Between(1, 10_000))
-        .says("Number of partitions of `__transaction_state` when it is created. Later changes have no effect."),
+        .says("Number of partitions of `__transaction_state` when it is created. Later changes have no effect. Commits in one partition share an fsync, so fewer partitions are faster; use at least one for each broker. (Kafka's default is 50.)"),
     setting("transaction.state.log.replication.factor", Kind::Short, Some("3"))
         .valid(ValidValues::AtLeast(1))
         .says("Number of replicas of `__transaction_state` when it is created, at most the number of brokers."),

@@ -14,19 +14,21 @@ usage: cargo bench-kafka [OPTION…]
   --only klamm|kafka   measure only one of them
   --measure A,B,…      one broker: start, latency, throughput, highest-rate, scale, growth,
                        large-log (20 GiB of disk), compaction (all of these); handshakes (--tls);
-                       history; permissions, console (only Klamm); transactions (one broker, then three);
-                       three brokers: replicated, failover, idle, moving (15 GiB of disk);
+                       history; catch-up; permissions, console (only Klamm); transactions (one broker, then three);
+                       three brokers: replicated, failover, idle, moving (15 GiB of disk), bulk (--tls);
                        four brokers: draining (8 GiB of disk)
   --pairs N            number of alternating measurements of both (5)
   --seconds N          duration of a measurement at each rate (15)
-  --warm-up N          seconds of load before the measurement (20)
+  --warm-up N          seconds of load before each rate (10); a new Kafka gets 120 more
   --rates A@L,B@L,…    messages per second, and linger.ms if not 0
-                       (latency: 1000,73800,73800@0.5,73800@1,73800@5;
-                       replicated: 500,2000,10000,20000,73800, and the same @5)
+                       (latency: 1000,2500,5000,12300,30000,73800,73800@1,73800@5;
+                       replicated: 500,2000,10000,20000,73800, and the same @5,
+                       and then a search for the highest rates)
   --size N             bytes per message (200)
   --kills N            failover: number of killed leaders (20)
   --strict             replicated: measure again with flush.messages=1
-  --tls                encrypt the connections of clients (start, latency, throughput, handshakes)
+  --tls                encrypt the connections of clients (start, latency, throughput, handshakes,
+                       catch-up, bulk)
   --throttle MIB       moving: MiB/s of replication from and to each broker (no limit);
                        draining: the same (64)
   --drained MIB        draining: size of the broker's replicas (2048)
@@ -40,7 +42,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Plan,
         parts: Part::OF_ONE.to_vec(),
         pairs: 5,
         measured: Duration::from_secs(15),
-        warm_up: Duration::from_secs(20),
+        warm_up: Duration::from_secs(10),
         rates: None,
         kills: 20,
         strict: false,

@@ -89,6 +89,36 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Like [`start`](Self::start), with TLS for [clients](Brokers::client) and between the brokers.
+    pub(crate) fn start_encrypted(
+        contestant: Contestant,
+        setting: &Setting,
+    ) -> Result<Self, String> {
+        let tls = setting.tls().ok_or("this needs --tls")?;
+        let mut cluster = Self::new(contestant, setting, BROKERS)?;
+        let brokers = &mut cluster.brokers;
+        let mut encrypted = Vec::new();
+        for node in &mut brokers.nodes {
+            let own = format!("127.0.0.1:{}", brokers.ports.add());
+            // The first listener shows when the cluster has started.
+            let listeners = format!("PLAINTEXT://{},SSL://{own}", address(node));
+            node.settings.set("listeners", listeners);
+            encrypted.push(own);
+        }
+        brokers.set(&tls.of_broker());
+        brokers.set(&[match contestant {
+            Contestant::Klamm => ("klamm.cluster.secret", "5f1d0c9e7b3a48260d9e4c1b7a6f3285"),
+            Contestant::Kafka => ("inter.broker.listener.name", "SSL"),
+        }]);
+        brokers.format(&[])?;
+        brokers.start()?;
+        tls.configure(&mut cluster.security);
+        cluster
+            .security
+            .set("bootstrap.servers", encrypted.join(","));
+        Ok(cluster)
+    }
+
     fn new(contestant: Contestant, setting: &Setting, size: usize) -> Result<Self, String> {
         let (kind, heap_mib) = match size {
             1 => ("run", HEAP_MIB),
@@ -192,7 +222,9 @@ impl Brokers for Cluster {
 
     fn client(&self) -> ClientConfig {
         let mut client = self.security.clone();
-        client.set("bootstrap.servers", self.addresses());
+        if client.get("bootstrap.servers").is_none() {
+            client.set("bootstrap.servers", self.addresses());
+        }
         client
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use klamm_test_support::cluster::Program;
 use klamm_test_support::root;
@@ -34,6 +35,14 @@ impl Contestant {
         match self {
             Contestant::Klamm => "Klamm",
             Contestant::Kafka => "Apache Kafka 4.4",
+        }
+    }
+
+    /// How long a new broker needs load until it is as fast as it gets. The JVM compiles Kafka meanwhile.
+    pub(crate) fn warm_up(self) -> Duration {
+        match self {
+            Contestant::Klamm => Duration::from_secs(5),
+            Contestant::Kafka => Duration::from_secs(120),
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use rdkafka::ClientConfig;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
@@ -10,6 +9,7 @@ use crate::cluster::Brokers;
 
 /// Time limit for the last records.
 const PATIENCE: Duration = Duration::from_secs(60);
+const BATCH_BYTES: usize = 64 << 10;
 
 /// Appends `records` records of `record_bytes` bytes. With `keys`, they get this number of
 /// different keys in turn.
@@ -21,7 +21,18 @@ pub(crate) fn fill(
     keys: Option<u64>,
 ) -> Result<(), String> {
     let keys = (0..records).map(|sequence| (None, keys.map(|keys| sequence % keys)));
-    send(brokers, topic, record_bytes, keys)
+    send(brokers, topic, (record_bytes, BATCH_BYTES), keys)
+}
+
+/// Like [`fill`], in batches of librdkafka's default size.
+pub(crate) fn fill_large(
+    brokers: &dyn Brokers,
+    topic: &str,
+    records: u64,
+    record_bytes: usize,
+) -> Result<(), String> {
+    let records = (0..records).map(|_| (None, None));
+    send(brokers, topic, (record_bytes, 1_000_000), records)
 }
 
 /// Appends to each partition its number of records, which have `record_bytes` bytes.
@@ -34,20 +45,21 @@ pub(crate) fn fill_partitions(
     let counts = (0..).zip(records);
     let all =
         counts.flat_map(|(partition, count)| (0..count).map(move |_| (Some(partition), None)));
-    send(brokers, topic, record_bytes, all)
+    send(brokers, topic, (record_bytes, BATCH_BYTES), all)
 }
 
 /// Sends a record for each pair of a partition and a key.
 fn send(
     brokers: &dyn Brokers,
     topic: &str,
-    record_bytes: usize,
+    (record_bytes, batch_bytes): (usize, usize),
     records: impl Iterator<Item = (Option<i32>, Option<u64>)>,
 ) -> Result<(), String> {
-    let producer: BaseProducer = ClientConfig::new()
-        .set("bootstrap.servers", brokers.addresses())
+    let producer: BaseProducer = brokers
+        .client()
+        .set("queue.buffering.max.kbytes", "65536")
         .set("linger.ms", "5")
-        .set("batch.size", "65536")
+        .set("batch.size", batch_bytes.to_string())
         .create()
         .map_err(|error| error.to_string())?;
     let payload = vec![b'k'; record_bytes];

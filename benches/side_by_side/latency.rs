@@ -18,14 +18,20 @@ use rdkafka::producer::BaseProducer;
 use self::timeline::Arrival;
 pub(crate) use self::timeline::{Timeline, run_beside};
 use crate::cluster::Brokers;
+use crate::contestant::Contestant;
 use crate::machine::{self, InstructionCount, StealWatch};
 use crate::start;
 use crate::statistics::Latencies;
 
 /// How long to wait for messages after the last one was due. Later messages count as lost.
 const STRAGGLERS: Duration = Duration::from_secs(5);
+/// With a median above this, messages queue up: the rate is not sustained.
+const SUSTAINED_MS: f64 = 20.0;
 /// Time limit for creating a topic.
 const PREPARATION: Duration = Duration::from_secs(30);
+
+/// The name of the figure that the chart shows.
+pub(crate) const P99: &str = "p99, ms";
 
 /// The client that sends and receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,17 +161,18 @@ impl Outcome {
         self.cpu_per_message.as_secs_f64() * 1e6
     }
 
-    /// The ratio of this measurement's CPU time per message to that of another one.
-    pub(crate) fn cpu_multiple_of(&self, other: &Self) -> f64 {
-        self.cpu_per_message.div_duration_f64(other.cpu_per_message)
-    }
-
     /// Whether every message arrived.
     pub(crate) fn is_complete(&self) -> bool {
         self.latencies.missing() == 0
     }
 
-    /// Returns the name and value of each result.
+    /// Whether the brokers keep up. If not, the latencies only show how long the load has lasted.
+    pub(crate) fn is_sustained(&self) -> bool {
+        let is_late = self.percentile_ms(50.0) > SUSTAINED_MS;
+        self.is_complete() && !is_late
+    }
+
+    /// Returns the name and value of each result; infinite if the rate is not sustained.
     pub(crate) fn figures(&self) -> Vec<(String, f64)> {
         let latencies = &self.latencies;
         let instructions = self
@@ -177,7 +184,7 @@ impl Outcome {
                 "p50 from sending, ms".into(),
                 self.from_sending.percentile_ms(50.0),
             ),
-            ("p99, ms".into(), latencies.percentile_ms(99.0)),
+            (P99.into(), latencies.percentile_ms(99.0)),
             ("p99.9, ms".into(), latencies.percentile_ms(99.9)),
             (
                 "share within 1 ms, %".into(),
@@ -188,7 +195,15 @@ impl Outcome {
                 self.cpu_per_message_us(),
             ),
         ];
-        figures.into_iter().chain(instructions).collect()
+        let figures = figures.into_iter().chain(instructions);
+        let kept = |value| {
+            if self.is_sustained() {
+                value
+            } else {
+                f64::INFINITY
+            }
+        };
+        figures.map(|(name, value)| (name, kept(value))).collect()
     }
 
     /// Information that readers need to judge the results.
@@ -207,6 +222,17 @@ impl Outcome {
             },
         )
     }
+}
+
+/// Gives new brokers their [first load](Contestant::warm_up): single messages, at a rate that all sustain.
+pub(crate) fn warm_up(
+    contestant: Contestant,
+    brokers: &dyn Brokers,
+    topic: &str,
+) -> Result<(), String> {
+    let rate = 2_000 / brokers.pids().len() as u64;
+    let load = Load::single(Client::Librdkafka, rate, topic);
+    run(brokers, &load, contestant.warm_up()).map(drop)
 }
 
 /// Sends `load` to the brokers for `duration`. The bare client uses only one broker, which must

@@ -57,8 +57,16 @@ pub(crate) fn cores() -> usize {
 
 /// The CPU time of a process in user and system mode.
 pub(crate) fn cpu_time(pid: u32) -> Result<Duration, String> {
-    let path = format!("/proc/{pid}/stat");
-    let text = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
+    cpu_time_in(&format!("/proc/{pid}/stat"))
+}
+
+/// The CPU time of a process's first thread, which is Klamm's data plane.
+pub(crate) fn main_thread_cpu_time(pid: u32) -> Result<Duration, String> {
+    cpu_time_in(&format!("/proc/{pid}/task/{pid}/stat"))
+}
+
+fn cpu_time_in(path: &str) -> Result<Duration, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
     // The program's name is in parentheses and may contain spaces.
     let fields = text.rsplit_once(") ").map_or("", |(_, fields)| fields);
     let mut ticks = fields.split(' ').skip(11).map(str::parse::<u64>);

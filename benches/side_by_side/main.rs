@@ -8,12 +8,13 @@
 //! - the time from a cold start to the first acknowledged record;
 //! - highest throughput with Kafka's own tools;
 //! - memory: idle, with many partitions, and with many connections;
-//! - a large log, and a compaction;
+//! - a large log, a compaction, and a reader that catches up;
 //! - transactions, also with three brokers;
 //! - growth of costs with the number of partitions and groups, and with the history of the metadata.
 //!
 //! Measurements with three brokers:
 //! - latency with three replicas;
+//! - CPU time per MiB with TLS and three readers, and the data plane's share of it;
 //! - effects on clients when a leader is killed;
 //! - costs of unused partitions;
 //! - effects on a load while 5 GiB are moved, and while a fourth broker is drained.
@@ -24,12 +25,12 @@
 //! It does not measure networks or other clients. On a shared virtual machine, only the ratio of
 //! two brokers that were measured alternately is meaningful.
 //!
-//! The [`floor`] does the minimal work for transporting the same bytes. The CPU time per message is
-//! also given as a multiple of it.
+//! The [`floor`] does the minimal work for transporting the same bytes. Its results are given
+//! beside those of the brokers.
 //!
 //! Start with [`plan`], which lists the measurements. [`cluster`] starts the brokers of a
 //! [`contestant`], [`watcher`] reads their metadata, [`machine`] reads the kernel's
-//! counters, and [`report`] writes the table.
+//! counters, and [`report`] writes the table and the [`chart`].
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,
@@ -39,6 +40,8 @@
 
 mod admin;
 mod arguments;
+mod bulk;
+mod chart;
 mod cluster;
 mod compaction;
 mod connection;
@@ -59,6 +62,7 @@ mod machine;
 mod moving;
 mod permissions;
 mod plan;
+mod reading;
 mod reassigning;
 mod replicated;
 mod report;

@@ -40,7 +40,7 @@ pub(crate) fn run(
     admin::create_topic(&cluster, BESIDE, PARTITIONS, &[])?;
     admin::create_topic_with(&cluster, TOPIC, 1, 1, &[])?;
     filling::fill(&cluster, TOPIC, RECORDS, RECORD_BYTES, None)?;
-    load_beside(&cluster, WARM_UP)?;
+    latency::warm_up(contestant, &cluster, BESIDE)?;
     let alone = load_beside(&cluster, MEASURED)?;
     let watcher = cluster.watcher()?;
     assign_to_all(&cluster, setting, &watcher, throttle_mib)?;

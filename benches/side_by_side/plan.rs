@@ -1,9 +1,10 @@
 //! The list of measurements and their order. The brokers alternate (A B A B), so that a slow minute
 //! of the machine affects both.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::chart::{self, Curve};
 use crate::cluster::Cluster;
 use crate::contestant::{Contestant, Setting};
 use crate::floor::Floor;
@@ -11,7 +12,7 @@ use crate::latency::{self, Client, Load};
 use crate::machine;
 use crate::report::{Measurement, Report};
 use crate::{
-    compaction, console, draining, failover, growth, handshakes, highest_rate, history, idle,
+    bulk, compaction, console, draining, failover, growth, handshakes, highest_rate, history, idle,
     large_log, moving, permissions, replicated, scale, start, throughput, transactions,
 };
 
@@ -65,6 +66,10 @@ pub(crate) enum Part {
     History,
     /// Latency during a compaction.
     Compaction,
+    /// Latency beside a reader that catches up.
+    CatchUp,
+    /// CPU time per MiB with three brokers, TLS and three readers.
+    Bulk,
     /// How fast clients can connect with TLS, and what another client notices of that.
     Handshakes,
     /// What logins and ACLs cost Klamm.
@@ -99,11 +104,13 @@ impl Part {
         Self::Compaction,
     ];
     /// The parts that can be measured with TLS.
-    const WITH_TLS: [Self; 4] = [
+    const WITH_TLS: [Self; 6] = [
         Self::Start,
         Self::Latency,
         Self::Throughput,
         Self::Handshakes,
+        Self::CatchUp,
+        Self::Bulk,
     ];
     /// The parts with three brokers.
     const OF_THREE: [Self; 4] = [Self::Replicated, Self::Failover, Self::Idle, Self::Moving];
@@ -112,6 +119,8 @@ impl Part {
         let of_one = Self::OF_ONE.into_iter();
         let of_one = of_one.chain([
             Self::History,
+            Self::CatchUp,
+            Self::Bulk,
             Self::Handshakes,
             Self::Permissions,
             Self::Console,
@@ -131,6 +140,8 @@ impl Part {
             Self::LargeLog => "large-log",
             Self::History => "history",
             Self::Compaction => "compaction",
+            Self::CatchUp => "catch-up",
+            Self::Bulk => "bulk",
             Self::Handshakes => "handshakes",
             Self::Permissions => "permissions",
             Self::Console => "console",
@@ -169,10 +180,10 @@ impl Rate {
         }
     }
 
-    /// The clients for this rate. The bare client sends one request per message, which is only
-    /// useful as long as the machine can handle that many requests.
+    /// The clients for this rate. The bare client sends one request per message, which shows the
+    /// broker's share of the latency at low rates.
     fn clients(self) -> &'static [Client] {
-        const REQUESTS_MAX: u64 = 10_000;
+        const REQUESTS_MAX: u64 = 1_000;
         match self.linger_ms == 0.0 && self.per_second <= REQUESTS_MAX {
             true => &[Client::Librdkafka, Client::Bare],
             false => &[Client::Librdkafka],
@@ -181,10 +192,13 @@ impl Rate {
 }
 
 /// Default rates with one broker: messages per second, and `linger.ms`.
-const RATES: [(u64, f64); 5] = [
+const RATES: [(u64, f64); 8] = [
     (1_000, 0.0),
+    (2_500, 0.0),
+    (5_000, 0.0),
+    (12_300, 0.0),
+    (30_000, 0.0),
     (73_800, 0.0),
-    (73_800, 0.5),
     (73_800, 1.0),
     (73_800, 5.0),
 ];
@@ -223,12 +237,37 @@ impl Plan {
                 self.measure(contestant, &setting, &mut report)?;
             }
         }
-        let path = setting.folder().join("report.md");
         let text = report.to_markdown(&machine::description());
         println!("\n{text}");
-        std::fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))?;
-        println!("written to {}", path.display());
+        write(&setting.folder().join("report.md"), &text)?;
+        if self.parts.contains(&Part::Latency) {
+            let chart = chart::draw(&self.curves(&report));
+            write(&setting.folder().join("latency.svg"), &chart)?;
+        }
         Ok(())
+    }
+
+    /// The p99 of each broker and of the floor, with librdkafka and without linger.
+    fn curves(&self, report: &Report) -> Vec<Curve> {
+        let mut rates = self.rates_or(&RATES);
+        rates.retain(|rate| rate.linger_ms == 0.0);
+        rates.sort_by_key(|rate| rate.per_second);
+        let curve = |name, contestant, figure: &str| {
+            let points = rates.iter().map(|rate| {
+                let figure = figure_name(*rate, Client::Librdkafka, figure);
+                (rate.per_second as f64, report.median(contestant, &figure))
+            });
+            let points = points.take_while(|(_, p99)| p99.is_finite()).collect();
+            Curve { name, points }
+        };
+        let of_brokers = self.contestants.iter();
+        let of_brokers = of_brokers.map(|one| curve(one.name(), *one, latency::P99));
+        let floor = curve(
+            "floor program",
+            self.contestants[0],
+            &of_floor(latency::P99),
+        );
+        of_brokers.chain([floor]).collect()
     }
 
     /// Runs all parts for one broker.
@@ -259,6 +298,7 @@ impl Plan {
                 record(name.into(), machine::resident_mib(broker.pid())?);
             }
             if measures(Part::Latency) {
+                latency::warm_up(contestant, &broker, "warm-up")?;
                 self.measure_latency(&broker, setting, &mut record)?;
                 let name = "resident memory after the load, MiB";
                 record(name.into(), machine::resident_mib(broker.pid())?);
@@ -274,6 +314,8 @@ impl Plan {
                 Part::LargeLog => large_log::run(contestant, setting)?,
                 Part::History => history::run(contestant, setting)?,
                 Part::Compaction => compaction::run(contestant, setting)?,
+                Part::CatchUp => bulk::catch_up(contestant, setting)?,
+                Part::Bulk => bulk::replicate(contestant, setting)?,
                 Part::Handshakes => handshakes::run(contestant, setting)?,
                 Part::Permissions => permissions::run(contestant, setting)?,
                 Part::Console => console::run(contestant, setting)?,
@@ -316,6 +358,7 @@ impl Plan {
             measured: self.measured,
             size_bytes: self.size_bytes,
             strict: self.strict,
+            searches: self.rates.is_none(),
         };
         replicated::run(contestant, setting, &wanted)
     }
@@ -349,20 +392,33 @@ impl Plan {
                 };
                 latency::run(broker, &load, self.warm_up)?;
                 let result = latency::run(broker, &load, self.measured)?;
+                let mut record = |name: &str, value| record(figure_name(rate, client, name), value);
                 for (name, value) in result.figures() {
-                    record(format!("{}, {}: {name}", rate.name(), client.name()), value);
+                    record(&name, value);
                 }
                 println!("  {}", result.remarks());
                 let least = latency::run(&floor, &load, self.measured)?;
-                let name = "broker CPU per message, multiple of the floor";
-                record(
-                    format!("{}, {}: {name}", rate.name(), client.name()),
-                    result.cpu_multiple_of(&least),
-                );
+                for (name, value) in least.figures() {
+                    record(&of_floor(&name), value);
+                }
             }
         }
         Ok(())
     }
+}
+
+fn figure_name(rate: Rate, client: Client, figure: &str) -> String {
+    format!("{}, {}: {figure}", rate.name(), client.name())
+}
+
+fn of_floor(figure: &str) -> String {
+    format!("floor program, {figure}")
+}
+
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    std::fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))?;
+    println!("written to {}", path.display());
+    Ok(())
 }
 
 fn millis(duration: Duration) -> f64 {

@@ -1,7 +1,7 @@
 //! Three brokers with three replicas and `acks=all`: end-to-end latency and CPU time at given
 //! rates, and the highest rate that leaves a part of the machine idle.
 //!
-//! If messages do not arrive at a rate, higher rates are skipped, because the remaining messages
+//! If a rate is not sustained, higher rates are skipped, because the remaining messages
 //! would disturb their measurements.
 
 mod search;
@@ -31,6 +31,8 @@ pub(crate) struct ReplicatedOptions<'a> {
     pub(crate) size_bytes: usize,
     /// Whether to repeat the measurement with an fsync before each acknowledgement.
     pub(crate) strict: bool,
+    /// Whether to search for the highest rates.
+    pub(crate) searches: bool,
 }
 
 /// A topic and the title of its results.
@@ -66,11 +68,12 @@ pub(crate) fn run(
         // Use a new cluster, so that the previous load does not affect this measurement.
         let cluster = Cluster::start(contestant, setting)?;
         admin::create_topic(&cluster, topic.name, PARTITIONS, topic.settings)?;
+        latency::warm_up(contestant, &cluster, topic.name)?;
         let lingers = lingers(wanted.rates);
         for &linger_ms in &lingers {
             figures.extend(at_rates(&cluster, topic, wanted, linger_ms)?);
         }
-        for &linger_ms in &lingers {
+        for &linger_ms in lingers.iter().filter(|_| wanted.searches) {
             figures.extend(highest(&cluster, topic, wanted, linger_ms)?);
         }
     }
@@ -109,7 +112,7 @@ fn at_rates(
             format!("{what}: left idle by brokers and clients, %"),
             outcome.idle_share() * 100.0,
         ));
-        if !outcome.is_complete() {
+        if !outcome.is_sustained() {
             println!("  {what}: falls behind, nothing is tried above it");
             break;
         }

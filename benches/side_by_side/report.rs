@@ -50,7 +50,13 @@ impl Report {
                 write!(text, " {} |", shown(*value)).expect("a string takes everything");
             }
             if let [first, second] = medians[..] {
-                write!(text, " {} |", shown(first / second)).expect("a string takes everything");
+                let is_comparable = (first + second + first / second).is_finite();
+                let ratio = if is_comparable {
+                    first / second
+                } else {
+                    f64::NAN
+                };
+                write!(text, " {} |", shown(ratio)).expect("a string takes everything");
             }
             text.push('\n');
         }
@@ -72,7 +78,8 @@ impl Report {
         names
     }
 
-    fn median(&self, contestant: Contestant, name: &str) -> f64 {
+    /// The median of a result over all pairs.
+    pub(crate) fn median(&self, contestant: Contestant, name: &str) -> f64 {
         let of_name = |one: &&Measurement| one.contestant == contestant && one.name == name;
         let values: Vec<_> = self
             .measurements
@@ -84,10 +91,11 @@ impl Report {
     }
 }
 
-/// Formats a value with three significant digits; a dash stands for messages that never arrived.
+/// Formats a value with three significant digits; a dash stands for one that was not measured.
 fn shown(value: f64) -> String {
     match value {
-        value if !value.is_finite() => "–".to_owned(),
+        f64::INFINITY => "not sustained".to_owned(),
+        value if value.is_nan() => "–".to_owned(),
         value if value.abs() >= 100.0 => format!("{value:.0}"),
         value if value.abs() >= 10.0 => format!("{value:.1}"),
         value => format!("{value:.2}"),

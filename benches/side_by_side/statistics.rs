@@ -26,9 +26,12 @@ impl Latencies {
     }
 
     /// Returns the latency that `percent` of all messages do not exceed; infinite if these include
-    /// messages that never arrived.
+    /// messages that never arrived, and NaN without messages.
     pub(crate) fn percentile_ms(&self, percent: f64) -> f64 {
         let count = self.sorted.len() + self.missing;
+        if count == 0 {
+            return f64::NAN;
+        }
         let rank = (count as f64 * percent / 100.0).ceil() as usize;
         let latency = self.sorted.get(rank.saturating_sub(1));
         latency.map_or(f64::INFINITY, |latency| latency.as_secs_f64() * 1e3)
@@ -37,13 +40,14 @@ impl Latencies {
     /// The share, from 0 to 1, of messages that arrived within `limit`.
     pub(crate) fn share_within(&self, limit: Duration) -> f64 {
         let within = self.sorted.partition_point(|latency| *latency <= limit);
-        within as f64 / (self.sorted.len() + self.missing).max(1) as f64
+        within as f64 / (self.sorted.len() + self.missing) as f64
     }
 }
 
-/// The median. With an even number of values, the mean of the two middle ones; NaN without values.
+/// The median of the values that are not NaN. With an even number, the mean of the two middle ones.
 pub(crate) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
+    sorted.retain(|value| !value.is_nan());
     sorted.sort_unstable_by(f64::total_cmp);
     match (sorted.len(), sorted.len() / 2) {
         (0, _) => f64::NAN,
@@ -72,5 +76,12 @@ mod tests {
         assert_eq!(median(&[3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median(&[4.0, 1.0, 2.0, 3.0]), 2.5);
         assert!(median(&[]).is_nan());
+    }
+
+    #[test]
+    fn a_run_without_a_quiet_second_has_no_result() {
+        let nothing = Latencies::new([].into_iter());
+        assert!(nothing.share_within(Duration::from_millis(1)).is_nan());
+        assert_eq!(median(&[1.0, nothing.percentile_ms(50.0), 3.0]), 2.0);
     }
 }

@@ -7,15 +7,13 @@ mod bare;
 
 use std::time::{Duration, Instant};
 
-use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
-use rdkafka::{Offset, TopicPartitionList};
 
 use crate::cluster::{Brokers, Cluster};
 use crate::contestant::{Contestant, PARTITIONS, Setting};
 use crate::statistics::{Latencies, median};
-use crate::{admin, machine};
+use crate::{admin, machine, reading};
 
 const WARM_UP: Duration = Duration::from_secs(4);
 const MEASURED: Duration = Duration::from_secs(8);
@@ -40,7 +38,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Figures, 
     let mut broker = Cluster::single(contestant, setting)?;
     broker.run(0)?;
     let mut figures = commits(&broker, "one broker")?;
-    figures.extend(bare_commits(&broker).map_err(|error| error.to_string())?);
+    let bare = bare_commits(&broker, contestant.warm_up());
+    figures.extend(bare.map_err(|error| error.to_string())?);
     figures.extend(reading(&broker)?);
     drop(broker);
     let cluster = Cluster::start(contestant, setting)?;
@@ -63,8 +62,13 @@ fn commits(brokers: &dyn Brokers, where_: &str) -> Result<Figures, String> {
 }
 
 /// Commits with bare clients of one broker: one at a time, and many at the same time.
-fn bare_commits(broker: &Cluster) -> std::io::Result<Figures> {
-    let mut figures = Vec::new();
+fn bare_commits(broker: &Cluster, warm_up: Duration) -> std::io::Result<Figures> {
+    let (per_second, cpu) = crowd(broker, warm_up)?;
+    let name = |what: &str| format!("{CROWD} bare clients, transactions of one record: {what}");
+    let mut figures = vec![
+        (name("per second"), per_second),
+        (name("broker CPU for each, µs"), cpu.as_secs_f64() * 1e6),
+    ];
     for span in SPANS {
         let partitions = (0..span).collect();
         let topic = format!("span-{span}");
@@ -75,12 +79,6 @@ fn bare_commits(broker: &Cluster) -> std::io::Result<Figures> {
         let times = transact_until(&mut producer, Instant::now() + MEASURED)?;
         figures.extend(commit_figures("bare client", span, times));
     }
-    let (per_second, cpu) = crowd(broker)?;
-    let name = |what: &str| format!("{CROWD} bare clients, transactions of one record: {what}");
-    figures.extend([
-        (name("per second"), per_second),
-        (name("broker CPU for each, µs"), cpu.as_secs_f64() * 1e6),
-    ]);
     Ok(figures)
 }
 
@@ -106,7 +104,7 @@ fn transact_until(producer: &mut bare::Producer, end: Instant) -> std::io::Resul
 
 /// Returns how many transactions many producers commit per second, and the broker's CPU time for
 /// each.
-fn crowd(broker: &Cluster) -> std::io::Result<(f64, Duration)> {
+fn crowd(broker: &Cluster, warm_up: Duration) -> std::io::Result<(f64, Duration)> {
     let address = broker.addresses();
     let (span, topic) = (SPANS[1], format!("span-{}", SPANS[1]));
     let producers = (0..CROWD).map(|number| {
@@ -128,7 +126,7 @@ fn crowd(broker: &Cluster) -> std::io::Result<(f64, Duration)> {
             counts.sum::<std::io::Result<usize>>()
         })
     };
-    transact_for(WARM_UP)?;
+    transact_for(warm_up)?;
     let cpu_time = || machine::cpu_time(broker.pid()).map_err(std::io::Error::other);
     let before = cpu_time()?;
     let count = transact_for(MEASURED)?;
@@ -180,7 +178,9 @@ fn reading(brokers: &dyn Brokers) -> Result<Figures, String> {
     let mut rates = [const { Vec::new() }; 2];
     for _ in 0..READS {
         for (level, rates) in levels.iter().zip(&mut rates) {
-            let took = read(brokers, TOPIC, level).map_err(|error| error.to_string())?;
+            let mut client = brokers.client();
+            client.set("isolation.level", *level);
+            let took = reading::read(client, TOPIC, RECORDS as u64)?;
             rates.push(RECORDS as f64 / took.as_secs_f64());
         }
     }
@@ -202,27 +202,4 @@ fn fill(brokers: &dyn Brokers, topic: &str) -> Result<(), KafkaError> {
         producer.commit_transaction(PATIENCE)?;
     }
     Ok(())
-}
-
-/// Reads the whole topic. Returns how long that took.
-fn read(brokers: &dyn Brokers, topic: &str, level: &str) -> Result<Duration, KafkaError> {
-    let mut config = brokers.client();
-    config
-        .set("group.id", "unused")
-        .set("isolation.level", level);
-    let consumer: BaseConsumer = config.create()?;
-    let mut partitions = TopicPartitionList::new();
-    for partition in 0..PARTITIONS {
-        partitions.add_partition_offset(topic, partition, Offset::Beginning)?;
-    }
-    consumer.assign(&partitions)?;
-    let begun = Instant::now();
-    let mut left = RECORDS;
-    while left > 0 {
-        if let Some(record) = consumer.poll(PATIENCE) {
-            record?;
-            left -= 1;
-        }
-    }
-    Ok(begun.elapsed())
 }

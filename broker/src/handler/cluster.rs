@@ -10,7 +10,7 @@ use klamm_data_plane::peer::{Group, Leader};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{BrokerImage, ListenerAddress, MetadataImage};
 use klamm_model::{BrokerId, PartitionIndex, TopicId};
-use klamm_protocol::messages::{NodeEndpoint, text_of};
+use klamm_protocol::messages::{LeaderIdAndEpoch, NodeEndpoint, text_of};
 
 /// A broker with its address for the listener that the client uses.
 pub(crate) struct BrokerAddress {
@@ -145,7 +145,7 @@ impl LeaderHints {
         listener: usize,
         topic_id: TopicId,
         partition: PartitionIndex,
-    ) -> Option<Leader> {
+    ) -> Option<LeaderIdAndEpoch> {
         let group = Group {
             topic_id,
             partition,
@@ -154,7 +154,10 @@ impl LeaderHints {
         if let Entry::Vacant(place) = self.brokers.entry(leader.broker) {
             place.insert(broker(shard, &shard.image(), listener, leader.broker)?);
         }
-        Some(leader)
+        Some(LeaderIdAndEpoch {
+            leader_id: leader.broker.0,
+            leader_epoch: leader.epoch.0,
+        })
     }
 
     /// The leaders' addresses, sorted by broker id.

@@ -14,7 +14,6 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::fetch_session::FetchContext;
 use klamm_protocol::messages::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchablePartition, FetchableTopic,
-    LeaderIdAndEpoch,
 };
 use klamm_storage::PopulateDone;
 
@@ -240,12 +239,7 @@ impl Plan {
         }
         let topic = &self.context.topics()[planned.nth_topic];
         let index = PartitionIndex(planned.index);
-        if let Some(leader) = hints.add(shard, self.listener, topic.topic_id, index) {
-            found.current_leader = Some(LeaderIdAndEpoch {
-                leader_id: leader.broker.0,
-                leader_epoch: leader.epoch.0,
-            });
-        }
+        found.current_leader = hints.add(shard, self.listener, topic.topic_id, index);
     }
 }
 

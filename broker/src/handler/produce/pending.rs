@@ -9,9 +9,7 @@ use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::tasks;
 use klamm_model::{Offset, PartitionIndex, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::{
-    LeaderIdAndEpoch, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic,
-};
+use klamm_protocol::messages::{ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic};
 
 use crate::handler::call::Call;
 use crate::handler::cluster::LeaderHints;
@@ -250,11 +248,7 @@ fn hint_at_leaders(call: &Call, response: &mut ProduceResponse) {
                 continue;
             };
             let index = PartitionIndex(partition.index);
-            let leader = hints.add(&call.broker.shard, call.listener(), id, index);
-            partition.current_leader = leader.map(|leader| LeaderIdAndEpoch {
-                leader_id: leader.broker.0,
-                leader_epoch: leader.epoch.0,
-            });
+            partition.current_leader = hints.add(&call.broker.shard, call.listener(), id, index);
         }
     }
     response.node_endpoints = hints.into_endpoints();

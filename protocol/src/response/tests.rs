@@ -579,6 +579,16 @@ fn their_produce_response(version: i16) -> kafka::ProduceResponse {
 }
 
 #[test]
+fn the_errors_of_all_produced_partitions_are_found_and_success_is_none() {
+    let mut response = full_produce_response();
+    response.partitions[0].error = ErrorCode::UnknownServerError;
+    response.partitions[1].error = ErrorCode::None;
+    let mut codes = Vec::new();
+    Response::from(response).for_each_error(&mut |code| codes.push(code));
+    assert_eq!(codes, [-1, 6]);
+}
+
+#[test]
 fn a_produce_response_has_the_bytes_that_the_schema_crate_writes() {
     for version in 3..=13 {
         let mut theirs = Vec::new();

@@ -47,9 +47,9 @@ pub(super) async fn greet_seeds(
     asking.join_all().await
 }
 
-/// Finds a seed broker that refuses this one or runs with a copy of this one's data, or any known broker
-/// that says that this one was removed. Returns its address and the reason. For a broker that has data
-/// already.
+/// Finds a seed broker that refuses this one, or runs with this one's address or a copy of its data, or
+/// any known broker that says that this one was removed. Returns its address and the reason. For a broker
+/// that has data already.
 ///
 /// Voters that a forced election has given up could elect a controller among themselves, so they must not
 /// serve before they have asked the others.
@@ -79,7 +79,18 @@ pub(super) async fn refusing_broker(
                 let reason = already_running(shard.node_id, &welcome.address);
                 Some((address, reason))
             }
-            _ => None,
+            Ok(welcome) => {
+                let other = welcome.broker.filter(|other| *other != shard.node_id)?;
+                let reason = format!(
+                    "broker {} already advertises {}: give each broker its own klamm.peer.advertised",
+                    other.0, welcome.address
+                );
+                let own = shard.peers.own();
+                let is_taken = welcome.cluster_id == own.cluster_id
+                    && own.address.as_ref() == Some(&welcome.address);
+                is_taken.then_some((address, reason))
+            }
+            Err(_) => None,
         })
 }
 

@@ -46,6 +46,22 @@ fn a_broker_with_the_id_of_another_broker_is_refused() {
 }
 
 #[test]
+fn a_broker_with_the_peer_address_of_another_broker_is_refused() {
+    let cluster = Cluster::start();
+    let dir = TempDir::new();
+    let taken = format!("127.0.0.1:{}", cluster.slots[1].peer_port);
+    let settings = [
+        ("klamm.seed.brokers", cluster.seeds.as_str()),
+        ("klamm.peer.listener", "127.0.0.1:0"),
+        ("klamm.peer.advertised", taken.as_str()),
+    ];
+    is_rejected(
+        crate::broker::serve(&dir, &settings),
+        &[&format!("already advertises {taken}")],
+    );
+}
+
+#[test]
 fn a_broker_with_a_copy_of_another_brokers_data_is_refused() {
     let mut cluster = Cluster::start();
     cluster.create_topic("t", 1);

@@ -70,7 +70,7 @@ pub enum ServeError {
     /// A listener for clients cannot be opened.
     #[error(
         "cannot listen on {address} (setting listeners): {error}{}",
-        listeners::advice(error, *own)
+        listeners::advice(error, *own, "listeners=PLAINTEXT://127.0.0.1:19092")
     )]
     Listen {
         /// The address in the settings.
@@ -91,7 +91,7 @@ pub enum ServeError {
     /// The listener for other brokers cannot be opened.
     #[error(
         "cannot listen on {address} (setting klamm.peer.listener): {error}{}",
-        listeners::advice(error, *own)
+        listeners::advice(error, *own, "klamm.peer.listener=127.0.0.1:19192")
     )]
     PeerPort {
         /// The address in the settings.

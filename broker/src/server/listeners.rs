@@ -172,15 +172,16 @@ fn own_name() -> String {
 }
 
 /// Advice for the usual reasons why a listener cannot be bound. `own` is the setting that gives the
-/// same port to another listener of this broker.
-pub(super) fn advice(error: &io::Error, own: Option<&str>) -> String {
+/// same port to another listener of this broker, and `example` sets another port.
+pub(super) fn advice(error: &io::Error, own: Option<&str>, example: &str) -> String {
     let advice = match (error.kind(), own) {
         (io::ErrorKind::AddrInUse, Some(own)) => {
             return format!("; {own} of this broker uses the port: change one of the two settings");
         }
         (io::ErrorKind::AddrInUse, None) => {
-            "; another process uses the port: stop it, or choose another, such as \
-             --set listeners=PLAINTEXT://127.0.0.1:19092"
+            return format!(
+                "; another process uses the port: stop it, or choose another, such as --set {example}"
+            );
         }
         (io::ErrorKind::PermissionDenied, _) => {
             "; ports below 1024 need privileges: choose another"
@@ -199,6 +200,6 @@ pub(super) fn http_advice(error: &io::Error, setting: &str, other_port: u16) -> 
             "; another process uses the port: choose another, such as \
              --set {setting}=127.0.0.1:{other_port}, or none with --set {setting}="
         ),
-        _ => advice(error, None),
+        _ => advice(error, None, setting),
     }
 }

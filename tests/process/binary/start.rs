@@ -160,6 +160,12 @@ fn the_error_for_a_port_in_use_explains_what_to_do() {
         "--set listeners=",
     ];
     refuses(serve(&dir, &[("listeners", &listeners)]), &texts);
+    let address = address.to_string();
+    let peer = [
+        ("klamm.seed.brokers", address.as_str()),
+        ("klamm.peer.listener", address.as_str()),
+    ];
+    refuses(serve(&dir, &peer), &["--set klamm.peer.listener="]);
     assert!(!dir.data().exists(), "nothing was created on the disk");
 }
 

@@ -1,5 +1,6 @@
 //! Prints the state of a cluster for people. Programs get the brokers' JSON unchanged.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::{DecimalBytes, HumanDuration};
@@ -63,6 +64,21 @@ fn left(moves: &MovesLeft) -> Option<String> {
     Some(text)
 }
 
+/// `machines: a has 1 (votes), 2; b has 3 (votes)`; `None` unless some brokers share one and others do not.
+fn machines(brokers: &[Broker]) -> Option<String> {
+    let mut machines: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for broker in brokers {
+        let vote = broker.votes.unwrap_or(false).then_some(" (votes)");
+        let named = format!("{}{}", broker.broker, vote.unwrap_or_default());
+        let machine = broker.machine.as_deref()?;
+        machines.entry(machine).or_default().push(named);
+    }
+    let described = machines.iter();
+    let described = described.map(|(name, brokers)| format!("{name} has {}", brokers.join(", ")));
+    let text = format!("machines: {}", Vec::from_iter(described).join("; "));
+    (2..brokers.len()).contains(&machines.len()).then_some(text)
+}
+
 pub(super) fn status(
     printer: &mut Printer,
     status: &BrokerResponse<Status>,
@@ -90,6 +106,9 @@ pub(super) fn status(
         }
     }
     printer.table(BROKERS, &status.brokers)?;
+    if let Some(machines) = machines(&status.brokers) {
+        line(printer, &printable(&machines))?;
+    }
     if let Some(left) = left(&status.moves) {
         line(printer, &format!("left to move: {left}"))?;
     }

@@ -19,6 +19,7 @@ pub(crate) fn problems(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Re
     let mut reasons = outages_of(cluster);
     reasons.extend(brokers().filter_map(|broker| away(cluster, broker)));
     reasons.extend(alarms(cluster, true));
+    reasons.extend(shared_addresses(cluster, true));
     let unexplained = brokers().filter(|broker| !awaits_recovery(broker));
     reasons.extend(unexplained.filter_map(not_ready));
     reasons.extend(brokers().filter_map(|broker| bad_disk(cluster, broker)));
@@ -70,6 +71,7 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
     let notes = outdated.into_iter().chain(pending).chain(votes);
     let notes = notes.chain(two_replicas(cluster));
     let notes = notes.chain(shared_machines(cluster));
+    let notes = notes.chain(shared_addresses(cluster, false));
     notes.chain(alarms(cluster, false)).collect()
 }
 
@@ -90,6 +92,34 @@ fn alarms(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
         Reason::new(alarm.code, text)
     };
     merged.into_iter().map(reason).collect()
+}
+
+/// The addresses that several running brokers give their clients, which then reach only one of them.
+/// That is a problem if one of these brokers has no other address, and else a note: a listener may be
+/// meant for the broker's own machine.
+fn shared_addresses(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
+    let addresses = |id: &BrokerId| {
+        let listeners = cluster.brokers[id].image.listeners.iter();
+        listeners.map(|listener| (listener.host.as_str(), listener.port))
+    };
+    let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for id in cluster.ids(Broker::is_reached) {
+        for address in addresses(&id) {
+            users.entry(address).or_default().insert(id);
+        }
+    }
+    users.retain(|_, ids| ids.len() > 1);
+    let is_hidden = |id| addresses(id).all(|address| users.contains_key(&address));
+    let shared = users.iter();
+    let shared = shared.filter(|(_, ids)| ids.iter().any(is_hidden) == are_problems);
+    let reasons = shared.map(|((host, port), ids)| {
+        let text = format!(
+            "{} tell clients to connect to {host}:{port}: give each its own address in advertised.listeners",
+            words::brokers(&Vec::from_iter(ids.iter().copied())),
+        );
+        Reason::new(Code::SharedAddress, text)
+    });
+    reasons.collect()
 }
 
 fn awaits_recovery(broker: &Broker<'_>) -> bool {
@@ -125,11 +155,16 @@ fn shared_machines(cluster: &Cluster<'_>) -> Option<Reason> {
     if machines < 2 {
         return None;
     }
-    let is_exposed = |members: &[BrokerId]| {
+    let mut crowded = BTreeSet::new();
+    let mut is_exposed = |members: &[BrokerId]| {
         let sites = || members.iter().map(|id| cluster.site(*id));
-        let known = sites().filter(|site| site.machine.is_some());
-        let mut together = known.map(|site| site.crowding(sites()).machine);
-        together.any(|count| count > 1 && 2 * count >= members.len())
+        let machine = sites().find_map(|site| {
+            let count = site.crowding(sites()).machine;
+            site.machine
+                .filter(|_| count > 1 && 2 * count >= members.len())
+        });
+        crowded.extend(machine);
+        machine.is_some()
     };
     let partitions = cluster.partitions.iter();
     let partitions: Vec<_> = partitions.filter(|one| is_exposed(&one.target())).collect();
@@ -146,8 +181,9 @@ fn shared_machines(cluster: &Cluster<'_>) -> Option<Reason> {
         _ => "`klamm cluster balance` spreads replicas, if racks and disks allow it",
     };
     let text = format!(
-        "{} would stop if one machine failed: {advice}",
-        exposed.join(" and ")
+        "{} would stop if one machine failed ({}): {advice}",
+        exposed.join(" and "),
+        list(crowded),
     );
     (!exposed.is_empty()).then(|| Reason::new(Code::SharedMachine, text))
 }

@@ -162,6 +162,7 @@ fn broker(cluster: &Cluster<'_>, progress: &Progress<'_>, broker: &Broker<'_>) -
         duty_since: order.map(|order| order.since.millis()),
         address: listener.map(|one| format!("{}:{}", one.host, one.port)),
         rack: broker.rack().map(str::to_owned),
+        machine: broker.image.site().machine.map(str::to_owned),
         version: broker.report().map(|report| report.version.clone()),
         level: broker.image.version,
         votes: Some(snapshot.voters.contains(&id)),

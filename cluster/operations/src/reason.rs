@@ -80,6 +80,8 @@ codes! {
     TwoReplicas = "two_replicas",
     /// Partitions or the metadata stop if one machine with several brokers fails.
     SharedMachine = "shared_machine",
+    /// Several brokers give their clients the same address.
+    SharedAddress = "shared_address",
     /// A broker cannot use the archive, or partitions cannot be archived.
     Archive = "archive",
     /// Clients wait for `klamm recover`.

@@ -71,6 +71,7 @@ pub struct Broker {
     pub duty_since: Option<i64>,
     pub address: Option<String>,
     pub rack: Option<String>,
+    pub machine: Option<String>,
     pub version: Option<String>,
     pub level: u16,
     pub votes: Option<bool>,

@@ -1,5 +1,7 @@
 //! Several brokers on one machine.
 
+use klamm_metadata::record::ListenerAddress;
+
 use super::*;
 
 /// Brokers without racks on these machines, with partitions of 1 GB on the first three.
@@ -79,7 +81,7 @@ fn groups_that_depend_on_one_of_several_machines_are_a_note() {
     let notes = |machines| world(machines, 1).ask(Query::Status).body["notes"].clone();
     let note = |advice| {
         let text = format!(
-            "the metadata and 1 partition (t-0) would stop if one machine failed: {advice}"
+            "the metadata and 1 partition (t-0) would stop if one machine failed (x): {advice}"
         );
         json!([{"code": "shared_machine", "text": text, "since": null}])
     };
@@ -88,4 +90,43 @@ fn groups_that_depend_on_one_of_several_machines_are_a_note() {
     assert_eq!(notes("xxyz"), note(balance));
     assert_eq!(notes("xyzx"), json!([]));
     assert_eq!(notes("xxx"), json!([]));
+}
+
+#[test]
+fn the_status_names_the_machine_of_each_broker() {
+    let status = world("xxy", 1).ask(Query::Status).body;
+    let machines = [0, 1, 2].map(|at| &status["brokers"][at]["machine"]);
+    assert_eq!(machines, ["x", "x", "y"]);
+}
+
+#[test]
+fn a_shared_client_address_is_a_problem_unless_the_brokers_have_others() {
+    let mut world = World::of("---");
+    let mut advertise = |id, ports: &[u16]| {
+        let listener = |port: &u16| ListenerAddress {
+            name: format!("PORT_{port}"),
+            host: "x".to_owned(),
+            port: *port,
+        };
+        world.apply(&MetadataRecord::RegisterBroker {
+            id: BrokerId(id),
+            incarnation: None,
+            disks: Vec::new(),
+            peer: None,
+            rack: None,
+            listeners: ports.iter().map(listener).collect(),
+            version: KLAMM_VERSION_LEVEL,
+        });
+        let status = world.ask(Query::Status).body;
+        json!([status["reasons"], status["notes"]])
+    };
+    let text = "brokers 1 and 2 tell clients to connect to x:9092: give each its own address in advertised.listeners";
+    let shared = json!([{"code": "shared_address", "text": text, "since": null}]);
+    assert_eq!(advertise(1, &[9092, 9093]), json!([[], []]));
+    assert_eq!(advertise(2, &[9092, 9094]), json!([[], shared]));
+    assert_eq!(advertise(2, &[9092]), json!([shared, []]));
+
+    // A broker may take over the address of one that is gone.
+    world.stop(1);
+    assert!(!world.ask(Query::Status).body.to_string().contains(text));
 }

@@ -47,7 +47,7 @@ pub(super) const ROWS: &[Setting] = &[
     unset("klamm.balance", Kind::String)
         .valid(ValidValues::OneOf(&["on", "repair", "off"]))
         .at_once()
-        .says("Which replicas the controller moves by itself. `repair`: those on lost brokers, on disks above `klamm.balance.disk.percent`, and those that share a rack needlessly. `on`: also evens out the brokers' shares, for example when one was added. `off`: none. Drains and removals work in every mode. The default is `on`, but `repair` in a cluster that was founded below `klamm.version` 10."),
+        .says("Which replicas the controller moves by itself. `repair`: those on lost brokers, on disks above `klamm.balance.disk.percent`, and those that share a rack or a machine needlessly. `on`: also evens out the brokers' shares, for example when one was added. `off`: none. Drains and removals work in every mode. The default is `on`, but `repair` in a cluster that was founded below `klamm.version` 10."),
     long("klamm.balance.delay.ms", "600000")
         .valid(ValidValues::AtLeast(0))
         .at_once()

@@ -30,7 +30,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("num.network.threads", "-1")
         .valid(ValidValues::AtLeast(-1))
         .at_once()
-        .says("Number of workers, which encrypt, check, decompress and copy large requests and responses. They run only while they have work. -1 is one for each core but the first, within the limit of the container. (In Kafka, these threads handle all requests, and there are 3.)"),
+        .says("Number of workers, which encrypt, check, decompress and copy large requests and responses. They run only while they have work. -1 is one for each core but the first, within the limit of the container, and a larger number than the cores gains nothing. With 0, the thread that handles requests does this work too. (In Kafka, these threads handle all requests, and there are 3.)"),
     int("socket.request.max.bytes", "104857600")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))

@@ -1,8 +1,7 @@
-//! Creates topics with more partitions than the default, or with other settings.
+//! Creates, changes and deletes topics.
 
 use std::time::Duration;
 
-use rdkafka::ClientConfig;
 use rdkafka::admin::{
     AdminClient, AdminOptions, AlterConfig, NewTopic, ResourceSpecifier, TopicReplication,
 };
@@ -59,6 +58,12 @@ fn create(brokers: &dyn Brokers, topic: &NewTopic<'_>) -> Result<(), String> {
     all_done(topic.name, created)
 }
 
+pub(crate) fn delete_topic(brokers: &dyn Brokers, name: &str) -> Result<(), String> {
+    let admin = admin(brokers)?;
+    let deleted = block_on(admin.delete_topics(&[name], &options()));
+    all_done(name, deleted)
+}
+
 /// Replaces all settings of a topic.
 pub(crate) fn set_topic(
     brokers: &dyn Brokers,
@@ -110,9 +115,7 @@ fn options() -> AdminOptions {
 }
 
 fn admin(brokers: &dyn Brokers) -> Result<AdminClient<DefaultClientContext>, String> {
-    let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", brokers.addresses());
-    config.create().map_err(|error| error.to_string())
+    brokers.client().create().map_err(|error| error.to_string())
 }
 
 /// Polls a future of librdkafka, whose own thread does the work.

@@ -22,7 +22,10 @@ type Figures = Vec<(String, f64)>;
 /// Three brokers that encrypt everything replicate records to each other, and three clients read them.
 pub(crate) fn replicate(contestant: Contestant, setting: &Setting) -> Result<Figures, String> {
     let cluster = Cluster::start_encrypted(contestant, setting)?;
-    write_and_read(&cluster, "warm-up")?;
+    contestant.warm_up_with(|topic| {
+        write_and_read(&cluster, topic)?;
+        admin::delete_topic(&cluster, topic)
+    })?;
     let pids = cluster.pids();
     let cpu_times = || {
         let of_data_planes = pids.iter().map(|pid| machine::main_thread_cpu_time(*pid));

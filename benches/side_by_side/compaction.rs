@@ -26,7 +26,7 @@ const MIB: f64 = (1 << 20) as f64;
 
 /// Measures a fresh broker. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
-    let (broker, _) = start::to_first_produce(contestant, setting)?;
+    let broker = start::warm(contestant, setting)?;
     let folder = broker.data();
     admin::create_topic(&broker, TOPIC, PARTITIONS, &[SEGMENT_BYTES])?;
     filling::fill(&broker, TOPIC, RECORDS, RECORD_BYTES, Some(KEYS))?;

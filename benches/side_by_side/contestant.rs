@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use klamm_test_support::cluster::Program;
 use klamm_test_support::root;
@@ -44,6 +44,17 @@ impl Contestant {
             Contestant::Klamm => Duration::from_secs(5),
             Contestant::Kafka => Duration::from_secs(120),
         }
+    }
+
+    /// Repeats a load of a fixed size for the time of the [warm-up](Self::warm_up). Each round gets the name
+    /// of a topic of its own.
+    pub(crate) fn warm_up_with(
+        self,
+        mut round: impl FnMut(&str) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let end = Instant::now() + self.warm_up();
+        let mut rounds = (0..).take_while(|_| Instant::now() < end);
+        rounds.try_for_each(|number| round(&format!("warm-up-{number}")))
     }
 }
 

@@ -37,6 +37,7 @@ pub(crate) fn run(
     let ids = Ids::of(&cluster, &watcher)?;
     let bytes = prepare(&cluster, setting, &watcher, &ids, size_mib)?;
     let load = Load::single(Client::Librdkafka, RATE, BESIDE);
+    latency::warm_up(contestant, &cluster, BESIDE)?;
     let measure = || {
         std::thread::sleep(WARM_UP + MEASURED);
         let assigned = watcher.assignment().ok_or("no broker responds")?;

@@ -35,7 +35,7 @@ const MEASURED: Duration = Duration::from_secs(10);
 
 /// Measures a fresh broker. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
-    let (broker, _) = start::to_first_produce(contestant, setting)?;
+    let broker = start::warm(contestant, setting)?;
     let mut figures = Vec::new();
     for partitions in PARTITIONS {
         let topic = format!("partitions-{partitions}");

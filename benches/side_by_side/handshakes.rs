@@ -17,7 +17,7 @@ use crate::latency::{self, Client, Load, Outcome};
 use crate::tls::{self, Tls};
 use crate::{machine, start};
 
-/// How long each measurement takes, after as much time to warm up.
+/// How long each measurement takes.
 const MEASURED: Duration = Duration::from_secs(8);
 /// Clients that connect at the same time, each of them again and again.
 const CLIENTS: usize = 4;
@@ -38,8 +38,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         tls,
         address: broker.addresses(),
     };
+    clients.connect_during((CLIENTS, 1), || std::thread::sleep(contestant.warm_up()))?;
     let rest = || std::thread::sleep(MEASURED);
-    clients.connect_during((CLIENTS, 1), rest)?;
     let before = machine::cpu_time(broker.pid())?;
     let (connected, ()) = clients.connect_during((CLIENTS, 1), rest)?;
     let cpu = machine::cpu_time(broker.pid())? - before;
@@ -53,8 +53,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     ];
 
     let load = Load::single(Client::Librdkafka, RATE, "beside");
+    latency::warm_up(contestant, &broker, &load.topic)?;
     let load = || latency::run(&broker, &load, MEASURED);
-    load()?;
     let mut add = |when: &str, outcome: &Outcome| {
         figures.extend(outcome.percentiles(&format!("{RATE}/s, {when}"), &[50.0, 99.0]));
     };

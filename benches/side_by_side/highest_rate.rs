@@ -36,7 +36,7 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         format!("{LOOPBACK_RATE}/s, no broker, one round trip: share within 1 ms, %"),
         alone * 100.0,
     )];
-    let (broker, _) = start::to_first_produce(contestant, setting)?;
+    let broker = start::warm(contestant, setting)?;
     for client in [Client::Bare, Client::Librdkafka] {
         let reached = reached(&broker, client)?;
         figures.extend(SHARES.map(|share| {

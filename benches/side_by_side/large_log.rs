@@ -21,7 +21,7 @@ const MEASURED: Duration = Duration::from_secs(15);
 
 /// Measures a fresh broker and its restart. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
-    let (mut broker, _) = start::to_first_produce(contestant, setting)?;
+    let mut broker = start::warm(contestant, setting)?;
     admin::create_topic(&broker, TOPIC, PARTITIONS, &[])?;
     throughput::produce(&broker, setting, TOPIC, SMALL_RECORDS)?;
     let mut figures = latency_with("0.1 GiB", &broker)?;

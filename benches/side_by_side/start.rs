@@ -7,6 +7,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
 
 use crate::cluster::Cluster;
 use crate::contestant::{Contestant, Setting};
+use crate::latency;
 
 /// Time limit for the start.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -26,6 +27,13 @@ pub(crate) fn to_first_produce(
     let mut broker = Cluster::single(contestant, setting)?;
     let took = from_start_to_produce(&mut broker)?;
     Ok((broker, took))
+}
+
+/// Starts a broker, and gives it its [first load](latency::warm_up).
+pub(crate) fn warm(contestant: Contestant, setting: &Setting) -> Result<Cluster, String> {
+    let (broker, _) = to_first_produce(contestant, setting)?;
+    latency::warm_up(contestant, &broker, "warm-up")?;
+    Ok(broker)
 }
 
 /// Like [`to_first_produce`], for a broker that is not running and may already have data.

@@ -5,13 +5,13 @@ use std::process::{Command, Stdio};
 
 use crate::cluster::Cluster;
 use crate::contestant::{Contestant, Setting};
-use crate::{machine, start};
+use crate::{admin, machine, start};
 
 /// Size of a record in bytes.
 pub(crate) const RECORD_BYTES: u64 = 1024;
 /// Number of records that are produced and consumed, 1.5 GB.
 const RECORDS: u64 = 1_500_000;
-/// Number of records before that, so that the JVMs of broker and tool warm up.
+/// Number of records in each round of the warm-up.
 const WARM_UP_RECORDS: u64 = 500_000;
 const TOPIC: &str = "throughput";
 const MIB: f64 = (1 << 20) as f64;
@@ -19,11 +19,15 @@ const MIB: f64 = (1 << 20) as f64;
 /// Measures a fresh broker. Returns the name and value of each result.
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(String, f64)>, String> {
     let (broker, _) = start::to_first_produce(contestant, setting)?;
-    produce(&broker, setting, TOPIC, WARM_UP_RECORDS)?;
+    contestant.warm_up_with(|topic| {
+        produce(&broker, setting, topic, WARM_UP_RECORDS)?;
+        consume(&broker, setting, topic, WARM_UP_RECORDS)?;
+        admin::delete_topic(&broker, topic)
+    })?;
     let mut figures = Vec::new();
     let produced = produce(&broker, setting, TOPIC, RECORDS)?;
     figures.extend(produced.figures("produce, saturated"));
-    let consumed = consume(&broker, setting, TOPIC, WARM_UP_RECORDS + RECORDS)?;
+    let consumed = consume(&broker, setting, TOPIC, RECORDS)?;
     figures.extend(consumed.figures("consume, saturated"));
     Ok(figures)
 }

@@ -37,24 +37,34 @@ type Figures = Vec<(String, f64)>;
 pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Figures, String> {
     let mut broker = Cluster::single(contestant, setting)?;
     broker.run(0)?;
-    let mut figures = commits(&broker, "one broker")?;
+    create_topics(&broker)?;
+    // Bare clients do not look for their coordinator, which is what makes Kafka create its topic.
+    producer(&broker, "first").map_err(|error| error.to_string())?;
     let bare = bare_commits(&broker, contestant.warm_up());
-    figures.extend(bare.map_err(|error| error.to_string())?);
+    let mut figures = bare.map_err(|error| error.to_string())?;
+    // The bare clients have warmed the broker up.
+    figures.extend(commits(&broker, "one broker", WARM_UP)?);
     figures.extend(reading(&broker)?);
     drop(broker);
     let cluster = Cluster::start(contestant, setting)?;
-    figures.extend(commits(&cluster, "three brokers")?);
+    create_topics(&cluster)?;
+    let warm_up = (contestant.warm_up() / SPANS.len() as u32).max(WARM_UP);
+    figures.extend(commits(&cluster, "three brokers", warm_up)?);
     Ok(figures)
 }
 
-fn commits(brokers: &dyn Brokers, where_: &str) -> Result<Figures, String> {
+fn create_topics(brokers: &dyn Brokers) -> Result<(), String> {
+    let create = |span| admin::create_topic(brokers, &format!("span-{span}"), span, &[]);
+    SPANS.into_iter().try_for_each(create)
+}
+
+fn commits(brokers: &dyn Brokers, where_: &str, warm_up: Duration) -> Result<Figures, String> {
     let mut figures = Vec::new();
     for span in SPANS {
         let topic = format!("span-{span}");
-        admin::create_topic(brokers, &topic, span, &[])?;
         let producer = producer(brokers, &topic).map_err(|error| error.to_string())?;
         let measure = |duration| commit_repeatedly(&producer, &topic, span, duration);
-        measure(WARM_UP).map_err(|error| error.to_string())?;
+        measure(warm_up).map_err(|error| error.to_string())?;
         let times = measure(MEASURED).map_err(|error| error.to_string())?;
         figures.extend(commit_figures(where_, span, times));
     }

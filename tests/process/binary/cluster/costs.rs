@@ -45,8 +45,8 @@ struct Cost {
 #[test]
 fn the_cost_of_a_message_with_one_broker_has_not_grown() {
     let most = Cost {
-        instructions: 70_000.0,
-        system_calls: 14.0,
+        instructions: 52_000.0,
+        system_calls: 10.0,
         context_switches: 5.0,
         page_faults: 0.3,
     };
@@ -56,8 +56,8 @@ fn the_cost_of_a_message_with_one_broker_has_not_grown() {
 #[test]
 fn the_cost_of_a_message_with_three_brokers_has_not_grown() {
     let most = Cost {
-        instructions: 190_000.0,
-        system_calls: 45.0,
+        instructions: 150_000.0,
+        system_calls: 33.0,
         context_switches: 15.0,
         page_faults: 3.0,
     };

@@ -4,6 +4,7 @@
 //! [`ServedLog`](served_log::ServedLog), which runs a pure coordinator on the partition's log. The
 //! topics are created when the first client looks for its coordinator.
 
+mod catalog;
 mod groups;
 mod load;
 mod machine;
@@ -16,7 +17,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use klamm_coordinator::{
-    Event, GroupCoordinator, GroupError, GroupOffsets, GroupState, OFFSETS_TOPIC, Reply, Request,
+    Event, GroupCoordinator, GroupError, GroupOffsets, GroupState, GroupType, OFFSETS_TOPIC, Reply,
+    Request,
 };
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
@@ -24,6 +26,8 @@ use klamm_data_plane::shard::lost_cluster;
 use klamm_metadata::TopicImage;
 use klamm_model::{TopicId, TopicName, TopicPartition};
 
+use self::catalog::Catalogs;
+pub(crate) use self::catalog::concerns_groups;
 use self::machine::Unavailability;
 use self::served_topic::ServedTopic;
 pub(crate) use self::served_topic::place_of;
@@ -47,16 +51,23 @@ pub(crate) fn topic_ids(shard: &Shard) -> impl Fn(&str) -> TopicId {
 pub(crate) struct Coordinators {
     shard: Rc<Shard>,
     groups: Rc<ServedTopic<GroupCoordinator>>,
+    catalogs: Rc<Catalogs>,
     pub(crate) transactions: Transactions,
 }
 
 impl Coordinators {
     pub(crate) fn new(controller: &Rc<Controller>) -> Self {
         let shard = controller.shard.clone();
-        let groups = Rc::new(ServedTopic::new(OFFSETS_TOPIC, shard.clone(), ()));
+        let catalogs = Rc::new(Catalogs::default());
+        let groups = Rc::new(ServedTopic::new(
+            OFFSETS_TOPIC,
+            shard.clone(),
+            catalogs.clone(),
+        ));
         Self {
             transactions: Transactions::new(controller, groups.clone()),
             groups,
+            catalogs,
             shard,
         }
     }
@@ -81,6 +92,19 @@ impl Coordinators {
         for group_partition in self.groups.all() {
             group_partition.handle(Event::PartitionsDeleted(deleted.clone()));
         }
+    }
+
+    /// The metadata has a change that [concerns groups](concerns_groups).
+    pub(crate) fn catalog_changed(&self) {
+        let catalog = self.catalogs.next(&self.shard);
+        for group_partition in self.groups.all() {
+            group_partition.handle(Event::CatalogChanged(catalog.clone()));
+        }
+    }
+
+    /// The version that coordinators know the current topics by.
+    pub(crate) fn catalog_version(&self) -> u64 {
+        self.catalogs.version()
     }
 
     /// This broker has become the leader of a partition.
@@ -156,8 +180,8 @@ impl Coordinators {
         all
     }
 
-    /// The number of groups in each state, for each active coordinator.
-    pub(crate) fn count_groups(&self) -> Vec<BTreeMap<GroupState, usize>> {
+    /// The number of groups of each type in each state, for each active coordinator.
+    pub(crate) fn count_groups(&self) -> Vec<BTreeMap<(GroupType, GroupState), usize>> {
         let all = self.groups.all();
         let counted = all
             .iter()

@@ -224,6 +224,12 @@ fn dispatch(call: Call, request: Request) {
         Request::SyncGroup(request) => handler::sync_group::handle(call, request),
         Request::Heartbeat(request) => handler::heartbeat::handle(call, request),
         Request::LeaveGroup(request) => handler::leave_group::handle(call, request),
+        Request::ConsumerGroupHeartbeat(request) => {
+            handler::consumer_group_heartbeat::handle(call, request)
+        }
+        Request::ConsumerGroupDescribe(request) => {
+            handler::consumer_group_describe::handle(call, request)
+        }
         Request::OffsetCommit(request) => handler::offset_commit::handle(call, request),
         Request::OffsetFetch(request) => handler::offset_fetch::handle(call, request),
         Request::OffsetDelete(request) => handler::offset_delete::handle(call, request),

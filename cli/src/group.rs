@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
 use klamm_view::assignment;
+use klamm_view::group::{Description, Member};
 use klamm_view::lag::Total;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::groups::{GroupInfo, GroupList, GroupMemberInfo};
+use rdkafka::groups::GroupInfo;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -19,8 +20,8 @@ use crate::cluster::{self, Bounds, Cluster, Partition, Watch};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::isolation;
-use crate::native::offsets;
 use crate::native::topics::Refusal;
+use crate::native::{self, offsets};
 use crate::output::{Column, Printer, TypedColumn, cell, note};
 use crate::topic::tell;
 
@@ -40,9 +41,7 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm group describe billing --output json | jq '.lag'\n  \
     klamm group reset billing --topic orders --to beginning\n  \
     klamm group reset billing --topic orders --to 2026-11-25T10:00:00Z --execute\n  \
-    klamm group delete billing\n\n\
-    Groups that use the new protocol (KIP-848) are listed, but without their members, because\n\
-    librdkafka cannot request them.";
+    klamm group delete billing";
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -77,6 +76,7 @@ const LIST: &[Column] = &[
     ("ASSIGNOR", "assignor"),
     ("MEMBERS", "members"),
     ("LAG", "lag"),
+    ("TYPE", "type"),
 ];
 const LAGS: &[TypedColumn<PartitionLag>] = &[
     ("TOPIC", |it| cell(&it.topic)),
@@ -118,12 +118,11 @@ impl Group {
 }
 
 fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
-    let list = fetch(cluster, None).map_err(|error| silent(ANY.to_owned(), error))?;
-    let mut groups: Vec<_> = list.groups().iter().collect();
-    groups.sort_by_key(|group| group.name());
+    let mut groups = fetch(cluster, None).map_err(|error| silent(ANY.to_owned(), error))?;
+    groups.sort_by(|one, other| one.name.cmp(&other.name));
     let lags = groups.iter().zip(totals(cluster, &groups));
     let rows = lags.map(|(group, lag)| {
-        let mut row = summary(group);
+        let mut row = group.summary();
         row["lag"] = match printer.is_json() || lag.exact.is_some() {
             true => json!(lag.exact),
             false => json!(in_words(lag)),
@@ -146,11 +145,11 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
 
 /// The lag of each group in records. After a timeout, the remaining ones stay unknown, since each
 /// could take as long.
-fn totals(cluster: &Cluster, groups: &[&GroupInfo]) -> Vec<Total> {
+fn totals(cluster: &Cluster, groups: &[Description]) -> Vec<Total> {
     let committed = groups.iter().map_while(|group| {
-        let offsets = offsets::committed(cluster, group.name());
+        let offsets = offsets::committed(cluster, &group.name);
         match offsets.inspect_err(|error| note(&format!("a lag is missing: {error}"))) {
-            Ok(offsets) => Some((partitions(cluster, &offsets, &owners(group)), offsets)),
+            Ok(offsets) => Some((partitions(cluster, &offsets, &group.owners()), offsets)),
             Err(CliError::TimedOut { .. }) => None,
             Err(_) => Some(Default::default()),
         }
@@ -189,11 +188,34 @@ fn without_coordinator(cluster: &Cluster) -> usize {
 }
 
 /// Fetches the groups from all brokers: each lists those that it coordinates.
-fn fetch(cluster: &Cluster, group: Option<&str>) -> Result<GroupList, CliError> {
-    cluster
+fn fetch(cluster: &Cluster, group: Option<&str>) -> Result<Vec<Description>, CliError> {
+    let list = cluster
         .consumer()
-        .fetch_group_list(group, cluster.timeout())
-        .map_err(|error| cluster.failed("consumer groups", &error))
+        .fetch_group_list(group, cluster.timeout());
+    let list = list.map_err(|error| cluster.failed("consumer groups", &error))?;
+    // A group that is listed, but dead as a classic one, has another type.
+    let groups = list.groups().iter().map(|group| match classic(group) {
+        classic if classic.exists() => Ok(Some(classic)),
+        other => native::groups::describe(cluster, &other.name),
+    });
+    groups.filter_map(Result::transpose).collect()
+}
+
+fn classic(group: &GroupInfo) -> Description {
+    let members = group.members().iter().map(|member| Member {
+        id: member.id().to_owned(),
+        client_id: member.client_id().to_owned(),
+        host: member.client_host().to_owned(),
+        partitions: assignment::parse(member.assignment().unwrap_or_default()),
+    });
+    Description {
+        name: group.name().to_owned(),
+        group_type: "classic",
+        state: group.state().to_owned(),
+        kind: group.protocol_type().to_owned(),
+        assignor: group.protocol().to_owned(),
+        members: members.collect(),
+    }
 }
 
 /// Checks that the coordinator of a group answers. If no broker listed the group, it exists only if
@@ -217,21 +239,9 @@ fn silent(who: String, error: CliError) -> CliError {
     CliError::Silent { who, why }
 }
 
-fn summary(group: &GroupInfo) -> Value {
-    json!({
-        "group": group.name(),
-        "state": group.state(),
-        "kind": group.protocol_type(),
-        "assignor": group.protocol(),
-        "members": group.members().len(),
-    })
-}
-
-/// The group, if it exists. Brokers describe an unknown group as dead.
-fn find<'a>(cluster: &Cluster, list: &'a GroupList, name: &str) -> Result<&'a GroupInfo, CliError> {
-    let mut groups = list.groups().iter();
-    let found = groups.find(|group| group.name() == name && group.state() != "Dead");
-    if let Some(group) = found {
+/// The group, if it exists.
+fn find(cluster: &Cluster, list: Vec<Description>, name: &str) -> Result<Description, CliError> {
+    if let Some(group) = list.into_iter().find(|group| group.name == name) {
         return Ok(group);
     }
     ask_coordinator(cluster, name)?;
@@ -252,8 +262,8 @@ fn describe(
         ask_coordinator(cluster, name)?;
         Err(error)
     })?;
-    let group = find(cluster, &list, name)?;
-    let owners = owners(group);
+    let group = find(cluster, list, name)?;
+    let owners = group.owners();
     let Lags {
         rows: lags,
         total,
@@ -266,8 +276,8 @@ fn describe(
         .map(|row| (row.topic.clone(), row.partition));
     let effect = "consumers with read_committed cannot read them yet";
     isolation::note_held(connection, &behind.collect::<Vec<_>>(), effect);
-    let members: Vec<_> = group.members().iter().map(member).collect();
-    let mut object = summary(group);
+    let members = group.member_rows();
+    let mut object = group.summary();
     object["lag"] = json!(total.exact);
     object["lag_at_least"] = json!(total.at_least);
     object["lag_seconds"] = json!(seconds_of_committed);
@@ -277,7 +287,7 @@ fn describe(
         object["partitions"] = json!(lags);
         return printer.say(&object, "");
     }
-    let state = group.state();
+    let state = &group.state;
     let behind = match (in_words(total), in_words(seconds)) {
         (Some(total), Some(seconds)) if seconds != "0" => {
             format!("{total} records behind, the oldest is {seconds} s old")
@@ -290,40 +300,6 @@ fn describe(
     printer.rows(MEMBERS, &members, "It has no members.")?;
     printer.raw(b"\n")?;
     printer.flush()
-}
-
-fn member(member: &GroupMemberInfo) -> Value {
-    let partitions = assigned(member);
-    let partitions = partitions.map(|all| {
-        let named = all
-            .into_iter()
-            .map(|(topic, partition)| format!("{topic}-{partition}"));
-        named.collect::<Vec<_>>()
-    });
-    json!({
-        "member": member.id(),
-        "client_id": member.client_id(),
-        "host": member.client_host().trim_start_matches('/'),
-        "partitions": partitions,
-    })
-}
-
-/// The partitions assigned to a member; `None` if the assignment is not in the format that
-/// consumers use.
-fn assigned(member: &GroupMemberInfo) -> Option<Vec<Partition>> {
-    assignment::parse(member.assignment().unwrap_or_default())
-}
-
-fn owners(group: &GroupInfo) -> BTreeMap<Partition, String> {
-    let members = group.members().iter();
-    members
-        .flat_map(|member| {
-            let partitions = assigned(member).unwrap_or_default();
-            partitions
-                .into_iter()
-                .map(|partition| (partition, member.id().to_owned()))
-        })
-        .collect()
 }
 
 /// How far a group is behind.

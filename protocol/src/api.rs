@@ -1,10 +1,9 @@
 //! The table of all APIs that Klamm serves, with their versions.
 //!
 //! The answer to ApiVersions and the dispatch of requests both use it, so that everything
-//! advertised is served. (Telemetry is only advertised on demand.) An API is listed once its
+//! advertised is served. (Some APIs are advertised only while they are in use.) An API is listed once its
 //! handler supports the whole range of versions. The ranges are those of Kafka 4.4 without unstable
-//! versions. Not listed until they are served: consumer, streams and share groups (68, 69, 76–79,
-//! 88–93).
+//! versions. Not listed until they are served: streams and share groups (76–79, 88–93).
 
 /// An API and its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,6 +113,8 @@ apis! {
     64 UnregisterBroker 0..=0 Some(0);
     65 DescribeTransactions 0..=0 Some(0);
     66 ListTransactions 0..=2 Some(0);
+    68 ConsumerGroupHeartbeat 0..=1 Some(0);
+    69 ConsumerGroupDescribe 0..=1 Some(0);
     71 GetTelemetrySubscriptions 0..=0 Some(0);
     72 PushTelemetry 0..=0 Some(0);
     74 ListConfigResources 0..=1 Some(0);

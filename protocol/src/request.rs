@@ -203,6 +203,8 @@ requests! {
         UnregisterBroker(kafka::UnregisterBrokerRequest),
         DescribeTransactions(kafka::DescribeTransactionsRequest),
         ListTransactions(kafka::ListTransactionsRequest),
+        ConsumerGroupHeartbeat(kafka::ConsumerGroupHeartbeatRequest),
+        ConsumerGroupDescribe(kafka::ConsumerGroupDescribeRequest),
         GetTelemetrySubscriptions(kafka::GetTelemetrySubscriptionsRequest),
         PushTelemetry(kafka::PushTelemetryRequest),
         ListConfigResources(kafka::ListConfigResourcesRequest),

@@ -143,6 +143,8 @@ responses! {
         UnregisterBroker(kafka::UnregisterBrokerResponse),
         DescribeTransactions(kafka::DescribeTransactionsResponse),
         ListTransactions(kafka::ListTransactionsResponse),
+        ConsumerGroupHeartbeat(kafka::ConsumerGroupHeartbeatResponse),
+        ConsumerGroupDescribe(kafka::ConsumerGroupDescribeResponse),
         GetTelemetrySubscriptions(kafka::GetTelemetrySubscriptionsResponse),
         PushTelemetry(kafka::PushTelemetryResponse),
         ListConfigResources(kafka::ListConfigResourcesResponse),

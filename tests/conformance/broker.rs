@@ -161,6 +161,13 @@ impl Broker {
         node.ok_or("there is no such broker")?.stop()
     }
 
+    /// Kills the broker with this number, counted from 1, and restarts it.
+    pub(crate) fn kill_one(&mut self, number: usize) -> Result<(), String> {
+        let node = self.cluster.nodes.get_mut(number.wrapping_sub(1));
+        node.ok_or("there is no such broker")?.kill();
+        self.launch()
+    }
+
     /// Starts the brokers that are stopped.
     pub(crate) fn launch(&mut self) -> Result<(), String> {
         self.cluster.start()?;

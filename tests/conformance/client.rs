@@ -116,6 +116,7 @@ impl Session<'_> {
                 report.skipped(&format!("{}/{name}", self.group), &reason);
             }
             Line::Down(number) => self.restarted(|broker| broker.stop_one(number))?,
+            Line::KillOne(number) => self.restarted(|broker| broker.kill_one(number))?,
             Line::Up => self.restarted(|broker| broker.launch())?,
             Line::Kill => self.restarted(|broker| broker.kill_and_restart())?,
             Line::Stop => self.restarted(|broker| broker.stop_and_restart())?,

@@ -25,6 +25,7 @@ mod dump;
 mod identity_provider;
 mod install;
 mod listeners;
+mod oracle;
 mod permissions;
 mod places;
 mod process;

@@ -9,6 +9,7 @@
 //! | `{"broker": "stop"}` | the same with SIGTERM |
 //! | `{"down": 2}` | stop only the second broker, with SIGTERM; `ready` follows |
 //! | `{"broker": "up"}` | start it again; `ready` follows |
+//! | `{"kill": 2}` | kill -9 only the second broker, and restart it; `ready` follows |
 //! | `{"done": true}` | the program has finished all checks |
 //!
 //! All other lines are output of the client library, and are kept in its log.
@@ -30,6 +31,7 @@ pub(crate) enum Line {
     Kill,
     Stop,
     Down(usize),
+    KillOne(usize),
     Up,
     Done,
     Noise,
@@ -61,6 +63,9 @@ impl Line {
         }
         if let Some(number) = value.get("down").and_then(Value::as_u64) {
             return Self::Down(usize::try_from(number).unwrap_or_default());
+        }
+        if let Some(number) = value.get("kill").and_then(Value::as_u64) {
+            return Self::KillOne(usize::try_from(number).unwrap_or_default());
         }
         match text_of("broker").as_deref() {
             Some("kill") => Self::Kill,

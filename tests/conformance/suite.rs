@@ -13,7 +13,7 @@ use crate::places::RunnerPaths;
 use crate::process::Invocation;
 use crate::report::Report;
 use crate::security::Protocol;
-use crate::{busy, client, comparison, dump, permissions, secured, upstream};
+use crate::{busy, client, comparison, dump, oracle, permissions, secured, upstream};
 
 /// A client program, which gets a new broker.
 pub(crate) struct Group {
@@ -45,6 +45,12 @@ const GROUPS: &[Group] = &[
         "the newest Java client",
         &[Part::Maven, NEW],
         java_client,
+    ),
+    group(
+        "java-groups",
+        "the newest Java client with the group protocols of Kafka 4",
+        &[Part::Maven, Part::Java("java-groups", "java-new")],
+        |places, group| java(places, group, "java-new", "NewGroupChecks"),
     ),
     library(
         "java-old",
@@ -163,7 +169,13 @@ struct StandaloneChecks {
     run: fn(&Args, &RunnerPaths, &mut Report),
 }
 
-const OWN: [StandaloneChecks; 3] = [
+const OWN: [StandaloneChecks; 4] = [
+    StandaloneChecks {
+        name: oracle::NAME,
+        about: oracle::ABOUT,
+        parts: &oracle::PARTS,
+        run: oracle::run,
+    },
     StandaloneChecks {
         name: comparison::NAME,
         about: comparison::ABOUT,

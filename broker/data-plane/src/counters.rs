@@ -97,6 +97,8 @@ pub struct Counters {
     pub timed_out_transactions: Count,
     /// Members removed from their groups because they missed a deadline.
     pub timed_out_members: Count,
+    /// Target assignments that coordinators have computed.
+    pub group_assignments: Count,
     /// Committed offsets deleted because their retention was over.
     pub expired_offsets: Count,
     /// Elections won by replicas on this broker.
@@ -303,6 +305,7 @@ impl Default for Counters {
             unowned_transactions: Count::default(),
             timed_out_transactions: Count::default(),
             timed_out_members: Count::default(),
+            group_assignments: Count::default(),
             expired_offsets: Count::default(),
             elections: Count::default(),
             in_sync_left: Count::default(),

@@ -246,6 +246,23 @@ pub enum SettingsConflict {
         /// `group.max.session.timeout.ms`.
         max: i64,
     },
+    /// Every member would be removed between two heartbeats.
+    #[error(
+        "group.{kind}.session.timeout.ms must be above group.{kind}.heartbeat.interval.ms session={session} heartbeat={heartbeat}"
+    )]
+    Heartbeats {
+        /// The type of the groups.
+        kind: &'static str,
+        /// The session timeout in ms.
+        session: i64,
+        /// The heartbeat interval in ms.
+        heartbeat: i64,
+    },
+    /// The migration policy is unknown.
+    #[error(
+        "group.consumer.migration.policy must be bidirectional, upgrade, downgrade or disabled value={0}"
+    )]
+    MigrationPolicy(String),
     /// The log level is malformed.
     #[error(
         "klamm.log.level must be off, error, warn, info, debug or trace, or such as info,klamm_storage=debug value={0}"

@@ -50,10 +50,11 @@ pub use source::{Sources, process_environment, read_store, read_text};
 pub use table::BROKER_SETTINGS;
 pub use typed::{
     ADMIN_LISTENER, AdminListener, ArchiveConfig, ArchivePlace, BalanceConfig, BrokerConfig,
-    CleanerConfig, ClusterConfig, ConnectionLimit, DiagnosticsConfig, DiskLimits, FetchConfig,
-    GroupConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener, LogConfig, LogFormat,
-    LostClusterPolicy, NetworkConfig, OffsetsConfig, PeerSecurity, ProduceValidation,
-    ProducerConfig, ThrottleConfig, TopicCreationConfig, TransactionsConfig, WriterMode,
+    CleanerConfig, ClusterConfig, ConnectionLimit, ConsumerGroupConfig, DiagnosticsConfig,
+    DiskLimits, FetchConfig, GroupConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener,
+    LogConfig, LogFormat, LostClusterPolicy, NetworkConfig, OffsetsConfig, PeerSecurity,
+    ProduceValidation, ProducerConfig, ThrottleConfig, TopicCreationConfig, TransactionsConfig,
+    WriterMode,
 };
 
 /// The settings given at start, as text. Cheap to clone.

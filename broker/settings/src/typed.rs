@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_identity::cluster::ClusterSecrets;
-use klamm_metadata::TopicConfig;
+use klamm_metadata::{GroupDefaults, TopicConfig};
 use klamm_model::BrokerId;
 use klamm_tiering::S3Settings;
 
@@ -442,6 +442,23 @@ pub struct GroupConfig {
     pub max_session_timeout: Duration,
     /// `group.max.size`.
     pub max_size: usize,
+    /// The defaults and bounds of the settings that groups can override.
+    pub defaults: GroupDefaults,
+    /// The other settings of consumer groups.
+    pub consumer: ConsumerGroupConfig,
+}
+
+/// Groups of the consumer protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerGroupConfig {
+    /// `group.consumer.max.size`.
+    pub max_size: usize,
+    /// `group.consumer.assignors`, as the names that clients use; at least one.
+    pub assignors: Vec<&'static str>,
+    /// `group.consumer.migration.policy`: a valid one, in lower case.
+    pub migration_policy: String,
+    /// `group.consumer.regex.refresh.interval.ms`.
+    pub regex_refresh_interval: Duration,
 }
 
 /// Committed offsets and the topic that holds them.

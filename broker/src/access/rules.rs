@@ -52,6 +52,8 @@ fn need_of(request: &Request) -> Need<'_> {
         | Request::SyncGroup(_)
         | Request::Heartbeat(_)
         | Request::LeaveGroup(_)
+        | Request::ConsumerGroupHeartbeat(_)
+        | Request::ConsumerGroupDescribe(_)
         | Request::OffsetCommit(_)
         | Request::OffsetFetch(_)
         | Request::OffsetDelete(_)

@@ -14,6 +14,7 @@ use klamm_model::{BrokerId, Principal, ScramMechanism, TopicId};
 use super::Broker;
 use crate::controller::LoadError;
 use crate::controller::load::Changes;
+use crate::coordinator::concerns_groups;
 use crate::recovery::{old_replicas, snapshot};
 
 /// Applies committed changes without opening partitions. Used during the start, which opens all
@@ -152,6 +153,14 @@ fn notify_features(
     }
     if quotas_changed {
         broker.resolve_quotas();
+    }
+    if changes.replaces_image()
+        || changes
+            .records()
+            .iter()
+            .any(|one| concerns_groups(one, before))
+    {
+        broker.coordinators.catalog_changed();
     }
     // Handle events at once, so that clients that see the new metadata find the coordinators of its
     // partitions.

@@ -1,20 +1,21 @@
 //! Consumer groups and committed offsets, whose state is in `__consumer_offsets`.
 
-use std::convert::Infallible;
+use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{
-    Config, CurrentTime, Effect, Event, GroupCoordinator, GroupError, Loader, RecordOrigin, Reply,
-    Request,
+    Assignor, Config, ConsumerConfig, CurrentTime, Effect, Event, GroupCoordinator, GroupError,
+    Loader, MigrationPolicy, RecordOrigin, Reply, Request, TargetJob,
 };
 use klamm_data_plane::entropy;
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::shard::Shard;
 use klamm_model::record_batch::Marker;
 use klamm_model::{Instant, LeaderEpoch, RecordBatch};
-use klamm_settings::BrokerConfig;
+use klamm_settings::{BrokerConfig, ConsumerGroupConfig};
 
+use super::catalog::Catalogs;
 use super::load::{INFLATED_BYTES_MAX, LoadError, Replay};
 use super::machine::{Input, Machine, Output, Unavailability};
 use super::served_log::{CoordinatorHandle, now};
@@ -27,16 +28,17 @@ impl Machine for GroupCoordinator {
     type Reply = Reply;
     type Event = Event;
     type Effect = Effect;
-    type Special = Infallible;
-    type Context = ();
+    type Special = TargetJob;
+    type Context = Rc<Catalogs>;
 
     fn begin(
         loader: Loader,
+        catalogs: &Rc<Catalogs>,
         shard: &Shard,
         _epoch: LeaderEpoch,
         effects: &mut Vec<Effect>,
     ) -> Self {
-        let config = config_of(&shard.config());
+        let config = (config_of(&shard.config()), catalogs.current(shard));
         loader.finish(config, entropy::random_bytes(), now(shard), effects)
     }
 
@@ -48,10 +50,11 @@ impl Machine for GroupCoordinator {
         Self::next_deadline(self)
     }
 
-    fn output(effect: Effect) -> Output<Reply, Infallible> {
+    fn output(effect: Effect) -> Output<Reply, TargetJob> {
         match effect {
             Effect::Reply { token, reply } => Output::Reply { token, reply },
             Effect::Notice(notice) => Output::Notice(notice),
+            Effect::Compute(job) => Output::Special(job),
             Effect::Append {
                 append_id,
                 records,
@@ -65,8 +68,8 @@ impl Machine for GroupCoordinator {
         }
     }
 
-    fn perform((): &(), _life: CoordinatorHandle<Self>, effect: Infallible) {
-        match effect {}
+    fn perform(_: &Rc<Catalogs>, coordinator: CoordinatorHandle<Self>, job: TargetJob) {
+        coordinator.compute(move || Event::Computed(job.run()));
     }
 
     fn refusal(request: &Request, reason: Unavailability) -> Reply {
@@ -83,7 +86,11 @@ impl Machine for GroupCoordinator {
                 let reply = request.refused(GroupError::CoordinatorNotAvailable);
                 Some((shard.config().offsets.commit_timeout, reply))
             }
-            Request::Join(_) | Request::Sync(_) | Request::Heartbeat(_) | Request::Leave(_) => None,
+            Request::Join(_)
+            | Request::Sync(_)
+            | Request::Heartbeat(_)
+            | Request::Leave(_)
+            | Request::ConsumerHeartbeat(_) => None,
         }
     }
 }
@@ -126,6 +133,7 @@ impl Replay for Loader {
             let record = record?;
             let origin = RecordOrigin {
                 offset: record.offset,
+                timestamp: record.timestamp,
                 producer,
             };
             Self::replay(self, origin, record.key.as_deref(), record.value.as_deref())?;
@@ -144,5 +152,24 @@ fn config_of(config: &BrokerConfig) -> Config {
         offset_metadata_max: config.offsets.metadata_max_bytes,
         offsets_retention: config.offsets.retention,
         offsets_retention_check_interval: config.offsets.retention_check_interval,
+        consumer: consumer_config_of(&config.groups.consumer),
+    }
+}
+
+fn consumer_config_of(config: &ConsumerGroupConfig) -> ConsumerConfig {
+    let assignors = config.assignors.iter().map(|name| match *name {
+        "range" => Assignor::Range,
+        _ => Assignor::Uniform,
+    });
+    ConsumerConfig {
+        max_size: config.max_size,
+        assignors: assignors.collect(),
+        migration: match config.migration_policy.as_str() {
+            "upgrade" => MigrationPolicy::Upgrade,
+            "downgrade" => MigrationPolicy::Downgrade,
+            "disabled" => MigrationPolicy::Disabled,
+            _ => MigrationPolicy::Bidirectional,
+        },
+        regex_refresh_interval: config.regex_refresh_interval,
     }
 }

@@ -31,6 +31,7 @@ pub(super) trait Machine: Sized + 'static {
     /// Starts the coordinator after the whole log was read. `epoch` is the leader epoch.
     fn begin(
         loader: Self::Loader,
+        context: &Self::Context,
         shard: &Shard,
         epoch: LeaderEpoch,
         effects: &mut Vec<Self::Effect>,

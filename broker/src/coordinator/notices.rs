@@ -31,8 +31,19 @@ pub(super) fn report(counters: &Counters, partition: &TopicPartition, notice: No
                 MissingRequest::Heartbeat => "it sent no heartbeat within session.timeout.ms",
                 MissingRequest::JoinGroup => "it did not join a rebalance in time",
                 MissingRequest::SyncGroup => "it did not request its assignment in time",
+                MissingRequest::Revocation => {
+                    "it did not give up partitions within max.poll.interval.ms"
+                }
             };
             info!(?group, ?member, "a member is removed from its group: {why}");
+        }
+        Notice::GroupAssigned {
+            group,
+            epoch,
+            members,
+        } => {
+            counters.group_assignments.add(1);
+            info!(?group, %epoch, members, "a group has a new assignment");
         }
         Notice::TooManyPendingMembers(group) => warn!(
             ?group,

@@ -75,6 +75,17 @@ impl<M: Machine> CoordinatorHandle<M> {
         }
     }
 
+    /// Runs `work` on a background thread, and passes its result to the coordinator.
+    pub(super) fn compute(self, work: impl FnOnce() -> M::Event + Send + 'static)
+    where
+        M::Event: Send,
+    {
+        if let Some(shard) = self.served.upgrade().and_then(|one| one.shard.upgrade()) {
+            let event = shard.background.start_work(work);
+            tasks::spawn(async move { self.handle(event.await) });
+        }
+    }
+
     /// Whether the coordinator is still active.
     pub(super) fn goes_on(&self) -> bool {
         let (served, acks) = (self.served.upgrade(), self.acks.upgrade());
@@ -91,6 +102,8 @@ struct WaitingRequest<R> {
 /// The next event.
 enum NextEvent<E> {
     Event(E),
+    /// An append was refused. This comes before other events, which would build on its records.
+    Failure(E),
     /// The coordinator ends.
     Resigned,
 }
@@ -250,7 +263,7 @@ impl<M: Machine> ServedLog<M> {
         shard.net.batch(|| {
             while let Some(next) = self.next_event() {
                 let (event, resigned) = match next {
-                    NextEvent::Event(event) => (event, false),
+                    NextEvent::Event(event) | NextEvent::Failure(event) => (event, false),
                     NextEvent::Resigned => (Input::Resigned.into(), true),
                 };
                 let mut effects = Vec::new();
@@ -351,7 +364,8 @@ impl<M: Machine> ServedLog<M> {
                 let result = Err(refusal(&error));
                 let failed = Input::Appended { append_id, result };
                 let mut events = self.events.borrow_mut();
-                events.push_back(NextEvent::Event(failed.into()));
+                let failures = events.partition_point(|one| matches!(one, NextEvent::Failure(_)));
+                events.insert(failures, NextEvent::Failure(failed.into()));
                 if matches!(error, StageError::NotLeader | StageError::Offline) {
                     events.push_back(NextEvent::Resigned);
                 }

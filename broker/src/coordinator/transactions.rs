@@ -234,7 +234,13 @@ impl Machine for TransactionCoordinator {
     type Special = TransactionEffect;
     type Context = Context;
 
-    fn begin(loader: Loader, shard: &Shard, epoch: LeaderEpoch, effects: &mut Vec<Effect>) -> Self {
+    fn begin(
+        loader: Loader,
+        _: &Context,
+        shard: &Shard,
+        epoch: LeaderEpoch,
+        effects: &mut Vec<Effect>,
+    ) -> Self {
         let config = config_of(&shard.config().transactions);
         loader.finish(config, epoch.0, now(shard), effects)
     }

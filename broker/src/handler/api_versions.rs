@@ -1,6 +1,7 @@
 //! ApiVersions: the APIs, versions and features that this broker supports.
 
 use klamm_data_plane::shard::Shard;
+use klamm_metadata::image::CONSUMER_GROUPS_LEVEL;
 use klamm_model::BrokerId;
 use klamm_protocol::api_versions::{Feature, api_versions_response};
 use klamm_protocol::messages::ApiVersionsRequest;
@@ -11,6 +12,12 @@ use crate::handler::call::Call;
 /// APIs for client metrics: always served, but listed only while there are subscriptions to such
 /// metrics.
 const TELEMETRY: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
+
+/// APIs that are listed only once all brokers serve them.
+const CONSUMER_GROUPS: [ApiKey; 2] = [
+    ApiKey::ConsumerGroupHeartbeat,
+    ApiKey::ConsumerGroupDescribe,
+];
 
 /// Java producers use a new epoch for each transaction if this level is 2 (KIP-890).
 const TRANSACTION_VERSION: Feature = Feature {
@@ -43,10 +50,16 @@ pub(crate) fn handle(call: Call, request: &ApiVersionsRequest) {
     let mut features = features.to_vec();
     features.push(TRANSACTION_VERSION);
     let mut response = api_versions_response(call.version(), error, &features, epoch);
+    let mut hide = |apis: &[ApiKey]| {
+        let is_hidden = |key: i16| apis.iter().any(|api| api.code() == key);
+        response.api_keys.retain(|api| !is_hidden(api.api_key));
+    };
     // Clients use these APIs if they are listed, and librdkafka logs it.
     if !call.broker.subscriptions.borrow().are_any() {
-        let is_telemetry = |key: i16| TELEMETRY.iter().any(|api| api.code() == key);
-        response.api_keys.retain(|api| !is_telemetry(api.api_key));
+        hide(&TELEMETRY);
+    }
+    if call.broker.shard.image().level() < CONSUMER_GROUPS_LEVEL {
+        hide(&CONSUMER_GROUPS);
     }
     call.reply(response);
 }

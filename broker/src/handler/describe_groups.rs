@@ -1,7 +1,7 @@
 //! DescribeGroups: state and members of classic groups.
 
-use klamm_coordinator::GroupError;
 use klamm_coordinator::reply;
+use klamm_coordinator::{GroupError, GroupType};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm_protocol::messages::describe_groups_response::{
@@ -40,17 +40,17 @@ fn describe(call: &Call, group_id: &GroupId) -> DescribedGroup {
         .coordinators
         .read(group_id, |coordinator| coordinator.describe_group(group_id));
     match found {
-        Ok(Some(group)) => response
+        Ok(Ok(group)) => response
             .with_group_state(text_of(group.state.as_str()))
             .with_protocol_type(group.protocol_type.into())
             .with_protocol_data(group.protocol_name.into())
             .with_members(group.members.into_iter().map(member).collect()),
-        Ok(None) => {
+        Ok(Err(found)) => {
             let response = response.with_group_state(text_of("Dead"));
             if call.version() < NOT_FOUND_FROM {
                 return response;
             }
-            let message = format!("Group {} not found.", group_id.as_str());
+            let message = groups::not_found(group_id, GroupType::Classic, found);
             response
                 .with_error_code(GroupError::GroupIdNotFound.code())
                 .with_error_message(Some(message.into()))

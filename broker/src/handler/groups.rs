@@ -3,8 +3,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use klamm_coordinator::{GroupError, OFFSETS_TOPIC, Reply, Request};
+use klamm_coordinator::record::consumer::Partitions;
+use klamm_coordinator::{GroupError, GroupType, OFFSETS_TOPIC, Reply, Request};
 use klamm_data_plane::tasks;
+use klamm_metadata::image::CONSUMER_GROUPS_LEVEL;
+use klamm_model::TopicId;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
 
@@ -32,6 +35,33 @@ pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply
             respond(call, reply);
         });
     });
+}
+
+/// Checks that all brokers can coordinate consumer groups. The error says what to do.
+pub(crate) fn check_level(call: &Call) -> Result<(), String> {
+    let image = call.broker.shard.image();
+    let checked = image.require_level(CONSUMER_GROUPS_LEVEL, "The consumer group protocol");
+    checked.map_err(|refusal| refusal.to_string())
+}
+
+/// The message for a request about a group of type `wanted`, whose id has `found` instead.
+pub(crate) fn not_found(group_id: &str, wanted: GroupType, found: Option<GroupType>) -> String {
+    match found {
+        None => format!("Group {group_id} not found."),
+        Some(_) => format!("Group {group_id} is not a {} group.", wanted.as_str()),
+    }
+}
+
+/// The numbers of the partitions of each topic.
+pub(crate) fn by_topic(partitions: &Partitions) -> Vec<(TopicId, Vec<i32>)> {
+    let mut topics: Vec<(TopicId, Vec<i32>)> = Vec::new();
+    for (id, number) in partitions {
+        match topics.last_mut() {
+            Some((last, numbers)) if last == id => numbers.push(*number),
+            _ => topics.push((*id, vec![*number])),
+        }
+    }
+    topics
 }
 
 /// The error's code on the wire; 0 for none.

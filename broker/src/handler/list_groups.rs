@@ -7,9 +7,6 @@ use klamm_protocol::messages::{GroupId, StrBytes, text_of};
 
 use crate::handler::call::Call;
 
-/// The group type of the classic protocol.
-const CLASSIC: &str = "classic";
-
 pub(crate) fn handle(call: Call, request: ListGroupsRequest) {
     let texts = |filter: &[StrBytes]| filter.iter().map(|text| text.to_string()).collect();
     let states: Vec<String> = texts(&request.states_filter);
@@ -32,7 +29,7 @@ pub(crate) fn handle(call: Call, request: ListGroupsRequest) {
                     .with_group_id(GroupId(group.group_id.into()))
                     .with_protocol_type(group.protocol_type.into())
                     .with_group_state(text_of(group.state.as_str()))
-                    .with_group_type(text_of(CLASSIC))
+                    .with_group_type(text_of(group.group_type.as_str()))
             });
             response.with_groups(groups.collect())
         }

@@ -3,9 +3,9 @@
 //! The response has three forms: up to version 7 for one group, with its topics at the top level;
 //! from version 8 for many groups; from version 10 with topics by id.
 
-use klamm_coordinator::GroupError;
 use klamm_coordinator::reply::{FetchedOffset, FetchedTopic};
 use klamm_coordinator::request::{FetchTopic, OffsetFetch};
+use klamm_coordinator::{Epoch, GroupError};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::ErrorCode;
@@ -64,7 +64,13 @@ fn fetch_one(call: &Call, request: &OffsetFetchRequest) -> OffsetFetchResponse {
         }
         known
     });
-    match fetch(call, (&request.group_id, request.require_stable), topics) {
+    let asked = OffsetFetch {
+        group_id: request.group_id.to_string(),
+        member: None,
+        topics,
+        require_stable: request.require_stable,
+    };
+    match fetch(call, &asked) {
         Ok(fetched) => {
             let topics = fetched.into_iter().map(old_topic).chain(refused);
             OffsetFetchResponse::default().with_topics(topics.collect())
@@ -139,7 +145,15 @@ fn fetch_group(
         }
         known
     });
-    match fetch(call, (&group.group_id, require_stable), topics) {
+    let member_id = group.member_id.as_deref().unwrap_or_default();
+    let is_member = !member_id.is_empty() || group.member_epoch >= 0;
+    let asked = OffsetFetch {
+        group_id: group.group_id.to_string(),
+        member: is_member.then(|| (member_id.to_owned(), Epoch(group.member_epoch))),
+        topics,
+        require_stable,
+    };
+    match fetch(call, &asked) {
         Ok(fetched) => {
             let topics = fetched
                 .into_iter()
@@ -216,21 +230,14 @@ fn new_topic(
 
 // ---- Both ----
 
-/// The offsets for these topics or, if there are none, for all that the client may describe.
-fn fetch(
-    call: &Call,
-    (group_id, require_stable): (&str, bool),
-    topics: Option<Vec<FetchTopic>>,
-) -> Result<Vec<FetchedTopic>, GroupError> {
-    let fetch = OffsetFetch {
-        group_id: group_id.to_owned(),
-        topics,
-        require_stable,
-    };
+/// The offsets for the requested topics or, if there are none, for all that the client may describe.
+fn fetch(call: &Call, fetch: &OffsetFetch) -> Result<Vec<FetchedTopic>, GroupError> {
     let id_of = topic_ids(&call.broker.shard);
-    let mut fetched = call.broker.coordinators.read(group_id, |coordinator| {
-        coordinator.fetch_offsets(&fetch, id_of)
-    })?;
+    let coordinators = &call.broker.coordinators;
+    let mut fetched = coordinators.read(&fetch.group_id, |coordinator| {
+        let checked = coordinator.check_fetch(fetch);
+        checked.map(|()| coordinator.fetch_offsets(fetch, id_of))
+    })??;
     if fetch.topics.is_none() {
         let rights = &call.rights;
         fetched.retain(|topic| rights.shows(Operation::Describe, Resource::topic(&topic.name)));

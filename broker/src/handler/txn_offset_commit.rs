@@ -42,7 +42,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
             member_id: request.member_id.to_string(),
             instance_id: groups::owned(request.group_instance_id.as_ref()),
             retention_time_ms: None,
-            knows_group_id_not_found: by_id,
+            knows_member_epochs: by_id,
             topics: std::mem::take(&mut wanted.topics),
         },
     };

@@ -8,10 +8,11 @@ mod archive;
 mod cluster;
 mod transactions;
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_coordinator::GroupState;
+use klamm_coordinator::{GroupState, GroupType};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::process;
 use klamm_storage::Space;
@@ -49,8 +50,8 @@ pub(crate) struct Survey {
     pub(crate) certificates_to_renew: u64,
     pub(crate) cluster: ClusterSurvey,
     pub(crate) archive: ArchiveSurvey,
-    /// Number of groups in each state, in the order of [`GROUP_STATES`].
-    pub(crate) groups: [u64; GROUP_STATES.len()],
+    /// Number of groups of each type in each state.
+    pub(crate) groups: BTreeMap<(GroupType, GroupState), u64>,
     pub(crate) group_lags: GroupLags,
     pub(crate) transactions: TransactionSurvey,
     /// CPU time that the data plane's thread has used.
@@ -70,14 +71,6 @@ pub(crate) struct LogDirSurvey {
     /// Whether its own thread writes, because writes are slow or because of the broker's settings.
     pub(crate) is_offloading: bool,
 }
-
-/// The states that a group can have.
-pub(crate) const GROUP_STATES: [GroupState; 4] = [
-    GroupState::Empty,
-    GroupState::PreparingRebalance,
-    GroupState::CompletingRebalance,
-    GroupState::Stable,
-];
 
 /// Partitions that are counted before other tasks may run: this takes about ten microseconds.
 const STEP: usize = 256;
@@ -131,8 +124,8 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     let unopened = (wanted + 1).saturating_sub(partitions.len());
     survey.partitions_offline += unopened as u64;
     for counted in broker.coordinators.count_groups() {
-        for (sum, state) in survey.groups.iter_mut().zip(GROUP_STATES) {
-            *sum += counted.get(&state).copied().unwrap_or(0) as u64;
+        for (kind, count) in counted {
+            *survey.groups.entry(kind).or_default() += count as u64;
         }
         tokio::task::yield_now().await;
     }

@@ -137,7 +137,7 @@ async fn commit(
         member_id: String::new(),
         instance_id: None,
         retention_time_ms: None,
-        knows_group_id_not_found: true,
+        knows_member_epochs: true,
         topics,
     };
     let deadline = Instant::now() + LOADING_TIME;

@@ -363,6 +363,7 @@ fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
             let fetch = OffsetFetch {
                 require_stable: false,
                 group_id: group.group_id.clone(),
+                member: None,
                 topics: None,
             };
             (group.group_id, coordinator.fetch_offsets(&fetch, &id_of))

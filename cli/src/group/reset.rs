@@ -102,12 +102,8 @@ impl Reset {
 
     fn refuse_if_it_has_members(&self, cluster: &Cluster) -> Result<(), CliError> {
         let list = fetch(cluster, Some(&self.group))?;
-        let members: usize = list
-            .groups()
-            .iter()
-            .filter(|group| group.name() == self.group)
-            .map(|group| group.members().len())
-            .sum();
+        let groups = list.iter().filter(|group| group.name == self.group);
+        let members: usize = groups.map(|group| group.members.len()).sum();
         match members {
             0 => Ok(()),
             members => Err(CliError::Refused {

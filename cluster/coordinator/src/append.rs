@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::group::{ClassicGroup, StaticTakeover};
+use crate::classic::StaticTakeover;
+use crate::group::Group;
+use crate::writes::Key;
 use crate::{AppendId, GroupId, MemberId, Reply, Token};
 
 /// The purpose of an append, which determines what its outcome changes.
@@ -28,6 +30,8 @@ pub(crate) enum Purpose {
         group_id: GroupId,
         takeover: Box<StaticTakeover>,
     },
+    /// A consumer group has changed, or a group has changed its type.
+    Changes { group_id: GroupId, keys: Vec<Key> },
     /// Offsets were committed or deleted.
     Offsets {
         group_id: GroupId,
@@ -35,7 +39,7 @@ pub(crate) enum Purpose {
     },
     /// A group was deleted, together with its remaining offsets.
     GroupDeleted {
-        group: Box<ClassicGroup>,
+        group: Group,
         partitions: Vec<(Arc<str>, i32)>,
     },
 }

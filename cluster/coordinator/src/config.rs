@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::Assignor;
+
 /// The settings of the coordinator. The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -22,6 +24,34 @@ pub struct Config {
     pub offsets_retention: Duration,
     /// `offsets.retention.check.interval.ms`: how often to search for expired offsets.
     pub offsets_retention_check_interval: Duration,
+    /// The settings of consumer groups that a group cannot override.
+    pub consumer: ConsumerConfig,
+}
+
+/// The settings that begin with `group.consumer.`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerConfig {
+    /// `max.size`: the maximum number of members of a group.
+    pub max_size: usize,
+    /// `assignors`: at least one. The first is the default.
+    pub assignors: Vec<Assignor>,
+    /// `migration.policy`.
+    pub migration: MigrationPolicy,
+    /// `regex.refresh.interval.ms`: how long the topics of a regular expression are used at most.
+    pub regex_refresh_interval: Duration,
+}
+
+/// The directions in which a group with members may change its protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MigrationPolicy {
+    /// Both.
+    Bidirectional,
+    /// From classic to consumer.
+    Upgrade,
+    /// From consumer to classic.
+    Downgrade,
+    /// Neither, and classic members cannot join a consumer group.
+    Disabled,
 }
 
 impl Default for Config {
@@ -34,6 +64,12 @@ impl Default for Config {
             offset_metadata_max: 4_096,
             offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
             offsets_retention_check_interval: Duration::from_secs(10 * 60),
+            consumer: ConsumerConfig {
+                max_size: i32::MAX as usize,
+                assignors: vec![Assignor::Uniform, Assignor::Range],
+                migration: MigrationPolicy::Bidirectional,
+                regex_refresh_interval: Duration::from_secs(10 * 60),
+            },
         }
     }
 }

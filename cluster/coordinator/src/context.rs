@@ -1,13 +1,16 @@
 //! The context for processing one event.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::append::{Appends, Purpose};
 use crate::deadlines::{Deadlines, Timer, TimerKind};
 use crate::member_id::MemberIds;
 use crate::transactions::Producer;
+use crate::writes::Writes;
 use crate::{
-    AppendId, Config, CurrentTime, Effect, GroupId, LogRecord, MemberId, Notice, Reply, Token,
+    AppendId, Catalog, Config, CurrentTime, Effect, GroupId, LogRecord, MemberId, Notice, Reply,
+    Token,
 };
 
 /// The current time, the settings, the shared state, and the list of effects.
@@ -18,6 +21,10 @@ pub(crate) struct GroupContext<'a> {
     pub(crate) member_ids: &'a mut MemberIds,
     pub(crate) deadlines: &'a mut Deadlines,
     pub(crate) appends: &'a mut Appends,
+    pub(crate) writes: &'a mut Writes,
+    pub(crate) catalog: &'a Arc<dyn Catalog>,
+    /// The number of target assignments that were begun.
+    pub(crate) jobs: &'a mut u64,
     pub(crate) effects: &'a mut Vec<Effect>,
 }
 

@@ -1,17 +1,20 @@
 //! The groups and offsets of one partition of `__consumer_offsets`.
 //!
 //! This module dispatches events to the groups and offsets concerned. The effects of a request on a
-//! group are in [`crate::group`]. [`Loader`] creates a coordinator from the log.
+//! group are in [`crate::classic`] and [`crate::consumer`]. [`Loader`] creates a coordinator from the log.
 
 mod appended;
 mod clean_up;
+mod consumers;
 mod deletion;
 mod load;
 mod membership;
 mod offset_requests;
 mod query;
+mod writing;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use klamm_model::Instant;
 
@@ -19,20 +22,21 @@ pub use load::{Loader, RecordOrigin};
 
 use crate::append::Appends;
 use crate::context::GroupContext;
-use crate::deadlines::{Deadlines, Timer, TimerKind};
-use crate::group::ClassicGroup;
+use crate::deadlines::{Deadlines, Timer};
+use crate::group::Group;
 use crate::member_id::MemberIds;
 use crate::notice::NoticeLimit;
 use crate::offsets::Offsets;
 use crate::record::STRING_LENGTH_MAX;
 use crate::request::TxnOffsetCommit;
-use crate::{Config, CurrentTime, Effect, Event, GroupError, GroupId, Request, Token};
+use crate::writes::Writes;
+use crate::{Catalog, Config, CurrentTime, Effect, Event, GroupError, GroupId, Request, Token};
 
 /// The groups and committed offsets of one partition of `__consumer_offsets`, after it was loaded.
 ///
 /// # Example
 ///
-/// The member `a` is alone in generation 1 of a group. Then `b` joins.
+/// The member `a` is alone in generation 1 of a classic group. Then `b` joins.
 ///
 /// | event | effects | state of the group |
 /// |---|---|---|
@@ -53,11 +57,12 @@ use crate::{Config, CurrentTime, Effect, Event, GroupError, GroupId, Request, To
 /// - Assignments and commits are confirmed only after their records were appended.
 /// - Offsets change only in the order of the log, by the same code that loads them. So a coordinator
 ///   that loads the log has the same offsets as the one that wrote it.
-/// - Members are ahead of the log: only finished generations are written, and after a failover
-///   clients repeat an unfinished rebalance. [`crate::group`] has the invariants of a group.
+/// - Members are ahead of the log. A classic group writes only finished generations, and its clients
+///   repeat an unfinished rebalance after a failover. A consumer group tells its members nothing
+///   before it is written.
 #[derive(Debug)]
 pub struct GroupCoordinator {
-    groups: BTreeMap<GroupId, ClassicGroup>,
+    groups: BTreeMap<GroupId, Group>,
     offsets: Offsets,
     shared: SharedState,
     /// The next search for expired offsets; `None` after a resignation.
@@ -71,6 +76,10 @@ struct SharedState {
     member_ids: MemberIds,
     deadlines: Deadlines,
     appends: Appends,
+    writes: Writes,
+    catalog: Arc<dyn Catalog>,
+    /// The number of target assignments that were begun.
+    jobs: u64,
     /// Limits the notices about groups that are too large.
     refusals: NoticeLimit,
 }
@@ -87,6 +96,9 @@ impl SharedState {
             member_ids: &mut self.member_ids,
             deadlines: &mut self.deadlines,
             appends: &mut self.appends,
+            writes: &mut self.writes,
+            catalog: &self.catalog,
+            jobs: &mut self.jobs,
             effects,
         }
     }
@@ -109,6 +121,8 @@ impl GroupCoordinator {
             Event::PartitionsDeleted(partitions) => {
                 self.partitions_deleted(now, &partitions, effects);
             }
+            Event::CatalogChanged(catalog) => self.shared.catalog = catalog,
+            Event::Computed(target) => self.target_computed(now, target, effects),
             Event::Resigned => self.resign(now, effects),
         }
     }
@@ -146,6 +160,9 @@ impl GroupCoordinator {
             Request::Sync(sync) => self.sync(now, token, sync, effects),
             Request::Heartbeat(heartbeat) => self.heartbeat(now, token, &heartbeat, effects),
             Request::Leave(leave) => self.leave(now, token, leave, effects),
+            Request::ConsumerHeartbeat(heartbeat) => {
+                self.consumer_heartbeat(now, token, *heartbeat, effects);
+            }
             Request::OffsetCommit(commit) => self.commit_offsets(now, token, commit, None, effects),
             Request::TxnOffsetCommit(TxnOffsetCommit { producer, commit }) => {
                 self.commit_offsets(now, token, commit, Some(producer), effects);
@@ -176,16 +193,14 @@ impl GroupCoordinator {
     fn deadline_reached(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
         while let Some(timer) = self.shared.deadlines.pop_due(now.instant) {
             let Timer { group_id, kind } = timer;
-            let Some(group) = self.groups.get_mut(&group_id) else {
-                continue;
-            };
             let mut context = self.shared.context(now, effects);
-            match kind {
-                TimerKind::Join => group.join_deadline_reached(&mut context),
-                TimerKind::Sync => group.sync_deadline_reached(&mut context),
-                TimerKind::Session(member_id) => {
-                    group.session_deadline_reached(&mut context, &member_id);
+            match self.groups.get_mut(&group_id) {
+                Some(Group::Classic(group)) => group.deadline_reached(&mut context, kind),
+                Some(Group::Consumer(group)) => {
+                    group.deadline_reached(&mut context, kind);
+                    self.conclude(now, group_id.as_str(), None, effects);
                 }
+                None => {}
             }
         }
         if self.next_clean_up.is_some_and(|at| at <= now.instant) {
@@ -200,17 +215,16 @@ impl GroupCoordinator {
     }
 
     fn resign(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
+        let error = GroupError::NotCoordinator;
         for group in self.groups.values_mut() {
-            group.refuse_waiting_requests(
-                &mut self.shared.context(now, effects),
-                GroupError::NotCoordinator,
-            );
-        }
-        for pending in self.shared.appends.abandon() {
-            if let Some((token, reply)) = pending.held {
-                let reply = reply.refused(GroupError::NotCoordinator);
-                effects.push(Effect::Reply { token, reply });
+            if let Group::Classic(group) = group {
+                group.refuse_waiting_requests(&mut self.shared.context(now, effects), error);
             }
+        }
+        let held = self.shared.appends.abandon().filter_map(|one| one.held);
+        for (token, reply) in held.chain(self.shared.writes.abandon()) {
+            let reply = reply.refused(error);
+            effects.push(Effect::Reply { token, reply });
         }
         self.groups.clear();
         self.offsets = Offsets::default();

@@ -21,6 +21,8 @@ pub(crate) enum TimerKind {
     Sync,
     /// The session of a member, or of a pending member id, has expired.
     Session(MemberId),
+    /// The rebalance timeout of a member of a consumer group is over.
+    Rebalance(MemberId),
 }
 
 /// The deadlines. Each timer has at most one.
@@ -66,6 +68,11 @@ impl Deadlines {
         for timer in timers {
             self.cancel(&timer);
         }
+    }
+
+    /// The number of running timers.
+    pub(crate) fn len(&self) -> usize {
+        self.by_timer.len()
     }
 
     /// The earliest deadline.

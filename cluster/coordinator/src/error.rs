@@ -71,6 +71,24 @@ pub enum GroupError {
     /// UNSTABLE_OFFSET_COMMIT: an open transaction may change the offset. Retry soon.
     #[error("there are unstable offsets that need to be cleared")]
     UnstableOffsetCommit,
+    /// UNSUPPORTED_VERSION: the request's version is too old for this type of group.
+    #[error("the version of the request is too old for this group")]
+    UnsupportedVersion,
+    /// INVALID_REQUEST: the fields of a heartbeat contradict each other.
+    #[error("the request is not valid")]
+    InvalidRequest,
+    /// FENCED_MEMBER_EPOCH: the member must give up its partitions, and join again.
+    #[error("the member's epoch is not valid")]
+    FencedMemberEpoch,
+    /// UNRELEASED_INSTANCE_ID: another member still has this instance id.
+    #[error("another member has the instance id")]
+    UnreleasedInstanceId,
+    /// UNSUPPORTED_ASSIGNOR: the broker has no assignor with this name.
+    #[error("the assignor is unknown")]
+    UnsupportedAssignor,
+    /// STALE_MEMBER_EPOCH: retry with the epoch of the next heartbeat.
+    #[error("the member's epoch is outdated")]
+    StaleMemberEpoch,
 }
 
 impl GroupError {
@@ -88,6 +106,8 @@ impl GroupError {
             Self::UnknownMemberId => 25,
             Self::InvalidSessionTimeout => 26,
             Self::RebalanceInProgress => 27,
+            Self::UnsupportedVersion => 35,
+            Self::InvalidRequest => 42,
             Self::InvalidProducerEpoch => 47,
             Self::NonEmptyGroup => 68,
             Self::GroupIdNotFound => 69,
@@ -96,6 +116,10 @@ impl GroupError {
             Self::FencedInstanceId => 82,
             Self::GroupSubscribedToTopic => 86,
             Self::UnstableOffsetCommit => 88,
+            Self::FencedMemberEpoch => 110,
+            Self::UnreleasedInstanceId => 111,
+            Self::UnsupportedAssignor => 112,
+            Self::StaleMemberEpoch => 113,
         }
     }
 }

@@ -1,10 +1,12 @@
 //! The coordinator's input and output: events and effects.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use klamm_model::{Instant, Offset, ProducerId, Timestamp, TopicPartition};
 
 use crate::transactions::Producer;
-use crate::{AppendError, Notice, Reply, Request};
+use crate::{AppendError, Catalog, Notice, Reply, Request, Target, TargetJob};
 
 /// Identifies a request that waits for its reply. Chosen by the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -24,7 +26,7 @@ pub struct CurrentTime {
 }
 
 /// An input of the coordinator.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Event {
     /// A client's request. The reply will have the same `token`.
     Request {
@@ -55,6 +57,10 @@ pub enum Event {
     DeadlineReached,
     /// These partitions were deleted, so their offsets must be deleted.
     PartitionsDeleted(Vec<TopicPartition>),
+    /// Topics, permissions or the settings of groups have changed.
+    CatalogChanged(Arc<dyn Catalog>),
+    /// The job of an [`Effect::Compute`] has ended.
+    Computed(Target),
     /// This broker no longer leads the partition. All waiting requests are refused with
     /// NOT_COORDINATOR, and the coordinator forgets its state.
     Resigned,
@@ -70,7 +76,7 @@ pub struct LogRecord {
 }
 
 /// An action for the driver.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub enum Effect {
     /// Send a reply.
     Reply {
@@ -89,6 +95,8 @@ pub enum Effect {
         /// The records; at least one.
         records: Vec<LogRecord>,
     },
+    /// Run the job on another thread, and report its result with [`Event::Computed`].
+    Compute(TargetJob),
     /// Tell the operator.
     Notice(Notice),
 }

@@ -1,4 +1,4 @@
-//! The ids of groups, members and transactional producers.
+//! The ids of groups, members and transactional producers, and the epochs of groups.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -17,6 +17,34 @@ pub struct MemberId(Arc<str>);
 /// restart.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionalId(Arc<str>);
+
+/// The epoch of a group, of its target assignment, or of a member. The target follows the epoch of
+/// the group, and each member follows that of the target.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Epoch(pub i32);
+
+impl Epoch {
+    /// The epoch of a member that joins.
+    pub const JOIN: Self = Self(0);
+    /// The epoch of a member that leaves.
+    pub const LEAVE: Self = Self(-1);
+    /// The epoch of a static member that leaves and will return.
+    pub const AWAY: Self = Self(-2);
+    /// The epoch of a new group.
+    pub(crate) const FIRST: Self = Self(1);
+
+    /// The following epoch. After the highest one it starts again, and members with the old epochs
+    /// move on to it as to any other.
+    pub(crate) fn next(self) -> Self {
+        self.0.checked_add(1).map_or(Self::FIRST, Self)
+    }
+}
+
+impl fmt::Display for Epoch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
 
 macro_rules! text_id {
     ($name:ident) => {

@@ -1,5 +1,6 @@
 //! Generates member ids.
 
+use klamm_model::TopicId;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore, SeedableRng};
 
@@ -19,6 +20,13 @@ impl MemberIds {
         Self {
             random: ChaCha8Rng::from_seed(seed),
         }
+    }
+
+    /// A new member id for the consumer protocol: 16 random bytes, written like the id of a topic.
+    pub(crate) fn next_short(&mut self) -> MemberId {
+        let mut bytes = [0; 16];
+        self.random.fill_bytes(&mut bytes);
+        MemberId::new(&TopicId::from_bytes(bytes).to_string())
     }
 
     /// A new member id in Kafka's format: `prefix`, `-` and a random UUID (version 4).

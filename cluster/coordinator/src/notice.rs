@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_model::Instant;
 
-use crate::{GroupId, MemberId, TransactionalId};
+use crate::{Epoch, GroupId, MemberId, TransactionalId};
 
 /// An event for the operator's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,15 @@ pub enum Notice {
         /// The request that did not arrive in time.
         missing: MissingRequest,
     },
+    /// A consumer group has a new target assignment.
+    GroupAssigned {
+        /// The group.
+        group: GroupId,
+        /// The epoch of the assignment.
+        epoch: Epoch,
+        /// The number of members.
+        members: usize,
+    },
     /// A new member was refused, because too many member ids were assigned and never used.
     TooManyPendingMembers(GroupId),
     /// The state or the offsets of a group were not stored, because they do not fit into a segment.
@@ -66,6 +75,8 @@ pub enum MissingRequest {
     JoinGroup,
     /// SyncGroup, within the rebalance timeout.
     SyncGroup,
+    /// A heartbeat that confirms a revocation, within the rebalance timeout.
+    Revocation,
 }
 
 /// Limits a notice that every retry of a client would repeat.

@@ -1,15 +1,17 @@
 //! The records of `__consumer_offsets`, identical to those of Kafka 4.4.
 //!
 //! A key starts with two bytes that determine its kind: 0 and 1 for offsets
-//! (`LegacyOffsetCommitKey`, `OffsetCommitKey`), 2 for classic groups (`GroupMetadataKey`). Higher
-//! numbers belong to newer kinds of groups, and are skipped. A value starts with a version of two
-//! bytes. Version 4 of both is the flexible format.
+//! (`LegacyOffsetCommitKey`, `OffsetCommitKey`), 2 for classic groups (`GroupMetadataKey`), 3 to 8
+//! and 16 for [`consumer`] groups. Other kinds are skipped. A value starts with a version of two
+//! bytes.
 //!
-//! Offsets are written in version 4, or in version 1 if the client chose a retention time. Groups
-//! are written in version 3. Versions 0 to 4 of both can be read.
+//! Offsets are written in version 4, or in version 1 if the client chose a retention time. Classic
+//! groups are written in version 3. Versions 0 to 4 of both can be read.
 //!
 //! The records of `__transaction_state` are in [`transaction`].
 
+pub mod consumer;
+pub mod embedded;
 mod group_metadata;
 mod offset_commit;
 pub mod transaction;
@@ -22,6 +24,7 @@ pub use offset_commit::CommittedOffset;
 pub use wire::STRING_LENGTH_MAX;
 
 use crate::LogRecord;
+use consumer::{Part, PartValue};
 use wire::{Reader, Writer};
 
 /// The reason why a record cannot be read. All records were written by this broker or by Kafka, so
@@ -63,6 +66,15 @@ pub enum Record {
         /// The generation.
         value: Option<GroupMetadata>,
     },
+    /// A part of a consumer group.
+    Part {
+        /// The id of the group.
+        group_id: String,
+        /// The part.
+        part: Part,
+        /// Its value.
+        value: Option<PartValue>,
+    },
     /// A record of a kind that this broker does not support.
     Unknown,
 }
@@ -89,7 +101,14 @@ impl Record {
                 let value = value.map(GroupMetadata::decode).transpose()?;
                 Ok(Self::Group { group_id, value })
             }
-            _ => Ok(Self::Unknown),
+            kind => match Part::decode(kind, &mut reader)? {
+                Some((group_id, part)) => Ok(Self::Part {
+                    group_id,
+                    value: value.map(|value| part.decode_value(value)).transpose()?,
+                    part,
+                }),
+                None => Ok(Self::Unknown),
+            },
         }
     }
 }

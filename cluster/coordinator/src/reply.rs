@@ -1,10 +1,12 @@
 //! Replies to clients, independent of protocol versions.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use klamm_model::TopicId;
 
-use crate::GroupError;
-use crate::group::GroupState;
+use crate::record::consumer::{MemberProfile, Partitions};
+use crate::{Assignor, Epoch, GroupError, GroupState, GroupType, MemberId};
 
 /// The reply to the [`Request`](crate::Request) of the same name.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,6 +19,8 @@ pub enum Reply {
     Heartbeat(Result<(), GroupError>),
     /// The reply to LeaveGroup, with one entry per member in the order of the request.
     Leave(Result<Vec<LeaveResult>, GroupError>),
+    /// The reply to ConsumerGroupHeartbeat.
+    ConsumerHeartbeat(Result<Membership, Refusal>),
     /// The reply to OffsetCommit, in the order of the request.
     OffsetCommit(Result<Vec<TopicResult>, GroupError>),
     /// The reply to TxnOffsetCommit, in the order of the request.
@@ -36,6 +40,7 @@ impl Reply {
             Self::Sync(_) => Self::Sync(Err(error)),
             Self::Heartbeat(_) => Self::Heartbeat(Err(error)),
             Self::Leave(_) => Self::Leave(Err(error)),
+            Self::ConsumerHeartbeat(_) => Self::ConsumerHeartbeat(Err(error.into())),
             Self::OffsetCommit(_) => Self::OffsetCommit(Err(error)),
             Self::TxnOffsetCommit(_) => Self::TxnOffsetCommit(Err(error)),
             Self::OffsetDelete(_) => Self::OffsetDelete(Err(error)),
@@ -114,6 +119,47 @@ pub struct LeaveResult {
     pub error: Option<GroupError>,
 }
 
+/// The place of a member in its consumer group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Membership {
+    /// The member id.
+    pub member_id: MemberId,
+    /// The member's epoch.
+    pub epoch: Epoch,
+    /// When to send the next heartbeat.
+    pub heartbeat_interval: Duration,
+    /// The partitions that the member may read; `None` if it knows them.
+    pub assignment: Option<Partitions>,
+}
+
+/// An error with a text for the user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The error.
+    pub error: GroupError,
+    /// What has happened, and what to do.
+    pub message: String,
+}
+
+impl Refusal {
+    pub(crate) fn new(error: GroupError, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self { error, message }
+    }
+
+    pub(crate) fn unknown_member() -> Self {
+        let message =
+            "the member is not in the group: it must give up all partitions and join again";
+        Self::new(GroupError::UnknownMemberId, message)
+    }
+}
+
+impl From<GroupError> for Refusal {
+    fn from(error: GroupError) -> Self {
+        Self::new(error, error.to_string())
+    }
+}
+
 /// The results for one topic, in a reply about offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicResult {
@@ -153,8 +199,40 @@ pub struct ListedGroup {
     pub group_id: String,
     /// The protocol type: `consumer`, `connect`, …; empty if no member ever joined.
     pub protocol_type: String,
+    /// The type of the group.
+    pub group_type: GroupType,
     /// The state of the group.
     pub state: GroupState,
+}
+
+/// A group in the reply to ConsumerGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescribedConsumerGroup {
+    /// The state of the group.
+    pub state: GroupState,
+    /// The epoch of the group.
+    pub epoch: Epoch,
+    /// The epoch of the target assignment.
+    pub target_epoch: Epoch,
+    /// The assignor for the next target.
+    pub assignor: Assignor,
+    /// The members, sorted by member id.
+    pub members: Vec<DescribedConsumer>,
+}
+
+/// A member in the reply to ConsumerGroupDescribe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescribedConsumer {
+    /// The member id.
+    pub member_id: MemberId,
+    /// The member's epoch.
+    pub epoch: Epoch,
+    /// What the member has said about itself.
+    pub profile: MemberProfile,
+    /// The partitions that the member has, including those that it is giving up.
+    pub owned: Partitions,
+    /// The partitions that it should have.
+    pub target: Partitions,
 }
 
 /// A group in the reply to DescribeGroups.

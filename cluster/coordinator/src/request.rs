@@ -1,11 +1,14 @@
 //! Requests of clients, independent of protocol versions.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use klamm_model::TopicId;
 
+use crate::record::consumer::Partitions;
 use crate::reply::JoinRefused;
 use crate::transactions::Producer;
-use crate::{GroupError, Reply};
+use crate::{ConnectionId, Epoch, GroupError, Reply};
 
 /// A request that may change something. Read-only requests are methods of
 /// [`GroupCoordinator`](crate::GroupCoordinator).
@@ -19,6 +22,8 @@ pub enum Request {
     Heartbeat(Heartbeat),
     /// Leaves the group.
     Leave(Leave),
+    /// Joins a consumer group, stays in it, or leaves it.
+    ConsumerHeartbeat(Box<ConsumerHeartbeat>),
     /// Commits offsets.
     OffsetCommit(OffsetCommit),
     /// Commits offsets as part of a transaction.
@@ -40,6 +45,7 @@ impl Request {
             Self::Sync(request) => &request.group_id,
             Self::Heartbeat(request) => &request.group_id,
             Self::Leave(request) => &request.group_id,
+            Self::ConsumerHeartbeat(request) => &request.group_id,
             Self::OffsetCommit(request) => &request.group_id,
             Self::TxnOffsetCommit(request) => &request.commit.group_id,
             Self::OffsetDelete(request) => &request.group_id,
@@ -48,7 +54,7 @@ impl Request {
     }
 
     /// The reply if the coordinator cannot serve the request, because it is loading or runs on
-    /// another broker. A heartbeat succeeds during loading, since all sessions start again
+    /// another broker. A classic heartbeat succeeds during loading, since all sessions start again
     /// afterwards.
     pub fn refused(&self, error: GroupError) -> Reply {
         match self {
@@ -59,6 +65,7 @@ impl Request {
             }
             Self::Heartbeat(_) => Reply::Heartbeat(Err(error)),
             Self::Leave(_) => Reply::Leave(Err(error)),
+            Self::ConsumerHeartbeat(_) => Reply::ConsumerHeartbeat(Err(error.into())),
             Self::OffsetCommit(_) => Reply::OffsetCommit(Err(error)),
             Self::TxnOffsetCommit(_) => Reply::TxnOffsetCommit(Err(error)),
             Self::OffsetDelete(_) => Reply::OffsetDelete(Err(error)),
@@ -155,12 +162,59 @@ pub struct LeavingMember {
     pub instance_id: Option<String>,
 }
 
+/// A ConsumerGroupHeartbeat request. Fields that are `None` have not changed since the last one.
+#[derive(Clone, Debug, Default)]
+pub struct ConsumerHeartbeat {
+    /// The id of the group.
+    pub group_id: String,
+    /// The member id.
+    pub member_id: String,
+    /// Whether the coordinator chooses the id of a member that joins without one (version 0).
+    pub may_lack_id: bool,
+    /// The member's epoch, or the number for joining or leaving.
+    pub epoch: Epoch,
+    /// The connection on which the request has arrived.
+    pub connection: ConnectionId,
+    /// The instance id of a static member.
+    pub instance_id: Option<String>,
+    /// The member's `client.rack`.
+    pub rack: Option<String>,
+    /// The client id.
+    pub client_id: String,
+    /// The address of the client, as shown by tools.
+    pub client_host: String,
+    /// How long the member may take to give up partitions, in ms.
+    pub rebalance_timeout_ms: Option<i32>,
+    /// The topics that the member subscribes to by name.
+    pub topics: Option<BTreeSet<String>>,
+    /// The regular expression for further topics; empty to remove it.
+    pub pattern: Option<String>,
+    /// The result for the expression that
+    /// [`pattern_to_resolve`](crate::GroupCoordinator::pattern_to_resolve) has returned.
+    pub resolved: Option<ResolvedPattern>,
+    /// The assignor that the member prefers.
+    pub assignor: Option<String>,
+    /// The partitions that the member has.
+    pub owned: Option<Partitions>,
+}
+
+/// The topics that a regular expression matches, and that the member may see.
+#[derive(Clone, Debug)]
+pub struct ResolvedPattern {
+    /// The expression.
+    pub pattern: String,
+    /// The names of the topics.
+    pub topics: BTreeSet<String>,
+    /// The [version](crate::Catalog::version) of the catalog whose topics were searched.
+    pub catalog_version: u64,
+}
+
 /// An OffsetCommit request.
 #[derive(Clone, Debug, Default)]
 pub struct OffsetCommit {
     /// The id of the group; may be empty.
     pub group_id: String,
-    /// The generation; negative if the client does not use group management.
+    /// The generation or member epoch; negative if the client does not use group management.
     pub generation: i32,
     /// The member id; empty if the client is not a member.
     pub member_id: String,
@@ -168,9 +222,10 @@ pub struct OffsetCommit {
     pub instance_id: Option<String>,
     /// How long to keep the offsets, in ms, if the client chose it (versions 2 to 4).
     pub retention_time_ms: Option<i64>,
-    /// Whether the client supports GROUP_ID_NOT_FOUND in the reply (OffsetCommit since version 9,
-    /// TxnOffsetCommit since version 6). Otherwise it receives ILLEGAL_GENERATION.
-    pub knows_group_id_not_found: bool,
+    /// Whether the client supports STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND in the reply
+    /// (OffsetCommit since version 9, TxnOffsetCommit since version 6). Otherwise it receives
+    /// ILLEGAL_GENERATION.
+    pub knows_member_epochs: bool,
     /// The offsets to store. They contain only existing topics and partitions.
     pub topics: Vec<CommitTopic>,
 }
@@ -230,6 +285,8 @@ pub struct OffsetDelete {
 pub struct OffsetFetch {
     /// The id of the group.
     pub group_id: String,
+    /// The id and epoch of the member that asks (since version 9); `None` for a tool.
+    pub member: Option<(String, Epoch)>,
     /// The requested partitions; `None` for all that have an offset.
     pub topics: Option<Vec<FetchTopic>>,
     /// Whether to report UNSTABLE_OFFSET_COMMIT for partitions whose offset may be changed by an

@@ -39,7 +39,7 @@ fn encode_again(request: &Request, version: i16) -> Option<BytesMut> {
         DescribeUserScramCredentials AlterUserScramCredentials DescribeQuorum DescribeCluster DescribeProducers
         UnregisterBroker ListConfigResources DescribeTopicPartitions UpdateFeatures
         AddPartitionsToTxn AddOffsetsToTxn EndTxn
-        DescribeTransactions ListTransactions
+        DescribeTransactions ListTransactions ConsumerGroupHeartbeat ConsumerGroupDescribe
         GetTelemetrySubscriptions PushTelemetry SaslHandshake SaslAuthenticate
         CreateDelegationToken RenewDelegationToken ExpireDelegationToken DescribeDelegationToken
     }

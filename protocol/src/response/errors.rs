@@ -56,6 +56,11 @@ impl Response {
             }
             Self::JoinGroup(message) => found(message.error_code),
             Self::Heartbeat(message) => found(message.error_code),
+            Self::ConsumerGroupHeartbeat(message) => found(message.error_code),
+            Self::ConsumerGroupDescribe(message) => {
+                let groups = message.groups.iter();
+                groups.for_each(|group| found(group.error_code));
+            }
             Self::LeaveGroup(message) => {
                 found(message.error_code);
                 let members = message.members.iter();

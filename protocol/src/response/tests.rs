@@ -98,6 +98,8 @@ fn blank_responses() -> Vec<Response> {
         UnregisterBroker(kafka::UnregisterBrokerResponse),
         DescribeTransactions(kafka::DescribeTransactionsResponse),
         ListTransactions(kafka::ListTransactionsResponse),
+        ConsumerGroupHeartbeat(kafka::ConsumerGroupHeartbeatResponse),
+        ConsumerGroupDescribe(kafka::ConsumerGroupDescribeResponse),
         GetTelemetrySubscriptions(kafka::GetTelemetrySubscriptionsResponse),
         PushTelemetry(kafka::PushTelemetryResponse),
         ListConfigResources(kafka::ListConfigResourcesResponse),
@@ -158,6 +160,8 @@ fn is_read_whole(key: ApiKey, version: i16, mut body: Bytes) -> bool {
         PushTelemetry PushTelemetryResponse,
         ListConfigResources ListConfigResourcesResponse,
         DescribeTopicPartitions DescribeTopicPartitionsResponse,
+        ConsumerGroupHeartbeat ConsumerGroupHeartbeatResponse,
+        ConsumerGroupDescribe ConsumerGroupDescribeResponse,
     );
     is_read && body.is_empty()
 }

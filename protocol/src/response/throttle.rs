@@ -21,6 +21,8 @@ impl Response {
             Self::SyncGroup(message) => &mut message.throttle_time_ms,
             Self::DescribeGroups(message) => &mut message.throttle_time_ms,
             Self::ListGroups(message) => &mut message.throttle_time_ms,
+            Self::ConsumerGroupHeartbeat(message) => &mut message.throttle_time_ms,
+            Self::ConsumerGroupDescribe(message) => &mut message.throttle_time_ms,
             Self::DeleteGroups(message) => &mut message.throttle_time_ms,
             Self::ApiVersions(message) => &mut message.throttle_time_ms,
             Self::CreateTopics(message) => &mut message.throttle_time_ms,

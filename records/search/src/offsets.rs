@@ -3,6 +3,8 @@
 //! Their keys are binary too, so one object has the fields of both key and value. A tombstone has
 //! the fields of its key, and `deleted`.
 
+mod consumer;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_coordinator::record::{
@@ -39,6 +41,13 @@ pub(crate) fn to_json(record: &Record) -> Result<String, String> {
                 Some(group) => write_group(object, group),
                 None => object.value("deleted", true),
             }
+        }),
+        record::Record::Part {
+            group_id,
+            part,
+            value,
+        } => Object::write(&mut json, |object| {
+            consumer::write(object, &group_id, &part, value.as_ref());
         }),
         record::Record::Unknown => {
             return Err("the record belongs to an unknown kind of group".to_owned());

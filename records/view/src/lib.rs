@@ -11,6 +11,7 @@
 pub mod record;
 
 pub mod assignment;
+pub mod group;
 pub mod json;
 pub mod lag;
 pub mod partitioner;

@@ -134,6 +134,19 @@ const INTENDED: &[IntendedDifference] = &[
     },
     // Topics and groups.
     IntendedDifference {
+        title: "A repeated heartbeat with an older epoch is accepted",
+        reason: "librdkafka repeats the same bytes after a timeout, and would lose its partitions",
+        diverges: true,
+        applies: |case| {
+            case.klamm.name == "ConsumerGroupHeartbeat"
+                && case.klamm.request["topicPartitions"].is_null()
+                && case.theirs().response["errorCode"] == "FENCED_MEMBER_EPOCH"
+                && case.klamm.response["errorCode"] == "NONE"
+                && case.klamm.request["memberEpoch"].as_i64()
+                    < case.klamm.response["memberEpoch"].as_i64()
+        },
+    },
+    IntendedDifference {
         title: "Topic settings that Kafka 4 has removed are ignored",
         reason: "tools copy them from older clusters",
         diverges: false,

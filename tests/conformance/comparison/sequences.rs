@@ -3,6 +3,7 @@
 //! A sequence may depend on its session's random numbers and on responses that are compared, and on
 //! nothing else. It waits for whatever a broker does after its response.
 
+mod consumer_groups;
 mod fetching;
 mod groups;
 mod logs;
@@ -41,6 +42,10 @@ pub(super) const SEQUENCES: &[Sequence] = &[
     sequence("offset-lookups", logs::offset_lookups),
     sequence("group-members", groups::members),
     sequence("group-offsets", groups::offsets),
+    sequence("consumer-group-members", consumer_groups::members),
+    sequence("consumer-group-refusals", consumer_groups::refusals),
+    sequence("consumer-group-lost-response", consumer_groups::lost_response),
+    sequence("consumer-group-migration", consumer_groups::migration),
     sequence("recreated-topic", topics::recreated),
 ];
 

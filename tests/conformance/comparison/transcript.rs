@@ -128,6 +128,18 @@ impl Aliases {
                 }
                 shown
             }
+            ("topicPartitions" | "subscribedTopicNames", ..) => {
+                let mut shown = self.show(request, value);
+                for topic in shown.as_array_mut().into_iter().flatten() {
+                    let numbers = topic.get_mut("partitions").and_then(Value::as_array_mut);
+                    numbers
+                        .into_iter()
+                        .for_each(|all| all.sort_by_key(Value::as_i64));
+                }
+                let topics = shown.as_array_mut().into_iter();
+                topics.for_each(|all| all.sort_by_key(|it| brief(it.get("topicId").unwrap_or(it))));
+                shown
+            }
             _ => self.show(request, value),
         }
     }

@@ -166,7 +166,7 @@ fn quirk_7_unsupported_and_malformed_requests_close_the_connection() {
         closes(raw(0, version).bytes(&[0; 32]));
     }
     closes(raw(4, 0).bytes(&[0; 32])); // LeaderAndIsr, gone in Kafka 4
-    closes(raw(68, 0).bytes(&[0; 32])); // ConsumerGroupHeartbeat
+    closes(raw(62, 0).bytes(&[0; 32])); // BrokerRegistration
     closes(raw(1000, 0).bytes(&[0; 32]));
     closes(raw(METADATA, 1).bytes(b"\0\0\0\x05\0\x01t")); // four of five topics are missing
     closes(raw(METADATA, 9).bytes(b"\0\x7f"));

@@ -94,6 +94,8 @@ fn refusals(api: ApiKey) -> &'static [ErrorCode] {
         | ApiKey::OffsetFetch
         | ApiKey::OffsetDelete
         | ApiKey::DescribeGroups
+        | ApiKey::ConsumerGroupHeartbeat
+        | ApiKey::ConsumerGroupDescribe
         | ApiKey::DeleteGroups => &[Group],
         ApiKey::FindCoordinator => &[Group, TransactionalId],
         ApiKey::CreateDelegationToken

@@ -7,7 +7,7 @@ use klamm_coordinator::transactions::TransactionVersion;
 use tokio::time::sleep;
 
 use super::clients::reading::Isolation;
-use super::clients::{admin, member, permissions, producer, reader, transactional};
+use super::clients::{admin, consumer, member, permissions, producer, reader, transactional};
 use super::old_id::OLD_ID;
 use super::rules::data;
 use super::world::World;
@@ -27,6 +27,9 @@ impl World {
         }
         for nth in 1..=2 + self.below(2) {
             self.start_client(&format!("member {nth}"), member::run);
+        }
+        for nth in 1..=2 {
+            self.start_client(&format!("consumer {nth}"), consumer::run);
         }
         self.spawn(self.clone().cause_faults());
         self.spawn(self.clone().watch_disks());

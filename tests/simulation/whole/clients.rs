@@ -3,6 +3,7 @@
 
 pub(super) mod admin;
 mod connection;
+pub(super) mod consumer;
 pub(super) mod member;
 mod offsets;
 pub(super) mod permissions;

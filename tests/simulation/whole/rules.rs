@@ -67,6 +67,8 @@ const FIXED: &[(&str, &str)] = &[
     ("log.index.interval.bytes", "256"),
     ("group.min.session.timeout.ms", "1000"),
     ("group.initial.rebalance.delay.ms", "0"),
+    ("group.consumer.session.timeout.ms", "3000"),
+    ("group.consumer.heartbeat.interval.ms", "500"),
     // Wall clocks are wrong by hours.
     ("log.message.timestamp.after.max.ms", "86400000"),
     // Followers of a compacted log may need a copy of it, which threads of their own make.

@@ -65,6 +65,8 @@ pub struct Origin {
 /// The shared half of a connection, which is needed for responses.
 #[derive(Debug)]
 pub struct Connection {
+    /// Higher than that of all connections that were served before.
+    pub number: u64,
     /// The client's address.
     pub peer: SocketAddr,
     sender: Sender,

@@ -1,6 +1,7 @@
 //! Consumer groups with their members and offsets.
 
 mod changes;
+mod description;
 mod lag;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,14 +10,12 @@ use std::rc::Rc;
 use klamm_metadata::acl::Resource;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use klamm_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use klamm_protocol::messages::{GroupId, text_of};
-use klamm_view::assignment;
+use klamm_view::group::Description;
 use serde_json::{Value, json};
 
 pub(super) use self::changes::{delete, reset};
@@ -28,7 +27,7 @@ use crate::transactions;
 
 /// A group, as its coordinator describes it.
 struct Group {
-    described: DescribedGroup,
+    described: Description,
     committed: BTreeMap<PartitionId, i64>,
     /// The member that consumes each partition.
     owners: BTreeMap<PartitionId, String>,
@@ -93,7 +92,7 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
         })
     });
     let mut described = group.summary(caller, &lags);
-    described["members"] = group.described.members.iter().map(member).collect();
+    described["members"] = group.described.member_rows().into();
     described["partitions"] = rows.collect();
     described["transactions"] = json!(open);
     described["unreachable"] = caller.kafka.unreachable();
@@ -105,19 +104,6 @@ async fn coordinator(caller: &Caller, group: &str) -> Result<BrokerId, ApiError>
     let response = caller.kafka.call_any(&request).await?;
     ApiError::check(&format!("group {group}"), response.error_code, None)?;
     Ok(BrokerId(response.node_id.0))
-}
-
-fn member(member: &DescribedGroupMember) -> Value {
-    let partitions = assignment::parse(&member.member_assignment).map(|all| {
-        let names = all.iter().map(|(topic, index)| format!("{topic}-{index}"));
-        names.collect::<Vec<_>>()
-    });
-    json!({
-        "member": member.member_id.as_str(),
-        "client_id": member.client_id.as_str(),
-        "host": member.client_host.trim_start_matches('/'),
-        "partitions": partitions,
-    })
 }
 
 impl Group {
@@ -144,19 +130,21 @@ impl Group {
         let offsets = caller.kafka.call(coordinator, &request).await?.groups;
         let offsets = offsets.into_iter().map(|one| (one.group_id.clone(), one));
         let mut offsets: BTreeMap<_, _> = offsets.collect();
-        let request = DescribeGroupsRequest::default().with_groups(names);
-        let described = caller.kafka.call(coordinator, &request).await?.groups;
+        let described = description::describe(&caller.kafka, coordinator, names).await?;
         let groups = described.into_iter().map(|described| {
-            let offsets = offsets.remove(&described.group_id).unwrap_or_default();
-            match (described.error_code, offsets.error_code) {
-                (0, 0) => Ok(Self::new(described, offsets)),
-                (0, code) | (code, _) => Err(code_of(code)),
+            let described = described?;
+            let offsets = offsets
+                .remove(&group_id(&described.name))
+                .unwrap_or_default();
+            match offsets.error_code {
+                0 => Ok(Self::new(described, offsets)),
+                code => Err(code_of(code)),
             }
         });
         Ok(groups.collect())
     }
 
-    fn new(described: DescribedGroup, offsets: OffsetFetchResponseGroup) -> Self {
+    fn new(described: Description, offsets: OffsetFetchResponseGroup) -> Self {
         let mut committed = BTreeMap::new();
         for topic in offsets.topics {
             let name: Rc<str> = topic.name.as_str().into();
@@ -168,13 +156,9 @@ impl Group {
                 committed.insert((name.clone(), one.partition_index), one.committed_offset);
             }
         }
-        let mut owners = BTreeMap::new();
-        for member in &described.members {
-            let assigned = assignment::parse(&member.member_assignment);
-            for (topic, index) in assigned.unwrap_or_default() {
-                owners.insert((topic.into(), index), member.member_id.to_string());
-            }
-        }
+        let owners = described.owners().into_iter();
+        let owners = owners.map(|((topic, index), member)| ((topic.into(), index), member));
+        let owners = owners.collect();
         Self {
             described,
             committed,
@@ -183,11 +167,11 @@ impl Group {
     }
 
     fn name(&self) -> &str {
-        self.described.group_id.as_str()
+        &self.described.name
     }
 
     fn exists(&self) -> bool {
-        self.described.group_state.as_str() != "Dead"
+        self.described.exists()
     }
 
     /// The topics for which the group has offsets or members.
@@ -200,18 +184,13 @@ impl Group {
         let lags = lags.of(self);
         let topics: BTreeSet<&str> = lags.iter().map(|lag| &*lag.id.0).collect();
         let (records, seconds) = lag::total(&lags, topics.len() < self.topics().len());
-        json!({
-            "group": self.name(),
-            "state": self.described.group_state.as_str(),
-            "kind": self.described.protocol_type.as_str(),
-            "assignor": self.described.protocol_data.as_str(),
-            "members": self.described.members.len(),
-            "topics": topics,
-            "lag": records.exact,
-            "lag_at_least": records.at_least,
-            "lag_seconds": seconds.exact,
-            "lag_seconds_at_least": seconds.at_least,
-            "may": caller.operations(Resource::group(self.name())),
-        })
+        let mut summary = self.described.summary();
+        summary["topics"] = json!(topics);
+        summary["lag"] = json!(records.exact);
+        summary["lag_at_least"] = json!(records.at_least);
+        summary["lag_seconds"] = json!(seconds.exact);
+        summary["lag_seconds_at_least"] = json!(seconds.at_least);
+        summary["may"] = json!(caller.operations(Resource::group(self.name())));
+        summary
     }
 }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use klamm_metadata::GroupDefaults;
+
 use super::Resolver;
 use crate::SettingsConflict;
-use crate::typed::{GroupConfig, OffsetsConfig, TransactionsConfig};
+use crate::typed::{ConsumerGroupConfig, GroupConfig, OffsetsConfig, TransactionsConfig};
 
 impl Resolver<'_> {
     pub(super) fn groups(&self) -> Result<GroupConfig, SettingsConflict> {
@@ -18,6 +20,44 @@ impl Resolver<'_> {
             min_session_timeout: self.millis("group.min.session.timeout.ms"),
             max_session_timeout: self.millis("group.max.session.timeout.ms"),
             max_size: self.size("group.max.size"),
+            defaults: GroupDefaults::of(&self.layers),
+            consumer: self.consumer_groups()?,
+        })
+    }
+
+    fn consumer_groups(&self) -> Result<ConsumerGroupConfig, SettingsConflict> {
+        const POLICIES: [&str; 4] = ["bidirectional", "upgrade", "downgrade", "disabled"];
+        let migration_policy = self.text("group.consumer.migration.policy").to_lowercase();
+        if !POLICIES.contains(&migration_policy.as_str()) {
+            return Err(SettingsConflict::MigrationPolicy(migration_policy));
+        }
+        let session = self.number("group.consumer.session.timeout.ms");
+        let heartbeat = self.number("group.consumer.heartbeat.interval.ms");
+        if session <= heartbeat {
+            let kind = "consumer";
+            return Err(SettingsConflict::Heartbeats {
+                kind,
+                session,
+                heartbeat,
+            });
+        }
+        let names = self.list("group.consumer.assignors");
+        let assignors = names.iter().filter_map(|name| {
+            match name.trim_start_matches("org.apache.kafka.coordinator.group.assignor.") {
+                "uniform" | "UniformAssignor" => Some("uniform"),
+                "range" | "RangeAssignor" => Some("range"),
+                _ => None,
+            }
+        });
+        let mut assignors: Vec<_> = assignors.collect();
+        if assignors.is_empty() {
+            assignors = vec!["uniform", "range"];
+        }
+        Ok(ConsumerGroupConfig {
+            max_size: self.size("group.consumer.max.size"),
+            assignors,
+            migration_policy,
+            regex_refresh_interval: self.millis("group.consumer.regex.refresh.interval.ms"),
         })
     }
 

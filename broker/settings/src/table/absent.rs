@@ -23,7 +23,9 @@ const METRICS: &str = "metrics are not reported through Java classes";
 const REMOTE: &str = "the archive is configured by klamm.archive.url and related settings, without plugins or thread pools";
 const OTHER_REMOTE: &str = "except for the settings with `remote` above, these configure plugins and thread pools of Kafka";
 const NEW_GROUPS: &str =
-    "groups of the new protocols (KIP-848, KIP-932, KIP-1071) are not supported yet";
+    "share groups (KIP-932) and streams groups (KIP-1071) are not supported yet";
+const OFFLOAD: &str =
+    "except for the settings above; large assignments are always computed on another thread";
 const GROUPS: &str = "groups are kept in memory and have no threads of their own";
 const VERSIONS: &str = "there is only one version of the formats";
 const OTHER_BROKERS: &str = "brokers connect to each other's klamm.peer.listener";
@@ -120,7 +122,7 @@ pub(super) const ROWS: &[Setting] = &[
     absent("remote.*", OTHER_REMOTE),
     absent("rlmm.config.*", REMOTE),
     absent("rsm.config.*", REMOTE),
-    absent("group.consumer.*", NEW_GROUPS),
+    absent("group.consumer.*", OFFLOAD),
     absent("group.share.*", NEW_GROUPS),
     absent("group.streams.*", NEW_GROUPS),
     absent("share.coordinator.*", NEW_GROUPS),

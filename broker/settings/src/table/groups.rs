@@ -4,6 +4,15 @@ use klamm_metadata::setting::{Kind, Setting, Unit, ValidValues, setting};
 
 use super::{int, long};
 
+const LEAST: &str = "The lowest value that a group may set for itself.";
+const MOST: &str = "The highest value that a group may set for itself.";
+
+const fn millis(name: &'static str, default: &'static str, least: i64) -> Setting {
+    int(name, default)
+        .unit(Unit::Millis)
+        .valid(ValidValues::AtLeast(least))
+}
+
 pub(super) const ROWS: &[Setting] = &[
     int("producer.id.expiration.ms", "86400000")
         .unit(Unit::Millis)
@@ -29,7 +38,30 @@ pub(super) const ROWS: &[Setting] = &[
         .says("The longest session timeout a member may ask for."),
     int("group.max.size", "2147483647")
         .valid(ValidValues::AtLeast(1))
-        .says("Maximum number of members in a group."),
+        .says("Maximum number of members in a classic group."),
+    millis("group.consumer.session.timeout.ms", "45000", 1)
+        .says("The `consumer.session.timeout.ms` of groups that do not set it."),
+    millis("group.consumer.min.session.timeout.ms", "45000", 1).says(LEAST),
+    millis("group.consumer.max.session.timeout.ms", "60000", 1).says(MOST),
+    millis("group.consumer.heartbeat.interval.ms", "5000", 1)
+        .says("The `consumer.heartbeat.interval.ms` of groups that do not set it."),
+    millis("group.consumer.min.heartbeat.interval.ms", "5000", 1).says(LEAST),
+    millis("group.consumer.max.heartbeat.interval.ms", "15000", 1).says(MOST),
+    millis("group.consumer.assignment.interval.ms", "1000", 0)
+        .at_once()
+        .says("The `consumer.assignment.interval.ms` of groups that do not set it."),
+    millis("group.consumer.min.assignment.interval.ms", "0", 0).says(LEAST),
+    millis("group.consumer.max.assignment.interval.ms", "15000", 0).says(MOST),
+    int("group.consumer.max.size", "2147483647")
+        .valid(ValidValues::AtLeast(1))
+        .says("Maximum number of members in a consumer group."),
+    setting("group.consumer.assignors", Kind::List, Some("uniform,range"))
+        .says("The assignors that members can choose with `group.remote.assignor`. The first is the default. Java classes other than Kafka's two are left out."),
+    setting("group.consumer.migration.policy", Kind::String, Some("bidirectional"))
+        .says("Whether a group with members may change from the classic protocol to the consumer protocol (`upgrade`), back (`downgrade`), both (`bidirectional`), or neither (`disabled`)."),
+    millis("group.consumer.regex.refresh.interval.ms", "600000", 1)
+        .internal()
+        .says("How often regular expressions are matched again although no topic and no ACL has changed."),
     int("offset.metadata.max.bytes", "4096")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(0))

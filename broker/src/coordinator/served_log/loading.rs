@@ -138,7 +138,7 @@ impl<M: Machine> ServedLog<M> {
 
     fn serve(&self, shard: &Shard, loader: M::Loader, epoch: LeaderEpoch) {
         let mut effects = Vec::new();
-        let coordinator = M::begin(loader, shard, epoch, &mut effects);
+        let coordinator = M::begin(loader, &self.context, shard, epoch, &mut effects);
         let acks = Rc::new(Acks {
             owner: self.us.clone(),
             offsets: RefCell::default(),

@@ -1,18 +1,31 @@
 //! Metrics of consumer groups and transactions.
 
 use klamm_coordinator::transactions::TransactionState;
+use klamm_coordinator::{GroupState, GroupType};
 
 use super::{Metric, Unit, counter, gauge, histogram};
-use crate::metrics::survey::GROUP_STATES;
 
 pub(super) const ROWS: &[Metric] = &[
     gauge("klamm_groups", |from, to| {
-        for (state, count) in GROUP_STATES.iter().zip(from.survey.groups) {
-            to.add(&[state.as_str()], count);
+        for state in GroupState::ALL {
+            let groups = from.survey.groups.iter().filter(|((_, of), _)| *of == state);
+            to.add(&[state.as_str()], groups.map(|(_, count)| count).sum());
         }
     })
     .labels(&["state"])
-    .says("Consumer groups, by state."),
+    .says("Groups coordinated here, by state."),
+    gauge("klamm_typed_groups", |from, to| {
+        for kind in GroupType::ALL {
+            let groups = from.survey.groups.iter().filter(|((of, _), _)| *of == kind);
+            to.add(&[kind.as_str()], groups.map(|(_, count)| count).sum());
+        }
+    })
+    .labels(&["type"])
+    .says("Groups coordinated here, by type."),
+    counter("klamm_group_assignments_total", |from, to| {
+        to.add(&[], from.counters.group_assignments.get());
+    })
+    .says("Assignments computed for groups coordinated here, other than classic ones. The log names the groups."),
     gauge("klamm_group_lag_records", |from, to| {
         for (group, topic, lag) in &from.survey.group_lags {
             to.add(&[group, topic], *lag);

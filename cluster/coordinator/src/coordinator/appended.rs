@@ -6,7 +6,8 @@ use klamm_model::Offset;
 
 use super::GroupCoordinator;
 use crate::append::{PendingAppend, Purpose};
-use crate::group::ClassicGroup;
+use crate::classic::ClassicGroup;
+use crate::group::Group;
 use crate::{AppendError, AppendId, CurrentTime, Effect, GroupId, Notice};
 
 impl GroupCoordinator {
@@ -23,6 +24,7 @@ impl GroupCoordinator {
         if result == Err(AppendError::TooLarge)
             && let Purpose::Assigned { group_id, .. }
             | Purpose::StaticMemberReplaced { group_id, .. }
+            | Purpose::Changes { group_id, .. }
             | Purpose::Offsets { group_id, .. } = &purpose
             && self.shared.refusals.allows(now.instant)
         {
@@ -56,16 +58,19 @@ impl GroupCoordinator {
                 group_id,
                 assignments,
             } => {
-                if let Some(group) = self.groups.get_mut(&group_id) {
+                if let Some(Group::Classic(group)) = self.groups.get_mut(&group_id) {
                     let mut context = self.shared.context(now, effects);
                     group.assigned(&mut context, append_id, assignments, outcome);
                 }
             }
             Purpose::StaticMemberReplaced { group_id, takeover } => {
-                if let Some(group) = self.groups.get_mut(&group_id) {
+                if let Some(Group::Classic(group)) = self.groups.get_mut(&group_id) {
                     let mut context = self.shared.context(now, effects);
                     group.static_member_replaced(&mut context, append_id, *takeover, outcome);
                 }
+            }
+            Purpose::Changes { group_id, keys } => {
+                self.changes_appended((&group_id, keys), append_id, outcome, effects);
             }
             Purpose::Offsets {
                 group_id,
@@ -77,7 +82,7 @@ impl GroupCoordinator {
             Purpose::GroupDeleted { group, partitions } => {
                 self.commit_or_abort_offsets(append_id, group.id(), &partitions, result);
                 if result.is_err() {
-                    self.groups.entry(group.id().clone()).or_insert(*group);
+                    self.groups.entry(group.id().clone()).or_insert(group);
                 }
             }
         }
@@ -91,7 +96,7 @@ impl GroupCoordinator {
         result: Result<(), AppendError>,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(group) = self.groups.get_mut(group_id) else {
+        let Some(Group::Classic(group)) = self.groups.get_mut(group_id) else {
             return;
         };
         let forget = group.creation_ended(append_id, result.is_err());
@@ -130,7 +135,7 @@ impl GroupCoordinator {
         let has_offsets = slots.any(|(_, _, slot)| slot.is_logged() && slot.will_exist());
         if has_offsets && !self.groups.contains_key(group_id) {
             let group = ClassicGroup::new(group_id.clone(), Some(now.wall));
-            self.groups.insert(group_id.clone(), group);
+            self.groups.insert(group_id.clone(), group.into());
         }
     }
 }

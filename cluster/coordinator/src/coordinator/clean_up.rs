@@ -2,7 +2,7 @@
 
 use super::GroupCoordinator;
 use super::offset_requests::PartitionChange;
-use crate::group::ClassicGroup;
+use crate::group::Group;
 use crate::offsets::Change;
 use crate::{CurrentTime, Effect, GroupId, Notice};
 
@@ -17,6 +17,10 @@ enum ExpiredPart {
 
 impl GroupCoordinator {
     pub(super) fn clean_up(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
+        // After a failed append, a group without requests has nothing else that would try again.
+        for group_id in self.shared.writes.group_ids() {
+            self.write(now, group_id.as_str(), effects);
+        }
         let expired: Vec<(GroupId, ExpiredPart)> = self
             .groups
             .values()
@@ -45,7 +49,7 @@ impl GroupCoordinator {
     /// The expired offsets of a group. If all offsets have expired and the group has no members,
     /// the group itself expires. An offset stays while a transaction holds another one for the same
     /// partition, because the deletion would include that one.
-    fn expired(&self, now: CurrentTime, group: &ClassicGroup) -> Option<ExpiredPart> {
+    fn expired(&self, now: CurrentTime, group: &Group) -> Option<ExpiredPart> {
         let retention = self.shared.config.offsets_retention.as_millis();
         let retention_ms = i64::try_from(retention).unwrap_or(i64::MAX);
         let since = group.offsets_retained_since();

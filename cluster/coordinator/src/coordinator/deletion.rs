@@ -5,8 +5,8 @@ use klamm_model::TopicPartition;
 use super::GroupCoordinator;
 use super::offset_requests::{PartitionChange, partitions_of, records_of};
 use crate::append::Purpose;
+use crate::group::Group;
 use crate::offsets::{Change, Slot};
-use crate::record::group_record;
 use crate::{AppendId, CurrentTime, Effect, GroupError, GroupId, Reply, Token};
 
 /// Limit for the deletions in one append, so that those of a group with many offsets do not exceed
@@ -71,16 +71,15 @@ impl GroupCoordinator {
             .remove(group_id)
             .expect("the caller found the group");
         let mut context = self.shared.context(now, effects);
-        group.clear_pending(&mut context);
+        if let Group::Classic(group) = &mut group {
+            group.clear_pending(&mut context);
+        }
         context.deadlines.cancel_group(group_id);
 
         let mut records = records_of(group_id, &deletions);
-        records.push(group_record(group_id.as_str(), None));
+        records.extend(group.tombstones());
         let partitions = partitions_of(&deletions);
-        let purpose = Purpose::GroupDeleted {
-            group: Box::new(group),
-            partitions,
-        };
+        let purpose = Purpose::GroupDeleted { group, partitions };
         let append_id = context.append(records, purpose);
         self.stage(append_id, group_id, deletions);
         append_id

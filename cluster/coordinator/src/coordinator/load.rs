@@ -1,24 +1,29 @@
 //! Creates a coordinator from the log.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use klamm_model::{Offset, ProducerId};
+use klamm_model::{Offset, ProducerId, Timestamp};
 
 use super::{GroupCoordinator, SharedState};
 use crate::append::Appends;
+use crate::classic::{ClassicGroup, restore};
+use crate::consumer::StoredParts;
 use crate::deadlines::Deadlines;
-use crate::group::{ClassicGroup, restore};
+use crate::group::Group;
 use crate::member_id::MemberIds;
 use crate::notice::NoticeLimit;
 use crate::offsets::{Change, Offsets};
 use crate::record::{Record, RecordError};
 use crate::transactions::Producer;
-use crate::{Config, CurrentTime, Effect, GroupId};
+use crate::writes::{Key, Writes};
+use crate::{Catalog, Config, CurrentTime, Effect, GroupId, GroupState};
 
 /// Collects the records of the partition, from its start to its end.
 #[derive(Debug, Default)]
 pub struct Loader {
     groups: BTreeMap<GroupId, ClassicGroup>,
+    parts: BTreeMap<GroupId, StoredParts>,
     offsets: Offsets,
 }
 
@@ -27,6 +32,8 @@ pub struct Loader {
 pub struct RecordOrigin {
     /// The offset of the record in the log.
     pub offset: Offset,
+    /// When the record was written.
+    pub timestamp: Timestamp,
     /// The producer, if the batch is transactional.
     pub producer: Option<Producer>,
 }
@@ -69,6 +76,17 @@ impl Loader {
                     }
                 }
             }
+            Record::Part {
+                group_id,
+                part,
+                value,
+            } => {
+                let parts = self.parts.entry(GroupId::new(&group_id)).or_default();
+                parts.apply(part, value, origin.timestamp);
+                if parts.is_empty() {
+                    self.parts.remove(group_id.as_str());
+                }
+            }
             Record::Unknown => {}
         }
         Ok(())
@@ -83,39 +101,73 @@ impl Loader {
     /// determines the ids of new members, and must never repeat.
     pub fn finish(
         self,
-        config: Config,
+        (config, catalog): (Config, Arc<dyn Catalog>),
         seed: [u8; 32],
         now: CurrentTime,
         effects: &mut Vec<Effect>,
     ) -> GroupCoordinator {
+        let groups = self.groups.into_iter().map(|(id, one)| (id, one.into()));
         let mut coordinator = GroupCoordinator {
-            groups: self.groups,
+            groups: groups.collect(),
             offsets: self.offsets,
             shared: SharedState {
                 config,
                 member_ids: MemberIds::new(seed),
                 deadlines: Deadlines::default(),
                 appends: Appends::default(),
+                writes: Writes::default(),
+                catalog,
+                jobs: 0,
                 refusals: NoticeLimit::default(),
             },
             next_clean_up: None,
         };
+        for (group_id, parts) in self.parts {
+            coordinator.restore_consumer_group(group_id, parts);
+        }
         coordinator.create_missing_groups();
         coordinator.schedule_clean_up(now);
         for group in coordinator.groups.values_mut() {
-            group.resume(&mut coordinator.shared.context(now, effects));
+            let context = &mut coordinator.shared.context(now, effects);
+            match group {
+                Group::Classic(group) => group.resume(context),
+                Group::Consumer(group) => group.resume(context),
+            }
+        }
+        for group_id in coordinator.shared.writes.group_ids() {
+            coordinator.write(now, group_id.as_str(), effects);
         }
         coordinator
     }
 }
 
 impl GroupCoordinator {
+    /// Restores a consumer group, and notes the records that belong to no group for deletion.
+    ///
+    /// If the log ends within a change of protocol, it has both types. The classic one is then
+    /// complete, because it has only one record.
+    fn restore_consumer_group(&mut self, group_id: GroupId, stored: StoredParts) {
+        let (mut unused, writes) = (stored.parts(), &mut self.shared.writes);
+        let classic = self.groups.get(&group_id);
+        if classic.is_none_or(|group| group.state() == GroupState::Empty) {
+            if classic.is_some() {
+                writes.note(&group_id, Key::Classic);
+            }
+            let group = stored.restore(group_id.clone());
+            unused.retain(|part| group.value_of(part).is_none());
+            self.groups.insert(group_id.clone(), group.into());
+        }
+        for part in unused {
+            writes.note(&group_id, Key::Part(part));
+        }
+    }
+
     /// Creates a group without members for offsets that were committed without joining.
     fn create_missing_groups(&mut self) {
         for group_id in self.offsets.group_ids() {
             self.groups
                 .entry(group_id.clone())
-                .or_insert_with(|| ClassicGroup::new(group_id.clone(), None));
+                .or_insert_with(|| ClassicGroup::new(group_id.clone(), None).into());
         }
     }
 }

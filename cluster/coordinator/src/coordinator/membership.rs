@@ -2,12 +2,13 @@
 
 use super::GroupCoordinator;
 use crate::append::Purpose;
-use crate::group::ClassicGroup;
+use crate::classic::ClassicGroup;
+use crate::group::Group;
 use crate::member_id::SUFFIX_LENGTH;
 use crate::record::STRING_LENGTH_MAX;
 use crate::reply::{JoinRefused, LeaveResult};
 use crate::request::{Heartbeat, Join, Leave, Sync};
-use crate::{CurrentTime, Effect, GroupError, GroupId, Reply, Token};
+use crate::{CurrentTime, Effect, GroupError, GroupId, GroupState, Reply, Token};
 
 impl GroupCoordinator {
     pub(super) fn join(
@@ -23,12 +24,34 @@ impl GroupCoordinator {
             return;
         }
         let mut context = self.shared.context(now, effects);
-        if let Some(group) = self.groups.get_mut(join.group_id.as_str()) {
-            if let Some(result) = group.join(&mut context, token, join) {
-                context.reply(token, Reply::Join(result));
+        match self.groups.get_mut(join.group_id.as_str()) {
+            Some(Group::Classic(group)) => {
+                if let Some(result) = group.join(&mut context, token, join) {
+                    context.reply(token, Reply::Join(result));
+                }
             }
-            return;
+            Some(Group::Consumer(group)) if group.state() != GroupState::Empty => {
+                let reply = Reply::Join(group.classic_join(&mut context, &join));
+                self.conclude(now, &join.group_id, Some((token, reply)), effects);
+            }
+            Some(Group::Consumer(group)) => {
+                group.note_all_parts(&mut context);
+                self.groups.remove(join.group_id.as_str());
+                self.write(now, &join.group_id, effects);
+                self.create_classic_group(now, token, join, effects);
+            }
+            None => self.create_classic_group(now, token, join, effects),
         }
+    }
+
+    fn create_classic_group(
+        &mut self,
+        now: CurrentTime,
+        token: Token,
+        join: Join,
+        effects: &mut Vec<Effect>,
+    ) {
+        let mut context = self.shared.context(now, effects);
         let group_id = GroupId::new(&join.group_id);
         let mut group = ClassicGroup::new(group_id.clone(), Some(now.wall));
         let record = group.creation_record();
@@ -38,7 +61,7 @@ impl GroupCoordinator {
         if let Some(result) = result {
             context.hold(append_id, token, Reply::Join(result));
         }
-        self.groups.insert(group_id, group);
+        self.groups.insert(group_id, group.into());
     }
 
     /// The checks that Kafka makes before it looks up the group. If the group does not exist, this
@@ -52,7 +75,12 @@ impl GroupCoordinator {
         if !is_storable(join) {
             return Err(GroupError::UnknownServerError);
         }
-        if !self.groups.contains_key(join.group_id.as_str()) {
+        let is_replaced = |group: &Group| matches!(group, Group::Consumer(_)) && group.is_unused();
+        if self
+            .groups
+            .get(join.group_id.as_str())
+            .is_none_or(is_replaced)
+        {
             if !join.member_id.is_empty() {
                 return Err(GroupError::UnknownMemberId);
             }
@@ -72,7 +100,11 @@ impl GroupCoordinator {
     ) {
         let mut context = self.shared.context(now, effects);
         let result = match self.groups.get_mut(sync.group_id.as_str()) {
-            Some(group) => group.sync(&mut context, token, sync),
+            Some(Group::Classic(group)) => group.sync(&mut context, token, sync),
+            Some(Group::Consumer(group)) => {
+                let reply = Reply::Sync(group.classic_sync(&mut context, &sync));
+                return self.conclude(now, &sync.group_id, Some((token, reply)), effects);
+            }
             None => Some(Err(GroupError::UnknownMemberId)),
         };
         if let Some(result) = result {
@@ -89,7 +121,11 @@ impl GroupCoordinator {
     ) {
         let mut context = self.shared.context(now, effects);
         let result = match self.groups.get_mut(heartbeat.group_id.as_str()) {
-            Some(group) => group.heartbeat(&mut context, heartbeat),
+            Some(Group::Classic(group)) => group.heartbeat(&mut context, heartbeat),
+            Some(Group::Consumer(group)) => {
+                let reply = Reply::Heartbeat(group.classic_heartbeat(&mut context, heartbeat));
+                return self.conclude(now, &heartbeat.group_id, Some((token, reply)), effects);
+            }
             None => Err(GroupError::UnknownMemberId),
         };
         context.reply(token, Reply::Heartbeat(result));
@@ -104,7 +140,11 @@ impl GroupCoordinator {
     ) {
         let mut context = self.shared.context(now, effects);
         let (left, emptied) = match self.groups.get_mut(leave.group_id.as_str()) {
-            Some(group) => group.leave(&mut context, leave.members),
+            Some(Group::Classic(group)) => group.leave(&mut context, leave.members),
+            Some(Group::Consumer(group)) => {
+                let reply = Reply::Leave(Ok(group.classic_leave(&mut context, leave.members)));
+                return self.conclude(now, &leave.group_id, Some((token, reply)), effects);
+            }
             None => (refuse_all(leave), None),
         };
         let reply = Reply::Leave(Ok(left));

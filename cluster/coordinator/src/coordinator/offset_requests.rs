@@ -6,6 +6,7 @@ use klamm_model::{Timestamp, TopicId};
 
 use super::GroupCoordinator;
 use crate::append::Purpose;
+use crate::group::Group;
 use crate::offsets::{Change, Offsets, Slot};
 use crate::record::{CommittedOffset, STRING_LENGTH_MAX, offset_record};
 use crate::reply::TopicResult;
@@ -84,12 +85,15 @@ impl GroupCoordinator {
         };
         let mut context = self.shared.context(now, effects);
         match self.groups.get(commit.group_id.as_str()) {
-            Some(group) if producer.is_some() => group.check_transactional_commit(commit),
-            Some(group) => group.commit(&mut context, commit),
+            Some(Group::Consumer(group)) => group.check_commit(commit, producer.is_some()),
+            Some(Group::Classic(group)) if producer.is_some() => {
+                group.check_transactional_commit(commit)
+            }
+            Some(Group::Classic(group)) => group.commit(&mut context, commit),
             None if commit.generation < 0 => Ok(()),
             // An earlier commit that is still being written creates the group, without members.
             None if is_being_created(&self.offsets) => Err(GroupError::UnknownMemberId),
-            None if commit.knows_group_id_not_found => Err(GroupError::GroupIdNotFound),
+            None if commit.knows_member_epochs => Err(GroupError::GroupIdNotFound),
             None => Err(GroupError::IllegalGeneration),
         }
     }

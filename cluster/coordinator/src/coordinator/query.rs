@@ -2,17 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use klamm_model::TopicId;
+use klamm_model::{Timestamp, TopicId};
 
 use super::GroupCoordinator;
-use crate::GroupError;
-use crate::group::GroupState;
+use crate::group::Group;
 use crate::offsets::Slot;
-use crate::record::CommittedOffset;
-use crate::reply::{DescribedGroup, FetchedOffset, FetchedTopic, GroupOffsets, ListedGroup};
-use crate::request::{FetchTopic, OffsetFetch};
+use crate::record::{CommittedOffset, STRING_LENGTH_MAX};
+use crate::reply::{
+    DescribedConsumerGroup, DescribedGroup, FetchedOffset, FetchedTopic, GroupOffsets, ListedGroup,
+};
+use crate::request::{ConsumerHeartbeat, FetchTopic, OffsetFetch};
+use crate::{Epoch, GroupError, GroupState, GroupType};
 
 impl GroupCoordinator {
+    /// Checks the member that an OffsetFetch names. Only consumer groups do that.
+    pub fn check_fetch(&self, fetch: &OffsetFetch) -> Result<(), GroupError> {
+        match self.groups.get(fetch.group_id.as_str()) {
+            Some(Group::Consumer(group)) => group.check_fetch(fetch, &*self.shared.catalog),
+            Some(Group::Classic(_)) | None => Ok(()),
+        }
+    }
+
     /// OffsetFetch for one group: the committed offsets, in the order of the request, or sorted by
     /// name if all are requested. An unknown group has no offsets.
     ///
@@ -93,22 +103,54 @@ impl GroupCoordinator {
         all
     }
 
-    /// DescribeGroups for one group; `None` if it does not exist.
-    pub fn describe_group(&self, group_id: &str) -> Option<DescribedGroup> {
-        self.groups.get(group_id).map(|group| group.describe())
+    /// The regular expression whose topics the driver has to add to a heartbeat, if there is one.
+    pub fn pattern_to_resolve(
+        &self,
+        request: &ConsumerHeartbeat,
+        now: Timestamp,
+    ) -> Option<String> {
+        let shared = (&*self.shared.catalog, &self.shared.config);
+        let pattern = match self.groups.get(request.group_id.as_str()) {
+            _ if request.epoch < Epoch::JOIN => None,
+            Some(Group::Consumer(group)) => group.pattern_to_resolve(request, shared, now),
+            Some(Group::Classic(_)) | None => request.pattern.as_deref(),
+        };
+        // A longer one is refused with the heartbeat.
+        let is_valid = |pattern: &&str| (1..=STRING_LENGTH_MAX).contains(&pattern.len());
+        pattern.filter(is_valid).map(str::to_owned)
     }
 
-    /// Number of groups in each state. States without groups are omitted.
-    pub fn count_groups(&self) -> BTreeMap<GroupState, usize> {
+    /// DescribeGroups for one group. The error is the type of the group, if there is one.
+    pub fn describe_group(&self, group_id: &str) -> Result<DescribedGroup, Option<GroupType>> {
+        match self.groups.get(group_id) {
+            Some(Group::Classic(group)) => Ok(group.describe()),
+            other => Err(other.map(Group::group_type)),
+        }
+    }
+
+    /// ConsumerGroupDescribe for one group. The error is the type of the group, if there is one.
+    pub fn describe_consumer_group(
+        &self,
+        group_id: &str,
+    ) -> Result<DescribedConsumerGroup, Option<GroupType>> {
+        match self.groups.get(group_id) {
+            Some(Group::Consumer(group)) => Ok(group.describe(&self.shared.config)),
+            other => Err(other.map(Group::group_type)),
+        }
+    }
+
+    /// Number of groups of each type in each state. Those without groups are omitted.
+    pub fn count_groups(&self) -> BTreeMap<(GroupType, GroupState), usize> {
         let mut counts = BTreeMap::new();
         for group in self.groups.values() {
-            *counts.entry(group.state()).or_default() += 1;
+            *counts
+                .entry((group.group_type(), group.state()))
+                .or_default() += 1;
         }
         counts
     }
 
-    /// ListGroups, sorted by name. Empty filters match all groups, and case is ignored. All groups
-    /// here have the type `classic`.
+    /// ListGroups, sorted by name. Empty filters match all groups, and case is ignored.
     pub fn list_groups(&self, states: &[String], types: &[String]) -> Vec<ListedGroup> {
         let passes = |filter: &[String], value: &str| {
             filter.is_empty()
@@ -116,16 +158,13 @@ impl GroupCoordinator {
                     .iter()
                     .any(|wanted| wanted.eq_ignore_ascii_case(value))
         };
-        if !passes(types, "classic") {
-            return Vec::new();
-        }
-        let groups = self
-            .groups
-            .values()
-            .filter(|group| passes(states, group.state().as_str()));
+        let groups = self.groups.values().filter(|group| {
+            passes(states, group.state().as_str()) && passes(types, group.group_type().as_str())
+        });
         let listed = groups.map(|group| ListedGroup {
             group_id: group.id().to_string(),
             protocol_type: group.protocol_type().to_owned(),
+            group_type: group.group_type(),
             state: group.state(),
         });
         listed.collect()

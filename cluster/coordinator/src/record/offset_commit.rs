@@ -43,16 +43,10 @@ impl CommittedOffset {
         } else {
             NO_EXPIRY
         };
-        let mut topic_id = TopicId::ZERO;
-        if version >= 4 {
-            reader.tagged_fields(|tag, bytes| {
-                if tag == TOPIC_ID_TAG {
-                    let bytes = bytes.try_into().map_err(|_| RecordError::Malformed)?;
-                    topic_id = TopicId::from_bytes(bytes);
-                }
-                Ok(())
-            })?;
-        }
+        let topic_id = match version {
+            4 => reader.first_tag(Reader::uuid)?.unwrap_or(TopicId::ZERO),
+            _ => TopicId::ZERO,
+        };
         Ok(Self {
             offset,
             leader_epoch,
@@ -83,11 +77,8 @@ impl CommittedOffset {
                 writer.i32(self.leader_epoch);
                 writer.compact_string(&self.metadata);
                 writer.i64(self.commit_timestamp.millis());
-                if self.topic_id.is_zero() {
-                    writer.no_tagged_fields();
-                } else {
-                    writer.one_tagged_uuid(self.topic_id);
-                }
+                let topic_id = Some(self.topic_id).filter(|id| !id.is_zero());
+                writer.first_tag(topic_id, Writer::uuid);
                 writer.finish()
             }
         }
@@ -95,4 +86,3 @@ impl CommittedOffset {
 }
 
 const NO_EXPIRY: i64 = -1;
-const TOPIC_ID_TAG: u32 = 0;

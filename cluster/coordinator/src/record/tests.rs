@@ -122,7 +122,7 @@ fn groups_are_written_as_kafka_writes_them() {
 
 #[test]
 fn unsupported_records_are_skipped() {
-    for kind in [3i16, 17, 28, i16::MAX, -1] {
+    for kind in [9i16, 18, 28, i16::MAX, -1] {
         assert_eq!(
             Record::decode(&kind.to_be_bytes(), Some(b"?")),
             Ok(Record::Unknown)

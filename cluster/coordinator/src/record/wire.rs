@@ -66,6 +66,50 @@ impl<'a> Reader<'a> {
         self.take(length.into()).map(Bytes::copy_from_slice)
     }
 
+    pub(super) fn nullable_bytes(&mut self) -> Result<Option<&'a [u8]>, RecordError> {
+        match self.i32()? {
+            -1 => Ok(None),
+            length => self.take(length.into()).map(Some),
+        }
+    }
+
+    pub(super) fn uuid(&mut self) -> Result<TopicId, RecordError> {
+        Ok(TopicId::from_bytes(self.rest.try_get_u128()?.to_be_bytes()))
+    }
+
+    /// Reads an array. No capacity is reserved, since the count may be wrong.
+    pub(super) fn array<T, C: FromIterator<T>>(
+        &mut self,
+        mut element: impl FnMut(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<C, RecordError> {
+        let count = u32::try_from(self.i32()?).map_err(|_| RecordError::Malformed)?;
+        (0..count).map(|_| element(self)).collect()
+    }
+
+    /// Reads a flexible array. Null counts as empty.
+    pub(super) fn compact_array<T, C: FromIterator<T>>(
+        &mut self,
+        mut element: impl FnMut(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<C, RecordError> {
+        let count = self.compact_length()?.unwrap_or(0);
+        (0..count).map(|_| element(self)).collect()
+    }
+
+    /// Reads the tagged fields at the end of a flexible structure, and decodes the one with tag 0.
+    pub(super) fn first_tag<T>(
+        &mut self,
+        decode: impl Fn(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<Option<T>, RecordError> {
+        let mut value = None;
+        self.tagged_fields(|tag, bytes| {
+            if tag == 0 {
+                value = Some(decode(&mut Self::new(bytes))?);
+            }
+            Ok(())
+        })?;
+        Ok(value)
+    }
+
     pub(super) fn compact_bytes(&mut self) -> Result<Bytes, RecordError> {
         let length = self.compact_length()?.ok_or(RecordError::Malformed)?;
         self.take(length).map(Bytes::copy_from_slice)
@@ -82,7 +126,7 @@ impl<'a> Reader<'a> {
     /// each to `known`.
     pub(super) fn tagged_fields(
         &mut self,
-        mut known: impl FnMut(u32, &[u8]) -> Result<(), RecordError>,
+        mut known: impl FnMut(u32, &'a [u8]) -> Result<(), RecordError>,
     ) -> Result<(), RecordError> {
         for _ in 0..self.rest.try_get_varint()? {
             let tag = self.rest.try_get_varint()?;
@@ -173,9 +217,41 @@ impl Writer {
     }
 
     pub(super) fn compact_string(&mut self, text: &str) {
-        let length = u32::try_from(text.len()).expect("a request is smaller than 2 GiB");
-        self.unsigned_varint(length + 1);
-        self.bytes.put_slice(text.as_bytes());
+        self.compact_bytes(text.as_bytes());
+    }
+
+    pub(super) fn compact_nullable_string(&mut self, text: Option<&str>) {
+        match text {
+            Some(text) => self.compact_string(text),
+            None => self.compact_length(None),
+        }
+    }
+
+    pub(super) fn compact_bytes(&mut self, bytes: &[u8]) {
+        self.compact_length(Some(bytes.len()));
+        self.bytes.put_slice(bytes);
+    }
+
+    pub(super) fn uuid(&mut self, id: TopicId) {
+        self.bytes.put_slice(id.as_bytes());
+    }
+
+    pub(super) fn array<T>(
+        &mut self,
+        elements: impl ExactSizeIterator<Item = T>,
+        mut write: impl FnMut(&mut Self, T),
+    ) {
+        self.i32(i32::try_from(elements.len()).expect("a record is smaller than 2 GiB"));
+        elements.for_each(|element| write(self, element));
+    }
+
+    pub(super) fn compact_array<T>(
+        &mut self,
+        elements: impl ExactSizeIterator<Item = T>,
+        mut write: impl FnMut(&mut Self, T),
+    ) {
+        self.compact_length(Some(elements.len()));
+        elements.for_each(|element| write(self, element));
     }
 
     /// Starts a flexible array; `None` writes null.
@@ -189,9 +265,15 @@ impl Writer {
         self.unsigned_varint(0);
     }
 
-    /// Ends a flexible structure that has one tagged field, a UUID with tag 0.
-    pub(super) fn one_tagged_uuid(&mut self, id: TopicId) {
-        self.tagged_fields(&[(0, Some(id.as_bytes()))]);
+    /// Ends a flexible structure whose only tagged field has tag 0. `None` omits it.
+    pub(super) fn first_tag<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {
+        let field = value.map(|value| {
+            let bytes = BytesMut::new();
+            let mut field = Self { bytes };
+            write(&mut field, value);
+            field.bytes
+        });
+        self.tagged_fields(&[(0, field.as_deref())]);
     }
 
     /// Ends a flexible structure with tagged fields, sorted by tag. Fields that are `None` have

@@ -3,6 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
+mod catalog;
+mod consumers;
 mod properties;
 mod recorded;
 mod script;

@@ -300,7 +300,7 @@ impl Clients {
         self.take_replies();
         // A deleted group starts from scratch.
         for (group, name) in GROUPS.iter().enumerate() {
-            if self.world.coordinator.describe_group(name).is_none() {
+            if self.world.coordinator.describe_group(name).is_err() {
                 self.reset(group);
             }
         }
@@ -419,7 +419,7 @@ impl Clients {
                 .unwrap_or_default(),
             instance_id: client.and_then(|client| client.instance_id),
             retention_time_ms: None,
-            knows_group_id_not_found: true,
+            knows_member_epochs: true,
             topics: vec![CommitTopic {
                 name: "t".to_owned(),
                 topic_id: TopicId::ZERO,
@@ -595,11 +595,11 @@ impl Clients {
         let live = self.world.coordinator.describe_group(group_id);
         let reloaded = reloaded.describe_group(group_id);
         if has_offsets {
-            assert!(live.is_some() && reloaded.is_some(), "{group_id} exists");
+            assert!(live.is_ok() && reloaded.is_ok(), "{group_id} exists");
         }
         if live
             .as_ref()
-            .is_some_and(|group| group.state == GroupState::Stable)
+            .is_ok_and(|group| group.state == GroupState::Stable)
         {
             assert_eq!(live, reloaded);
         }
@@ -615,6 +615,7 @@ fn fetch(coordinator: &GroupCoordinator, group_id: &str, partition: i32) -> Fetc
         };
         let fetch = OffsetFetch {
             group_id: group_id.to_owned(),
+            member: None,
             topics: Some(vec![topic]),
             require_stable,
         };

@@ -10,9 +10,11 @@ use klamm_coordinator::request::{
     OffsetDelete, OffsetFetch, Protocol, Sync, TxnOffsetCommit,
 };
 use klamm_coordinator::transactions::Producer;
-use klamm_coordinator::{AppendError, Config, Request, Token};
+use klamm_coordinator::{AppendError, Config, Epoch, MigrationPolicy, Notice, Request, Token};
 use klamm_model::{ProducerEpoch, ProducerId, TopicId, TopicPartition};
 
+use crate::catalog::id_of;
+use crate::consumers;
 use crate::recorded::check_scripts;
 use crate::show;
 use crate::world::World;
@@ -20,6 +22,11 @@ use crate::world::World;
 #[test]
 fn scripts_produce_their_recorded_output() {
     check_scripts("testdata", Session::new, Session::run);
+}
+
+#[test]
+fn scripts_about_consumer_groups_produce_their_recorded_output() {
+    check_scripts("testdata/consumers", Session::new, Session::run);
 }
 
 #[test]
@@ -40,6 +47,8 @@ fn refusals_for_too_many_unused_member_ids_are_reported_once() {
 struct Session {
     world: World,
     log_shown: usize,
+    /// Whether to leave out records, and notices of assignments.
+    is_quiet: bool,
     /// The labels of waiting requests, and the short names of member ids.
     asked: BTreeMap<Token, String>,
     names: BTreeMap<String, String>,
@@ -51,6 +60,7 @@ impl Session {
         Self {
             world: World::new(Config::default()),
             log_shown: 0,
+            is_quiet: false,
             asked: BTreeMap::new(),
             names: BTreeMap::new(),
             counts: BTreeMap::new(),
@@ -79,12 +89,32 @@ impl Session {
             "resign" => self.world.resign(),
             "fetch" => {
                 let coordinator = &self.world.coordinator;
-                let fetched = coordinator.fetch_offsets(&command.fetch(), |_| command.topic_id());
-                output.push(show::fetched(&fetched));
+                let fetch = command.fetch();
+                let fetched = coordinator.fetch_offsets(&fetch, |_| command.topic_id());
+                output.push(match coordinator.check_fetch(&fetch) {
+                    Ok(()) => show::fetched(&fetched),
+                    Err(error) => format!("{error:?}"),
+                });
+            }
+            "topics" => self.world.change_topics(|topics| {
+                for (name, count) in command.words.iter().filter_map(|one| one.split_once(':')) {
+                    topics.resize(name, count.parse().unwrap());
+                }
+            }),
+            "timing" => self.world.change_topics(|topics| {
+                topics.timing.assignment_interval = duration(command.text("assignment"));
+                topics.timing.is_interval_fixed = command.words.contains(&"fixed");
+            }),
+            "compute" => self.world.finish_jobs(),
+            "quiet" => self.is_quiet = true,
+            "show" => {
+                let coordinator = &self.world.coordinator;
+                let group = coordinator.describe_consumer_group(command.text("g"));
+                output.push(consumers::show::described(group));
             }
             "describe" => {
                 let group = self.world.coordinator.describe_group(command.text("g"));
-                output.push(show::described(group.as_ref()));
+                output.push(show::described(group.as_ref().ok()));
             }
             "list" => {
                 let (states, types) = (command.list("states"), command.list("types"));
@@ -110,6 +140,11 @@ impl Session {
         for reply in std::mem::take(&mut self.world.replies) {
             let asked = self.asked.remove(&reply.0).unwrap_or_default();
             output.push(format!("{asked}{}", show::reply(&reply.1)));
+        }
+        if self.is_quiet {
+            self.log_shown = self.world.log.len();
+            let is_routine = |notice: &Notice| matches!(notice, Notice::GroupAssigned { .. });
+            self.world.notices.retain(|notice| !is_routine(notice));
         }
         for entry in &self.world.log[self.log_shown..] {
             output.push(show::entry(entry));
@@ -153,7 +188,7 @@ impl Session {
                 protocol_name: command.get("protocol").map(str::to_owned),
                 assignments: command
                     .pairs("assign")
-                    .map(|(id, text)| (self.real_id(id), Bytes::copy_from_slice(text.as_bytes())))
+                    .map(|(id, text)| (self.real_id(id), assignment(text)))
                     .collect(),
             }),
             "heartbeat" => Request::Heartbeat(Heartbeat {
@@ -162,6 +197,7 @@ impl Session {
                 member_id,
                 instance_id,
             }),
+            "beat" => consumers::request(&self.world, consumers::heartbeat(command)),
             "leave" => {
                 let members = command.list("m").into_iter().map(|id| LeavingMember {
                     member_id: self.real_id(&id),
@@ -188,7 +224,7 @@ impl Session {
                     member_id,
                     instance_id,
                     retention_time_ms: command.get("retention").map(|text| millis(text).into()),
-                    knows_group_id_not_found: command
+                    knows_member_epochs: command
                         .number("v")
                         .is_none_or(|version| version >= since_version),
                     topics: command.commit_topics(),
@@ -216,7 +252,13 @@ impl Session {
         }
         if let Some(size) = command.number("max-size") {
             config.group_max_size = usize::try_from(size).unwrap();
+            config.consumer.max_size = config.group_max_size;
         }
+        config.consumer.migration = match command.get("migration") {
+            Some("upgrade") => MigrationPolicy::Upgrade,
+            Some("disabled") => MigrationPolicy::Disabled,
+            _ => MigrationPolicy::Bidirectional,
+        };
         if let Some(retention) = command.get("retention") {
             config.offsets_retention = duration(retention);
         }
@@ -286,7 +328,7 @@ impl<'a> Command<'a> {
         self.get(key).map(|text| text.parse().unwrap())
     }
 
-    fn list(&self, key: &str) -> Vec<String> {
+    pub(crate) fn list(&self, key: &str) -> Vec<String> {
         self.items(key).map(str::to_owned).collect()
     }
 
@@ -321,7 +363,10 @@ impl<'a> Command<'a> {
         let version = self.number("v").unwrap_or(9);
         let protocol_type = self.get("type").unwrap_or("consumer");
         let metadata = |topics: &str| match protocol_type {
-            "consumer" => subscription(topics),
+            "consumer" => {
+                let owned = consumers::partitions(self.get("owned").unwrap_or(""));
+                consumers::subscription(topics, &owned)
+            }
             _ => Bytes::copy_from_slice(topics.as_bytes()),
         };
         Join {
@@ -358,7 +403,10 @@ impl<'a> Command<'a> {
             let (topic, partition) = name.rsplit_once('-').unwrap();
             CommitTopic {
                 name: topic.to_owned(),
-                topic_id: self.topic_id(),
+                topic_id: match self.words.contains(&"by-id") {
+                    true => id_of(topic),
+                    false => self.topic_id(),
+                },
                 partitions: vec![CommitPartition {
                     partition: partition.parse().unwrap(),
                     offset: offset.parse().unwrap(),
@@ -403,20 +451,23 @@ impl<'a> Command<'a> {
             .map(|(name, partitions)| FetchTopic { name, partitions });
         OffsetFetch {
             group_id: self.text("g").to_owned(),
+            member: (self.get("m").zip(self.number("gen")))
+                .map(|(member, epoch)| (member.to_owned(), Epoch(epoch))),
             topics: self.get("offsets").map(|_| topics.collect()),
             require_stable: self.words.contains(&"stable"),
         }
     }
 }
 
-/// A consumer's subscription to topics with names of one letter.
-fn subscription(topics: &str) -> Bytes {
-    let mut bytes = vec![0, 3];
-    bytes.extend(i32::try_from(topics.len()).unwrap().to_be_bytes());
-    for topic in topics.bytes() {
-        bytes.extend([0, 1, topic]);
+/// The partitions `<t0+t1>` in the format of consumers. Any other text stands for itself.
+fn assignment(text: &str) -> Bytes {
+    match text
+        .strip_prefix('<')
+        .and_then(|rest| rest.strip_suffix('>'))
+    {
+        Some(list) => consumers::assignment(&consumers::partitions(&list.replace('+', ","))),
+        None => Bytes::copy_from_slice(text.as_bytes()),
     }
-    bytes.into()
 }
 
 /// Parses `5s`, `3ms` or `7d`. Without a unit, the number is in milliseconds.

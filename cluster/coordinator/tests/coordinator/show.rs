@@ -1,5 +1,6 @@
 //! Formats replies and records as short texts.
 
+use klamm_coordinator::record::embedded::{Assignment, Subscription};
 use klamm_coordinator::record::{CommittedOffset, GroupMetadata, Record};
 use klamm_coordinator::reply::{
     DescribedGroup, FetchedTopic, JoinRefused, JoinResult, LeaveResult, ListedGroup, TopicResult,
@@ -7,6 +8,7 @@ use klamm_coordinator::reply::{
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{GroupError, LogRecord, Reply};
 
+use crate::consumers;
 use crate::world::Entry;
 
 pub(crate) fn reply(reply: &Reply) -> String {
@@ -16,12 +18,13 @@ pub(crate) fn reply(reply: &Reply) -> String {
             format!("join: {} member={member_id:?}", self::error(*error))
         }
         Reply::Sync(Ok(synced)) => {
-            format!("sync: assignment={}", text(&synced.assignment))
+            format!("sync: assignment={}", assignment(&synced.assignment))
         }
         Reply::Sync(Err(error)) => format!("sync: {}", self::error(*error)),
         Reply::Heartbeat(result) => format!("heartbeat: {}", outcome(*result)),
         Reply::Leave(Ok(left)) => format!("leave: {}", join(left.iter().map(self::left))),
         Reply::Leave(Err(error)) => format!("leave: {}", self::error(*error)),
+        Reply::ConsumerHeartbeat(result) => consumers::show::reply(result),
         Reply::OffsetCommit(result) => format!("commit: {}", topics(result)),
         Reply::TxnOffsetCommit(result) => format!("txn-commit: {}", topics(result)),
         Reply::OffsetDelete(result) => format!("offset-delete: {}", topics(result)),
@@ -109,7 +112,7 @@ pub(crate) fn described(group: Option<&DescribedGroup>) -> String {
             member.client_id,
             member.client_host,
             text(&member.metadata),
-            text(&member.assignment),
+            assignment(&member.assignment),
         )
     });
     let head = format!(
@@ -133,7 +136,9 @@ pub(crate) fn listed(groups: &[ListedGroup]) -> String {
 
 pub(crate) fn entry(entry: &Entry) -> String {
     match entry {
-        Entry::Record { record, producer } => match producer {
+        Entry::Record {
+            record, producer, ..
+        } => match producer {
             None => self::record(record),
             Some(Producer { id, epoch }) => {
                 format!(
@@ -169,6 +174,16 @@ fn record(record: &LogRecord) -> String {
             let value = value.as_ref().map_or("deleted".to_owned(), self::group);
             format!("log: group {group_id} {value}")
         }
+        Record::Part {
+            group_id,
+            part,
+            value,
+        } => {
+            format!(
+                "log: {group_id} {}",
+                consumers::show::part(&part, value.as_ref())
+            )
+        }
         Record::Unknown => "log: ?".to_owned(),
     }
 }
@@ -191,7 +206,7 @@ fn group(group: &GroupMetadata) -> String {
         format!(
             "{}{instance}:{}",
             member.member_id,
-            text(&member.assignment)
+            assignment(&member.assignment)
         )
     });
     format!(
@@ -215,11 +230,20 @@ fn error(error: GroupError) -> String {
 
 /// Formats bytes as in the script. A subscription is shown as the letters of its topics.
 fn text(bytes: &[u8]) -> String {
-    match bytes {
-        [0, 3, _, _, _, _, topics @ ..] => {
-            topics.chunks(3).map(|topic| char::from(topic[2])).collect()
+    match Subscription::topics_of(bytes) {
+        Ok(topics) => topics.into_iter().collect(),
+        Err(_) => bytes.escape_ascii().to_string(),
+    }
+}
+
+fn assignment(bytes: &[u8]) -> String {
+    match Assignment::decode(bytes) {
+        Ok(assignment) => {
+            let topics = assignment.partitions.iter();
+            let topics = topics.map(|(topic, numbers)| format!("{topic}{numbers:?}"));
+            format!("<{}>", join(topics))
         }
-        other => other.escape_ascii().to_string(),
+        Err(_) => bytes.escape_ascii().to_string(),
     }
 }
 

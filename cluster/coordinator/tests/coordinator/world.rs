@@ -2,14 +2,17 @@
 //! simulated clock.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_coordinator::transactions::Producer;
 use klamm_coordinator::{
     AppendError, AppendId, Config, CurrentTime, Effect, Event, GroupCoordinator, Loader, LogRecord,
-    Notice, RecordOrigin, Reply, Request, Token,
+    Notice, RecordOrigin, Reply, Request, TargetJob, Token,
 };
 use klamm_model::{Instant, Offset, ProducerId, Timestamp, TopicPartition};
+
+use crate::catalog::Topics;
 
 /// Wall-clock time at the start, in ms.
 const EPOCH_MS: i64 = 1_700_000_000_000;
@@ -21,6 +24,7 @@ pub(crate) enum Entry {
         record: LogRecord,
         /// The producer of a transactional batch.
         producer: Option<Producer>,
+        timestamp: Timestamp,
     },
     /// The end of a transaction.
     Marker {
@@ -38,6 +42,9 @@ struct StagedEntries {
 pub(crate) struct World {
     pub(crate) coordinator: GroupCoordinator,
     pub(crate) config: Config,
+    pub(crate) topics: Topics,
+    /// The jobs for other threads, which end on command.
+    pub(crate) jobs: Vec<TargetJob>,
     /// The committed records and markers.
     pub(crate) log: Vec<Entry>,
     /// The replies since they were last read.
@@ -59,10 +66,15 @@ impl World {
             instant: Instant::START,
             wall: Timestamp(EPOCH_MS),
         };
-        let coordinator = Loader::new().finish(config.clone(), [0; 32], now, &mut Vec::new());
+        let topics = Topics::default();
+        let catalog = Arc::new(topics.clone());
+        let coordinator =
+            Loader::new().finish((config.clone(), catalog), [0; 32], now, &mut Vec::new());
         Self {
             coordinator,
             config,
+            topics,
+            jobs: Vec::new(),
             log: Vec::new(),
             replies: Vec::new(),
             notices: Vec::new(),
@@ -85,6 +97,18 @@ impl World {
 
     pub(crate) fn delete_partitions(&mut self, partitions: Vec<TopicPartition>) {
         self.handle(Event::PartitionsDeleted(partitions));
+    }
+
+    pub(crate) fn change_topics(&mut self, change: impl FnOnce(&mut Topics)) {
+        change(&mut self.topics);
+        self.topics.version += 1;
+        self.handle(Event::CatalogChanged(Arc::new(self.topics.clone())));
+    }
+
+    pub(crate) fn finish_jobs(&mut self) {
+        for job in std::mem::take(&mut self.jobs) {
+            self.handle(Event::Computed(job.run()));
+        }
     }
 
     /// Ends the transaction of a producer: a marker follows everything that is under way.
@@ -190,6 +214,7 @@ impl World {
     pub(crate) fn restart(&mut self) {
         self.outstanding.clear();
         self.under_way.clear();
+        self.jobs.clear();
         self.lives += 1;
         let now = self.now();
         let mut effects = Vec::new();
@@ -214,9 +239,17 @@ impl World {
         for index in indexes {
             let offset = Offset::new(index.try_into().expect("tests are short"));
             match &self.log[index] {
-                Entry::Record { record, producer } => {
-                    let producer = *producer;
-                    let origin = RecordOrigin { offset, producer };
+                Entry::Record {
+                    record,
+                    producer,
+                    timestamp,
+                } => {
+                    let (producer, timestamp) = (*producer, *timestamp);
+                    let origin = RecordOrigin {
+                        offset,
+                        timestamp,
+                        producer,
+                    };
                     loader
                         .replay(origin, Some(&record.key), record.value.as_deref())
                         .expect("we wrote it");
@@ -227,10 +260,16 @@ impl World {
                 } => loader.end_transaction(*producer_id, *commits, offset),
             }
         }
-        loader.finish(self.config.clone(), [self.lives; 32], now, effects)
+        let catalog = Arc::new(self.topics.clone());
+        loader.finish(
+            (self.config.clone(), catalog),
+            [self.lives; 32],
+            now,
+            effects,
+        )
     }
 
-    fn now(&self) -> CurrentTime {
+    pub(crate) fn now(&self) -> CurrentTime {
         let millis = i64::try_from(self.elapsed.as_millis()).expect("tests are short");
         CurrentTime {
             instant: Instant::after_start(self.elapsed),
@@ -264,13 +303,18 @@ impl World {
                     self.replies.push((token, reply));
                 }
                 Effect::Notice(notice) => self.notices.push(notice),
+                Effect::Compute(job) => self.jobs.push(job),
                 Effect::Append {
                     append_id,
                     producer,
                     records,
                 } => {
-                    let entries = records.into_iter();
-                    let entries = entries.map(|record| Entry::Record { record, producer });
+                    let (entries, timestamp) = (records.into_iter(), self.now().wall);
+                    let entries = entries.map(|record| Entry::Record {
+                        record,
+                        producer,
+                        timestamp,
+                    });
                     self.under_way.push_back(StagedEntries {
                         append_id: Some(append_id),
                         entries: entries.collect(),

@@ -6,7 +6,7 @@ use klamm_model::{BrokerId, TopicName};
 
 use super::{Controller, Decision};
 use crate::client_metrics::{CLIENT_METRICS_SETTINGS, Subscription};
-use crate::group_config::GROUP_SETTINGS;
+use crate::group_config::{GROUP_SETTINGS, GroupDefaults};
 use crate::image::{CLIENT_METRICS_LEVEL, ConfigResource, ResourceKind};
 use crate::layers::BrokerLayers;
 use crate::record::MetadataRecord;
@@ -286,11 +286,7 @@ impl Controller<'_> {
                     .map_err(ConfigError::from)?;
                 self.check_table(&resource.name, (configs, before), records)?;
             }
-            ResourceKind::Group => {
-                for (key, value) in configs {
-                    GROUP_SETTINGS.check("group", key, value)?;
-                }
-            }
+            ResourceKind::Group => GroupDefaults::of(&self.layers).check(configs)?,
             ResourceKind::ClientMetrics => drop(Subscription::parse(configs)?),
             ResourceKind::Broker => self.check_broker(configs)?,
         }

@@ -1,12 +1,12 @@
 //! Decides UpdateFeatures (KIP-584, KIP-1022): changes the levels of the cluster's features.
 //!
-//! There are two features. `metadata.version` is Kafka's, and its only level stands for the release
+//! `metadata.version` is Kafka's, and its only level stands for the release
 //! whose APIs Klamm serves. `klamm.version` determines which records the metadata may contain. It
 //! rises only on request. It never falls, since older brokers could not read the records written in
-//! the meantime.
+//! the meantime. Kafka's features for groups follow it.
 
 use super::{Controller, Decision};
-use crate::image::{KLAMM_VERSION, KLAMM_VERSION_LEVEL, MetadataImage};
+use crate::image::{CONSUMER_GROUPS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, MetadataImage};
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 
@@ -46,9 +46,15 @@ const UNSAFE_DOWNGRADE: i8 = 3;
 
 impl MetadataImage {
     /// The features of the cluster.
-    pub fn feature_levels(&self) -> [FeatureLevels; 2] {
+    pub fn feature_levels(&self) -> [FeatureLevels; 3] {
         let level = |level: u16| i16::try_from(level).unwrap_or(i16::MAX);
         [
+            FeatureLevels {
+                name: "group.version",
+                supported_min: 0,
+                supported_max: 1,
+                finalized: (self.level() >= CONSUMER_GROUPS_LEVEL).into(),
+            },
             FeatureLevels {
                 name: KLAMM_VERSION,
                 supported_min: 1,
@@ -121,6 +127,9 @@ impl Controller<'_> {
             std::cmp::Ordering::Greater if !is_upgrade => {
                 Err(refused("Can't downgrade to a newer version.".to_owned()))
             }
+            std::cmp::Ordering::Greater if feature.name != KLAMM_VERSION => Err(refused(format!(
+                "It follows {KLAMM_VERSION}: run `klamm cluster version --finalize`."
+            ))),
             std::cmp::Ordering::Greater => {
                 let level = u16::try_from(update.level).unwrap_or_default();
                 self.image.raised_to(level)

@@ -2,6 +2,7 @@
 //!
 //! Source: the schemas of Kafka 4.4 (`clients/src/main/resources/common/message/*Request.json`).
 
+mod groups;
 mod transactions;
 
 use kafka_protocol::messages::{
@@ -41,6 +42,8 @@ pub(super) fn fields(key: ApiKey) -> &'static [Field] {
         ApiKey::SyncGroup => SYNC_GROUP,
         ApiKey::DescribeGroups => DESCRIBE_GROUPS,
         ApiKey::ListGroups => LIST_GROUPS,
+        ApiKey::ConsumerGroupHeartbeat => groups::CONSUMER_HEARTBEAT,
+        ApiKey::ConsumerGroupDescribe => groups::DESCRIBE,
         ApiKey::SaslHandshake => SASL_HANDSHAKE,
         ApiKey::SaslAuthenticate => SASL_AUTHENTICATE,
         ApiKey::CreateDelegationToken => CREATE_DELEGATION_TOKEN,

@@ -64,6 +64,12 @@ public final class Report {
         require("ready".equals(IN.readLine()), "the runner did not restart the broker");
     }
 
+    /** Makes the runner kill and restart the broker with this number, counted from 1. */
+    public static void killBroker(int number) throws Exception {
+        OUT.println("{\"kill\": " + number + "}");
+        require("ready".equals(IN.readLine()), "the runner did not restart the broker");
+    }
+
     /** Prints the last line and ends the program, even if threads are still running. */
     public static void done() {
         OUT.println("{\"done\": true}");

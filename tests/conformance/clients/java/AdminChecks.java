@@ -197,7 +197,7 @@ final class AdminChecks {
         String topic = Kit.topic(2);
         try (KafkaConsumer<byte[], byte[]> member = GroupChecks.member("admin-group")) {
             member.subscribe(List.of(topic));
-            Report.await("it has both", () -> GroupChecks.sizes(member).equals(List.of(2)));
+            Report.await("it has both", () -> Kit.sizes(member).equals(List.of(2)));
             member.commitSync(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(0)));
             ConsumerGroupDescription group = group("admin-group");
             Report.same("Stable", group.state().toString(), "state");

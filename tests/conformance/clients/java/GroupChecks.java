@@ -38,16 +38,16 @@ final class GroupChecks {
         String topic = Kit.topic(4);
         try (KafkaConsumer<byte[], byte[]> first = member(group, more)) {
             first.subscribe(List.of(topic));
-            Report.await("the first has all", () -> sizes(first).equals(List.of(4)));
+            Report.await("the first has all", () -> Kit.sizes(first).equals(List.of(4)));
             KafkaConsumer<byte[], byte[]> second = member(group, more);
             second.subscribe(List.of(topic));
-            Report.await("both have two", () -> sizes(first, second).equals(List.of(2, 2)));
+            Report.await("both have two", () -> Kit.sizes(first, second).equals(List.of(2, 2)));
             Set<TopicPartition> all = new HashSet<>(first.assignment());
             all.addAll(second.assignment());
             Report.same(4, all.size(), "partitions of both");
             consumeBoth(topic, first, second);
             second.close();
-            Report.await("the first has all again", () -> sizes(first).equals(List.of(4)));
+            Report.await("the first has all again", () -> Kit.sizes(first).equals(List.of(4)));
         }
     }
 
@@ -100,13 +100,13 @@ final class GroupChecks {
             first.subscribe(List.of(topic));
             KafkaConsumer<byte[], byte[]> second = member("static", "group.instance.id", "two");
             second.subscribe(List.of(topic));
-            Report.await("both have two", () -> sizes(first, second).equals(List.of(2, 2)));
+            Report.await("both have two", () -> Kit.sizes(first, second).equals(List.of(2, 2)));
             int generation = first.groupMetadata().generationId();
             Set<TopicPartition> owned = new HashSet<>(second.assignment());
             second.close();
             try (KafkaConsumer<byte[], byte[]> back = member("static", "group.instance.id", "two")) {
                 back.subscribe(List.of(topic));
-                Report.await("it is back", () -> sizes(first, back).equals(List.of(2, 2)));
+                Report.await("it is back", () -> Kit.sizes(first, back).equals(List.of(2, 2)));
                 Report.same(owned, new HashSet<>(back.assignment()), "assignment of the second");
                 Report.same(generation, first.groupMetadata().generationId(), "generation");
             }
@@ -119,10 +119,10 @@ final class GroupChecks {
         KafkaConsumer<byte[], byte[]> old = member("fenced", "group.instance.id", "same",
             "session.timeout.ms", "60000", "heartbeat.interval.ms", "50000");
         old.subscribe(List.of(topic));
-        Report.await("the old one has it", () -> sizes(old).equals(List.of(1)));
+        Report.await("the old one has it", () -> Kit.sizes(old).equals(List.of(1)));
         try (KafkaConsumer<byte[], byte[]> young = member("fenced", "group.instance.id", "same")) {
             young.subscribe(List.of(topic));
-            Report.await("the new one has it", () -> sizes(young).equals(List.of(1)));
+            Report.await("the new one has it", () -> Kit.sizes(young).equals(List.of(1)));
             try {
                 old.commitSync(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(0)));
                 throw new AssertionError("a fenced member could commit");
@@ -140,8 +140,8 @@ final class GroupChecks {
             KafkaConsumer<byte[], byte[]> silent = member("silent", "max.poll.interval.ms", "3000")) {
             busy.subscribe(List.of(topic));
             silent.subscribe(List.of(topic));
-            Report.await("both have one", () -> sizes(busy, silent).equals(List.of(1, 1)));
-            Report.await("one has both", () -> sizes(busy).equals(List.of(2)));
+            Report.await("both have one", () -> Kit.sizes(busy, silent).equals(List.of(1, 1)));
+            Report.await("one has both", () -> Kit.sizes(busy).equals(List.of(2)));
         }
     }
 
@@ -151,9 +151,9 @@ final class GroupChecks {
         try (KafkaConsumer<byte[], byte[]> consumer =
             member("pattern", "metadata.max.age.ms", "500")) {
             consumer.subscribe(java.util.regex.Pattern.compile("pattern-.*"));
-            Report.await("both are found", () -> sizes(consumer).equals(List.of(2)));
+            Report.await("both are found", () -> Kit.sizes(consumer).equals(List.of(2)));
             Kit.create("pattern-c", 1);
-            Report.await("the new one is found", () -> sizes(consumer).equals(List.of(3)));
+            Report.await("the new one is found", () -> Kit.sizes(consumer).equals(List.of(3)));
         }
     }
 
@@ -168,18 +168,5 @@ final class GroupChecks {
         List<String> flat = new ArrayList<>();
         settings.forEach((key, value) -> flat.addAll(List.of(key, value)));
         return Kit.consumer(flat.toArray(new String[0]));
-    }
-
-    /** Returns the number of partitions of each member after a poll. */
-    @SafeVarargs
-    static List<Integer> sizes(KafkaConsumer<byte[], byte[]>... members) {
-        List<Integer> sizes = new ArrayList<>();
-        for (KafkaConsumer<byte[], byte[]> member : members) {
-            member.poll(Kit.POLL);
-        }
-        for (KafkaConsumer<byte[], byte[]> member : members) {
-            sizes.add(member.assignment().size());
-        }
-        return sizes;
     }
 }

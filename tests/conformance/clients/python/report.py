@@ -36,6 +36,12 @@ def restart_broker(how):
     assert sys.stdin.readline().strip() == "ready", "the runner did not restart the broker"
 
 
+def kill_broker(number):
+    """Makes the runner kill and restart the broker with this number, counted from 1."""
+    _say({"kill": number})
+    assert sys.stdin.readline().strip() == "ready", "the runner did not restart the broker"
+
+
 def done():
     """Prints the last line and ends the program, even if threads are still running."""
     _say({"done": True})

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{GROUPS, NO_GROUP, RequestCase, ask, each_topic, id};
+use super::{GROUPS, NO_GROUP, RequestCase, TOPICS, ask, each_topic, id};
 
 /// What a consumer tells the others in its group: it has subscribed to the topic `orders`.
 const SUBSCRIPTION: &str = "0x00000000000100066f7264657273ffffffff";
@@ -62,8 +62,28 @@ pub(super) fn all() -> Vec<RequestCase> {
             json!({"groupId": group, "topics": deleted}),
         ));
     }
+    all.extend(consumer_membership("shop-eu"));
     all.push(ask("DeleteGroups", json!({"groupsNames": names})));
     all
+}
+
+/// Members of the consumer protocol join and leave, each with one topic.
+fn consumer_membership(group: &str) -> Vec<RequestCase> {
+    let members = TOPICS.into_iter().flat_map(|topic| {
+        let join = json!({
+            "groupId": group, "memberId": "member", "rebalanceTimeoutMs": 30_000,
+            "subscribedTopicNames": [topic], "topicPartitions": [],
+        });
+        let groups = [group, "audit", NO_GROUP];
+        let describe = json!({"groupIds": groups, "includeAuthorizedOperations": true});
+        let leave = json!({"groupId": group, "memberId": "member", "memberEpoch": -1});
+        [
+            ask("ConsumerGroupHeartbeat", join),
+            ask("ConsumerGroupDescribe", describe),
+            ask("ConsumerGroupHeartbeat", leave),
+        ]
+    });
+    members.collect()
 }
 
 /// A member joins and leaves. Since version 4, it learns its id with the first response and joins

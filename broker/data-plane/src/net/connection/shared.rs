@@ -40,6 +40,8 @@ pub struct NetShared {
     open: RefCell<Vec<Weak<Connection>>>,
     /// Number of connections whose sockets are not closed yet.
     pub(super) serving: Cell<usize>,
+    /// Number of connections since the start.
+    pub(super) served: Cell<u64>,
     flush_queue: RefCell<Vec<Rc<Connection>>>,
     batching: Cell<bool>,
     /// The buffer for the next connection that reads. Idle connections have none.
@@ -67,6 +69,7 @@ impl NetShared {
             meter,
             open: RefCell::default(),
             serving: Cell::new(0),
+            served: Cell::new(0),
             flush_queue: RefCell::default(),
             batching: Cell::new(false),
             spare_buffer: RefCell::default(),

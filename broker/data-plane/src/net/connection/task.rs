@@ -36,6 +36,7 @@ impl Connection {
     ) {
         let Channel { reader, writer } = channel.with_workers(&shared.workers);
         let connection = Rc::new(Connection {
+            number: shared.served.replace(shared.served.get() + 1),
             peer: origin.peer,
             sender: origin.sender,
             listener: origin.listener,

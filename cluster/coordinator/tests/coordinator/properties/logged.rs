@@ -27,7 +27,10 @@ enum End {
 /// All records of offsets in the log, in order.
 pub(super) fn offset_records(log: &[Entry]) -> Vec<OffsetRecord> {
     let records = log.iter().enumerate().filter_map(|(index, entry)| {
-        let Entry::Record { record, producer } = entry else {
+        let Entry::Record {
+            record, producer, ..
+        } = entry
+        else {
             return None;
         };
         let record = Record::decode(&record.key, record.value.as_deref()).expect("we wrote it");

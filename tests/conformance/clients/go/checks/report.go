@@ -89,8 +89,13 @@ func Await(what string, holds func() bool) {
 
 // RestartBroker makes the runner restart the broker with "kill" or "stop", and returns when it
 // responds again.
-func RestartBroker(how string) {
-	say(map[string]any{"broker": how})
+func RestartBroker(how string) { await(map[string]any{"broker": how}) }
+
+// KillBroker makes the runner kill and restart the broker with this number, counted from 1.
+func KillBroker(number int) { await(map[string]any{"kill": number}) }
+
+func await(order map[string]any) {
+	say(order)
 	line, err := stdin.ReadString('\n')
 	Must(err)
 	Same("ready", strings.TrimSpace(line), "answer of the runner")

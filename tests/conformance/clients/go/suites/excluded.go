@@ -5,8 +5,6 @@ import "regexp"
 // excluded lists all tests that do not run, as regular expressions for whole names. A subtest can be
 // listed only if it skips itself.
 var excluded = []struct{ suite, tests, reason string }{
-	{"franz-go", `Test848RegexBrokerResolves|Test(GroupETL|TxnEtl|GroupSimple)/.*848.*`,
-		"Klamm does not have the consumer protocol of KIP-848 yet"},
 	{"franz-go", `TestShareGroup.*|TestConsumeRegexShareSkipsInternal`,
 		"Klamm does not have share groups yet"},
 	{"franz-go", `TestIssueProduceBrokerTooOldFailsRecords`,

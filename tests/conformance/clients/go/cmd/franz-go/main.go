@@ -23,7 +23,11 @@ import (
 
 var ctx = context.Background()
 
-func main() { checks.Run(&client{admin: kadm.NewClient(open())}) }
+func main() {
+	c := &client{admin: kadm.NewClient(open())}
+	checks.Check("consumer/brokers-are-killed", c.consumerGroupSurvivesKills)
+	checks.Run(c)
+}
 
 func open(options ...kgo.Opt) *kgo.Client { return checks.Get(kgo.NewClient(with(options...)...)) }
 

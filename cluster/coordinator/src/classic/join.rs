@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::member::Member;
-use super::{ClassicGroup, GroupState};
+use super::{ClassicGroup, State};
 use crate::append::Purpose;
 use crate::context::{GroupContext, millis};
 use crate::deadlines::TimerKind;
@@ -118,19 +118,17 @@ impl ClassicGroup {
         });
         match self.state {
             // The member may not have received the reply to its first JoinGroup.
-            GroupState::CompletingRebalance if unchanged => Some(Ok(self.joined(&member_id))),
+            State::CompletingRebalance if unchanged => Some(Ok(self.joined(&member_id))),
             // If the leader joins again, it wants to reassign the partitions.
-            GroupState::Stable if unchanged && !self.is_leader(member_id.as_str()) => {
+            State::Stable if unchanged && !self.is_leader(member_id.as_str()) => {
                 Some(Ok(self.joined(&member_id)))
             }
-            GroupState::PreparingRebalance
-            | GroupState::CompletingRebalance
-            | GroupState::Stable => {
+            State::PreparingRebalance | State::CompletingRebalance | State::Stable => {
                 self.update(context, Some(token), &member_id, &join);
                 self.rebalance_or_complete(context);
                 None
             }
-            GroupState::Empty | GroupState::Dead => refuse(GroupError::UnknownMemberId),
+            State::Empty => refuse(GroupError::UnknownMemberId),
         }
     }
 
@@ -141,7 +139,7 @@ impl ClassicGroup {
         join: Join,
         id: MemberId,
     ) -> Outcome {
-        if self.state == GroupState::PreparingRebalance && self.from_empty {
+        if self.state == State::PreparingRebalance && self.from_empty {
             self.new_member_added = true;
         }
         if self.members.is_empty() {
@@ -238,7 +236,7 @@ impl ClassicGroup {
         self.update(context, Some(token), &new_id, &join);
         self.restart_session(context, &new_id);
         match self.state {
-            GroupState::Stable if self.protocol_name == self.select_protocol() => {
+            State::Stable if self.protocol_name == self.select_protocol() => {
                 let record = self.record(|member| member.assignment.clone());
                 let group_id = self.id.clone();
                 let takeover = Box::new(takeover);
@@ -254,13 +252,13 @@ impl ClassicGroup {
             }
             // In CompletingRebalance the leader may still assign partitions to the old id, so all
             // members must join again.
-            GroupState::Stable | GroupState::CompletingRebalance => {
+            State::Stable | State::CompletingRebalance => {
                 self.prepare_rebalance(context);
             }
-            GroupState::PreparingRebalance => {
+            State::PreparingRebalance => {
                 self.complete_if_all_joined(context);
             }
-            GroupState::Empty | GroupState::Dead => unreachable!("a static member is a member"),
+            State::Empty => unreachable!("a static member is a member"),
         }
         None
     }
@@ -309,7 +307,7 @@ impl ClassicGroup {
         result: Result<(), AppendError>,
     ) {
         let StaticTakeover { new_id, .. } = &takeover;
-        let current = self.state == GroupState::Stable
+        let current = self.state == State::Stable
             && self.generation == takeover.generation
             && self
                 .members
@@ -380,10 +378,10 @@ impl ClassicGroup {
                 .map(|id| &self.members[id])
         });
         match self.state {
-            GroupState::Empty | GroupState::Dead => true,
+            State::Empty => true,
             // Count the members that have already joined again, so that the last ones to do so are
             // refused if there are too many.
-            GroupState::PreparingRebalance => {
+            State::PreparingRebalance => {
                 known.is_some_and(|member| member.joining.is_some())
                     || self.members.len() < max
                     || self
@@ -393,7 +391,7 @@ impl ClassicGroup {
                         .count()
                         < max
             }
-            GroupState::CompletingRebalance | GroupState::Stable => {
+            State::CompletingRebalance | State::Stable => {
                 known.is_some() || self.members.len() < max
             }
         }
@@ -402,7 +400,7 @@ impl ClassicGroup {
     /// Whether the member has the group's protocol type, and shares a protocol with all other
     /// members.
     fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
-        if self.state == GroupState::Empty {
+        if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         let shared = |protocol: &Protocol| {
@@ -413,7 +411,7 @@ impl ClassicGroup {
 }
 
 /// Version 0 has no separate rebalance timeout.
-fn rebalance_timeout_ms(join: &Join) -> i32 {
+pub(crate) fn rebalance_timeout_ms(join: &Join) -> i32 {
     if join.rebalance_timeout_ms < 0 {
         join.session_timeout_ms
     } else {
@@ -431,7 +429,7 @@ fn without_duplicates(protocols: &[Protocol]) -> impl Iterator<Item = &Protocol>
 }
 
 /// Copies of the protocols, for storing them with the member.
-fn copy_protocols(protocols: &[Protocol]) -> Vec<Protocol> {
+pub(crate) fn copy_protocols(protocols: &[Protocol]) -> Vec<Protocol> {
     without_duplicates(protocols)
         .map(|protocol| Protocol {
             name: protocol.name.clone(),

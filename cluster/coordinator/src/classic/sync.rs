@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{ClassicGroup, GroupState};
+use super::{ClassicGroup, State};
 use crate::append::Purpose;
 use crate::context::GroupContext;
 use crate::deadlines::TimerKind;
@@ -26,13 +26,13 @@ impl ClassicGroup {
         }
         let member_id = MemberId::new(&sync.member_id);
         match self.state {
-            GroupState::Empty | GroupState::Dead => Some(Err(GroupError::UnknownMemberId)),
-            GroupState::PreparingRebalance => Some(Err(GroupError::RebalanceInProgress)),
-            GroupState::Stable => {
+            State::Empty => Some(Err(GroupError::UnknownMemberId)),
+            State::PreparingRebalance => Some(Err(GroupError::RebalanceInProgress)),
+            State::Stable => {
                 self.mark_synced(context, &member_id);
                 Some(Ok(self.synced(&member_id)))
             }
-            GroupState::CompletingRebalance => {
+            State::CompletingRebalance => {
                 // If an older SyncGroup still waits, its client has given up on it.
                 self.answer_sync(context, &member_id, Err(GroupError::RebalanceInProgress));
                 let member = self
@@ -64,10 +64,10 @@ impl ClassicGroup {
         self.check_generation(member_id, instance_id.as_deref(), *generation)?;
         self.restart_session(context, &MemberId::new(member_id));
         match self.state {
-            GroupState::PreparingRebalance => Err(GroupError::RebalanceInProgress),
+            State::PreparingRebalance => Err(GroupError::RebalanceInProgress),
             // Members may send heartbeats as soon as they have joined.
-            GroupState::CompletingRebalance | GroupState::Stable => Ok(()),
-            GroupState::Empty | GroupState::Dead => Err(GroupError::UnknownMemberId),
+            State::CompletingRebalance | State::Stable => Ok(()),
+            State::Empty => Err(GroupError::UnknownMemberId),
         }
     }
 
@@ -90,7 +90,7 @@ impl ClassicGroup {
                     member.assignment = assignments.remove(member_id).unwrap_or_default();
                 }
                 self.send_assignments(context);
-                self.transition(context, GroupState::Stable);
+                self.transition(context, State::Stable);
             }
             Err(error) => {
                 self.clear_assignments(context, error.group_error());

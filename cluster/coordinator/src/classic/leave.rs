@@ -1,6 +1,6 @@
 //! Handles LeaveGroup.
 
-use super::{ClassicGroup, GroupState};
+use super::{ClassicGroup, State};
 use crate::context::GroupContext;
 use crate::reply::LeaveResult;
 use crate::request::LeavingMember;
@@ -33,10 +33,10 @@ impl ClassicGroup {
             });
         }
         let emptied = match self.state {
-            GroupState::Stable | GroupState::CompletingRebalance if someone_left => {
+            State::Stable | State::CompletingRebalance if someone_left => {
                 self.prepare_rebalance(context)
             }
-            GroupState::PreparingRebalance if someone_left => self.complete_if_all_joined(context),
+            State::PreparingRebalance if someone_left => self.complete_if_all_joined(context),
             _ => None,
         };
         (left, emptied)

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::member::Member;
-use super::{ClassicGroup, GroupState};
+use super::{ClassicGroup, State};
 use crate::context::GroupContext;
 use crate::record::{GroupMetadata, MemberMetadata, group_record};
 use crate::request::Protocol;
@@ -12,6 +12,10 @@ use crate::{GroupId, LogRecord, MemberId};
 impl ClassicGroup {
     /// The record of the current generation, with the given assignment of each member.
     pub(super) fn record(&self, assignment: impl Fn(&Member) -> Bytes) -> LogRecord {
+        group_record(self.id.as_str(), Some(&self.metadata(assignment)))
+    }
+
+    pub(super) fn metadata(&self, assignment: impl Fn(&Member) -> Bytes) -> GroupMetadata {
         let protocol_name = self.protocol_name.as_deref().unwrap_or("");
         let members = self.members.values().map(|member| MemberMetadata {
             member_id: member.id.to_string(),
@@ -23,15 +27,14 @@ impl ClassicGroup {
             subscription: member.metadata(protocol_name),
             assignment: assignment(member),
         });
-        let metadata = GroupMetadata {
+        GroupMetadata {
             protocol_type: self.protocol_type().to_owned(),
             generation: self.generation,
             protocol: self.protocol_name.clone(),
             leader: self.leader.as_ref().map(MemberId::to_string),
             state_timestamp: self.state_since,
             members: members.collect(),
-        };
-        group_record(self.id.as_str(), Some(&metadata))
+        }
     }
 
     /// The record that creates a group. It contains only the name, even if a member is joining.
@@ -48,12 +51,14 @@ impl ClassicGroup {
     }
 
     /// Continues after the log was loaded: restarts the sessions. If the group now exceeds
-    /// `group.max.size`, it rebalances, which excludes the last members to join.
+    /// `group.max.size`, it rebalances, which excludes the last members to join. So does a
+    /// group whose [record has no leader](Self::converted_record).
     pub(crate) fn resume(&mut self, context: &mut GroupContext<'_>) {
         for member_id in self.members.keys() {
             self.restart_session(context, member_id);
         }
-        if self.members.len() > context.config.group_max_size {
+        let lacks_leader = self.leader.is_none() && !self.members.is_empty();
+        if lacks_leader || self.members.len() > context.config.group_max_size {
             self.prepare_rebalance(context);
         }
     }
@@ -89,17 +94,14 @@ pub(crate) fn restore(group_id: GroupId, metadata: GroupMetadata) -> ClassicGrou
         group.insert_restored(member);
     }
     if !group.members.is_empty() {
-        group.state = GroupState::Stable;
-        group
-            .leader
-            .get_or_insert_with(|| group.members.keys().next().cloned().expect("not empty"));
+        group.state = State::Stable;
     }
     group.subscribed_topics = group.parse_subscriptions();
     group
 }
 
 impl ClassicGroup {
-    fn insert_restored(&mut self, member: Member) {
+    pub(super) fn insert_restored(&mut self, member: Member) {
         let id = member.id.clone();
         if let Some(instance_id) = &member.instance_id {
             self.static_members.insert(instance_id.clone(), id.clone());

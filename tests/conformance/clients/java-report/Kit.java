@@ -135,6 +135,19 @@ final class Kit {
         return records;
     }
 
+    /** Returns the number of partitions of each member after a poll. */
+    @SafeVarargs
+    static List<Integer> sizes(KafkaConsumer<byte[], byte[]>... members) {
+        List<Integer> sizes = new ArrayList<>();
+        for (KafkaConsumer<byte[], byte[]> member : members) {
+            member.poll(Kit.POLL);
+        }
+        for (KafkaConsumer<byte[], byte[]> member : members) {
+            sizes.add(member.assignment().size());
+        }
+        return sizes;
+    }
+
     static List<String> text(List<ConsumerRecord<byte[], byte[]>> records) {
         List<String> values = new ArrayList<>();
         records.forEach(record -> values.add(string(record.value())));

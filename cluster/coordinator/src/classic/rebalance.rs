@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{ClassicGroup, GroupState, InitialDelay};
+use super::{ClassicGroup, InitialDelay, State};
 use crate::append::Purpose;
 use crate::context::{GroupContext, millis};
 use crate::deadlines::TimerKind;
@@ -31,14 +31,14 @@ impl ClassicGroup {
 
     /// Starts a rebalance, in which all members must join again.
     pub(crate) fn prepare_rebalance(&mut self, context: &mut GroupContext<'_>) -> EmptyGroupAppend {
-        if self.state == GroupState::CompletingRebalance {
+        if self.state == State::CompletingRebalance {
             self.clear_assignments(context, GroupError::RebalanceInProgress);
         }
         self.assigning = None;
         self.pending_sync.clear();
         context.cancel(&self.id, TimerKind::Sync);
 
-        self.transition(context, GroupState::PreparingRebalance);
+        self.transition(context, State::PreparingRebalance);
         if self.from_empty {
             let delay = context.config.initial_rebalance_delay;
             let remaining = self.rebalance_timeout().saturating_sub(delay);
@@ -58,7 +58,7 @@ impl ClassicGroup {
         &mut self,
         context: &mut GroupContext<'_>,
     ) -> EmptyGroupAppend {
-        if self.state == GroupState::PreparingRebalance && !self.from_empty && self.all_joined() {
+        if self.state == State::PreparingRebalance && !self.from_empty && self.all_joined() {
             return self.complete_join(context);
         }
         None
@@ -70,15 +70,25 @@ impl ClassicGroup {
         &mut self,
         context: &mut GroupContext<'_>,
     ) -> EmptyGroupAppend {
-        if self.state == GroupState::PreparingRebalance && self.all_joined() {
+        if self.state == State::PreparingRebalance && self.all_joined() {
             return self.complete_join(context);
         }
         None
     }
 
+    /// Handles a deadline of the group.
+    pub(crate) fn deadline_reached(&mut self, context: &mut GroupContext<'_>, kind: TimerKind) {
+        match kind {
+            TimerKind::Join => self.join_deadline_reached(context),
+            TimerKind::Sync => self.sync_deadline_reached(context),
+            TimerKind::Session(member_id) => self.session_deadline_reached(context, &member_id),
+            TimerKind::Rebalance(_) => unreachable!("only consumer groups have this one"),
+        }
+    }
+
     /// Handles the deadline for joining.
-    pub(crate) fn join_deadline_reached(&mut self, context: &mut GroupContext<'_>) {
-        if self.state != GroupState::PreparingRebalance {
+    fn join_deadline_reached(&mut self, context: &mut GroupContext<'_>) {
+        if self.state != State::PreparingRebalance {
             return;
         }
         match self.initial_delay {
@@ -103,11 +113,8 @@ impl ClassicGroup {
     }
 
     /// Handles the deadline for requesting assignments. Members that have not done so are removed.
-    pub(crate) fn sync_deadline_reached(&mut self, context: &mut GroupContext<'_>) {
-        let waiting = matches!(
-            self.state,
-            GroupState::CompletingRebalance | GroupState::Stable
-        );
+    fn sync_deadline_reached(&mut self, context: &mut GroupContext<'_>) {
+        let waiting = matches!(self.state, State::CompletingRebalance | State::Stable);
         if !waiting || self.pending_sync.is_empty() {
             return;
         }
@@ -118,11 +125,7 @@ impl ClassicGroup {
     }
 
     /// Handles an expired session.
-    pub(crate) fn session_deadline_reached(
-        &mut self,
-        context: &mut GroupContext<'_>,
-        member_id: &MemberId,
-    ) {
+    fn session_deadline_reached(&mut self, context: &mut GroupContext<'_>, member_id: &MemberId) {
         if self.pending_members.contains(member_id) {
             self.remove(context, member_id);
             self.complete_after_removal(context);
@@ -132,7 +135,7 @@ impl ClassicGroup {
             .is_some_and(|member| !member.may_be_silent())
         {
             self.expel(context, member_id, MissingRequest::Heartbeat);
-            if self.state == GroupState::PreparingRebalance {
+            if self.state == State::PreparingRebalance {
                 self.complete_after_removal(context);
             } else {
                 self.prepare_rebalance(context);
@@ -198,7 +201,7 @@ impl ClassicGroup {
         self.protocol_name = None;
         self.leader = None;
         self.subscribed_topics = self.parse_subscriptions();
-        self.transition(context, GroupState::Empty);
+        self.transition(context, State::Empty);
         let record = self.record(|_| Default::default());
         context.append(vec![record], Purpose::GroupEmptied)
     }
@@ -207,7 +210,7 @@ impl ClassicGroup {
     fn begin_sync(&mut self, context: &mut GroupContext<'_>) {
         self.protocol_name = self.select_protocol();
         self.subscribed_topics = self.parse_subscriptions();
-        self.transition(context, GroupState::CompletingRebalance);
+        self.transition(context, State::CompletingRebalance);
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let joined = self.joined(&member_id);
             self.answer_join(context, &member_id, Ok(joined));

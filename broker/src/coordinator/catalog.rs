@@ -1,0 +1,91 @@
+//! Shows the coordinators of groups the topics and the settings of groups.
+
+use std::cell::Cell;
+use std::fmt;
+use std::sync::Arc;
+
+use klamm_coordinator::{Catalog, Timing};
+use klamm_data_plane::shard::Shard;
+use klamm_metadata::{MetadataImage, MetadataRecord, ResourceKind};
+use klamm_model::TopicId;
+use klamm_settings::BrokerConfig;
+
+/// Numbers the catalogs. Each new one makes all groups check their topics and regular expressions.
+#[derive(Debug, Default)]
+pub(super) struct Catalogs {
+    version: Cell<u64>,
+}
+
+impl Catalogs {
+    pub(super) fn version(&self) -> u64 {
+        self.version.get()
+    }
+
+    pub(super) fn current(&self, shard: &Shard) -> Arc<dyn Catalog> {
+        Arc::new(ImageCatalog {
+            version: self.version(),
+            image: shard.image(),
+            config: shard.config(),
+        })
+    }
+
+    pub(super) fn next(&self, shard: &Shard) -> Arc<dyn Catalog> {
+        self.version.set(self.version() + 1);
+        self.current(shard)
+    }
+}
+
+/// Whether a record that follows `before` may change what groups read, or their settings.
+pub(crate) fn concerns_groups(record: &MetadataRecord, before: &MetadataImage) -> bool {
+    match record {
+        MetadataRecord::Partition { topic, index, .. } => {
+            let topic = before.topic_by_id(*topic);
+            topic.is_none_or(|topic| topic.partition(*index).is_none())
+        }
+        MetadataRecord::Config { resource, .. } => {
+            matches!(resource.kind, ResourceKind::Group | ResourceKind::Broker)
+        }
+        MetadataRecord::RemoveTopic { .. }
+        | MetadataRecord::Acl { .. }
+        | MetadataRecord::RemoveAcl { .. } => true,
+        _ => false,
+    }
+}
+
+struct ImageCatalog {
+    version: u64,
+    image: Arc<MetadataImage>,
+    config: Arc<BrokerConfig>,
+}
+
+impl fmt::Debug for ImageCatalog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "catalog {}", self.version)
+    }
+}
+
+impl Catalog for ImageCatalog {
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn topic(&self, name: &str) -> Option<(TopicId, i32)> {
+        let topic = self.image.topic(name)?;
+        Some((topic.id, i32::try_from(topic.partitions.len()).ok()?))
+    }
+
+    fn topic_name(&self, id: TopicId) -> Option<&str> {
+        Some(self.image.topic_by_id(id)?.name.as_str())
+    }
+
+    fn timing(&self, group_id: &str) -> Timing {
+        let overrides = self.image.configs(ResourceKind::Group, group_id);
+        let group = self.config.groups.defaults.with(overrides);
+        Timing {
+            session_timeout: group.millis("consumer.session.timeout.ms"),
+            heartbeat_interval: group.millis("consumer.heartbeat.interval.ms"),
+            is_interval_fixed: group.is_set("consumer.heartbeat.interval.ms"),
+            assignment_interval: group.millis("consumer.assignment.interval.ms"),
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The assignor `range`.
+
+use super::{PartitionCounts, Subscriber, subscribers};
+use crate::record::consumer::Partitions;
+
+pub(super) fn assign(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Vec<Partitions> {
+    // Static members come first, by instance id, so that they keep their ranges after a restart.
+    let mut order: Vec<usize> = (0..members.len()).collect();
+    order.sort_by_key(|place| {
+        let instance_id = members[*place].instance_id;
+        (instance_id.is_none(), instance_id)
+    });
+    let mut targets = vec![Partitions::new(); members.len()];
+    for (topic, places) in subscribers(members, order) {
+        let mut partitions = (0..counts[&topic]).map(|number| (topic, number));
+        let (share, extras) = (
+            partitions.len() / places.len(),
+            partitions.len() % places.len(),
+        );
+        for (rank, place) in places.into_iter().enumerate() {
+            let quota = share + usize::from(rank < extras);
+            targets[place].extend(partitions.by_ref().take(quota));
+        }
+    }
+    targets
+}

@@ -1,0 +1,152 @@
+//! Converts a classic group to a consumer group and back, while its members continue.
+//!
+//! The generation of one is the epoch of the other, so commits stay valid throughout.
+
+use std::sync::Arc;
+
+use super::ConsumerGroup;
+use super::classic_members::{by_id, embedded_assignment};
+use super::roster::Member;
+use super::target::hash;
+use crate::classic::{ClassicGroup, MigratingMember};
+use crate::context::GroupContext;
+use crate::record::consumer::{ClassicProfile, MemberAssignment, MemberProfile};
+use crate::record::embedded::{Assignment, CONSUMER, Subscription};
+use crate::reply::Refusal;
+use crate::request::ConsumerHeartbeat;
+use crate::writes::Key;
+use crate::{Catalog, Epoch, GroupError, GroupState, MigrationPolicy};
+
+impl ConsumerGroup {
+    /// The consumer group that replaces a classic one, because the sender of `request` joins.
+    pub(crate) fn upgraded(
+        context: &GroupContext<'_>,
+        classic: &ClassicGroup,
+        request: &ConsumerHeartbeat,
+    ) -> Result<Self, Refusal> {
+        let mut group = Self::new(classic.id().clone());
+        if classic.state() == GroupState::Empty {
+            return Ok(group);
+        }
+        let refused = |reason| {
+            let message = format!(
+                "the classic group cannot change its protocol, because {reason}: stop its members first, or use another group.id"
+            );
+            Refusal::new(GroupError::GroupIdNotFound, message)
+        };
+        let policy = context.config.consumer.migration;
+        if matches!(
+            policy,
+            MigrationPolicy::Downgrade | MigrationPolicy::Disabled
+        ) {
+            return Err(refused("group.consumer.migration.policy forbids it"));
+        }
+        if classic.protocol_type() != CONSUMER {
+            return Err(refused("its members are not consumers"));
+        }
+        let (epoch, catalog) = (Epoch(classic.generation()), &**context.catalog);
+        for member in classic.migrating_members() {
+            let id = member.id.clone();
+            let member = upgraded(member, epoch, catalog).map_err(refused)?;
+            group.members.insert(id, member);
+        }
+        if group.members.len() > context.config.consumer.max_size {
+            return Err(refused("it is larger than group.consumer.max.size"));
+        }
+        let instance_id = request.instance_id.as_deref();
+        group.check_room(context.config, &request.member_id, instance_id)?;
+        // Before its first generation, a classic group has the number that means "join" here.
+        group.epoch = epoch.max(Epoch::FIRST);
+        group.target_epoch = group.epoch;
+        group.metadata_hash = hash(group.existing_topics(catalog));
+        Ok(group)
+    }
+
+    /// Ends this group and returns the classic one that replaces it, if only classic members are left.
+    ///
+    /// A classic group has one generation. Kafka converts at once, and members with another epoch lose
+    /// their next commit. Here the group waits until all have the same, which takes one heartbeat.
+    pub(crate) fn downgrade(&self, context: &mut GroupContext<'_>) -> Option<ClassicGroup> {
+        let policy = context.config.consumer.migration;
+        let (_, first) = self.members.iter().next()?;
+        let is_possible = self.members.are_all_classic()
+            && matches!(
+                policy,
+                MigrationPolicy::Bidirectional | MigrationPolicy::Downgrade
+            )
+            && self.members.len() <= context.config.group_max_size
+            && self
+                .members
+                .iter()
+                .all(|(_, one)| one.epoch() == first.epoch());
+        if !is_possible {
+            return None;
+        }
+        let members = self.members.iter().filter_map(|(id, member)| {
+            let profile = member.profile();
+            let classic = profile.classic.clone()?;
+            let subscription = &classic.protocols.first()?.metadata;
+            Some(MigratingMember {
+                id: id.clone(),
+                instance_id: profile.instance_id.clone(),
+                client_id: profile.client_id.clone(),
+                client_host: profile.client_host.clone(),
+                rebalance_timeout_ms: profile.rebalance_timeout_ms,
+                session_timeout_ms: classic.session_timeout_ms,
+                assignment: embedded_assignment(member, subscription, &**context.catalog),
+                protocols: classic.protocols,
+            })
+        });
+        let members = members.collect();
+        context.deadlines.cancel_group(&self.id);
+        self.note_all_parts(context);
+        context.writes.note(&self.id, Key::Classic);
+        let (id, generation) = (self.id.clone(), first.epoch().0);
+        let mut classic = ClassicGroup::downgraded(context, id, generation, members);
+        if self.state() != GroupState::Stable {
+            classic.prepare_rebalance(context);
+        }
+        Some(classic)
+    }
+}
+
+/// A classic member with the partitions that it has. The error is the reason why it cannot stay.
+fn upgraded(
+    member: MigratingMember,
+    epoch: Epoch,
+    catalog: &dyn Catalog,
+) -> Result<Member, &'static str> {
+    const MALFORMED: &str = "a member's subscription or assignment cannot be read";
+    let first = member.protocols.first().ok_or(MALFORMED)?;
+    let subscription = Subscription::decode(&first.metadata).map_err(|_| MALFORMED)?;
+    // An interrupted rebalance leaves no assignments, but cooperative members keep their partitions.
+    let mut partitions = subscription.owned;
+    if !member.assignment.is_empty() {
+        let assignment = Assignment::decode(&member.assignment).map_err(|_| MALFORMED)?;
+        if assignment.has_user_data {
+            return Err("its assignor adds data of its own to the assignments");
+        }
+        partitions = assignment.partitions;
+    }
+    let target = by_id(&partitions, catalog);
+    let assignment = MemberAssignment {
+        epoch,
+        previous_epoch: epoch,
+        assigned: target.iter().map(|one| (*one, epoch)).collect(),
+        ..MemberAssignment::default()
+    };
+    let profile = MemberProfile {
+        instance_id: member.instance_id,
+        rack: subscription.rack,
+        client_id: member.client_id,
+        client_host: member.client_host,
+        topics: Arc::new(subscription.topics),
+        rebalance_timeout_ms: member.rebalance_timeout_ms,
+        classic: Some(ClassicProfile {
+            session_timeout_ms: member.session_timeout_ms,
+            protocols: member.protocols,
+        }),
+        ..MemberProfile::default()
+    };
+    Ok(Member::new(profile, assignment, target))
+}

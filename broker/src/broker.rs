@@ -36,6 +36,7 @@ use crate::operations::Operations;
 use crate::recovery::Recovery;
 use crate::relay::Relay;
 use crate::replays::Replays;
+use crate::sharing::Sharing;
 
 /// The shard together with all features, for entry points.
 pub(crate) struct Broker {
@@ -44,6 +45,7 @@ pub(crate) struct Broker {
     pub(crate) audit_log: Rc<AuditLog>,
     pub(crate) controller: Rc<Controller>,
     pub(crate) coordinators: Rc<Coordinators>,
+    pub(crate) sharing: Rc<Sharing>,
     pub(crate) archiver: Rc<Archiver>,
     pub(crate) recovery: Rc<Recovery>,
     pub(crate) cleaner: Rc<Cleaner>,
@@ -112,6 +114,11 @@ impl Broker {
                 health,
             )),
             copies,
+            sharing: Rc::new(Sharing::new(
+                controller.clone(),
+                coordinators.clone(),
+                archiver.clone(),
+            )),
             mover: Rc::new(Mover::new(shard.clone(), cleaner.clone())),
             shard,
             accounts,

@@ -16,6 +16,7 @@ pub(crate) mod transactions;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use klamm_coordinator::delivery::DeliveryState;
 use klamm_coordinator::{
     Event, GroupCoordinator, GroupError, GroupOffsets, GroupState, GroupType, OFFSETS_TOPIC, Reply,
     Request,
@@ -169,12 +170,15 @@ impl Coordinators {
         Ok(found)
     }
 
-    /// The committed offsets of the groups that have their active coordinator here.
+    /// The committed offsets of the groups that have their active coordinator here, and the progress of
+    /// share groups.
     pub(crate) async fn committed_offsets(&self) -> Vec<GroupOffsets> {
         let (mut all, id_of) = (Vec::new(), topic_ids(&self.shard));
         for partition in self.groups.all() {
-            let offsets = partition.peek(|groups| groups.committed_offsets(&id_of));
-            all.extend(offsets.into_iter().flatten());
+            partition.peek(|groups| {
+                all.extend(groups.committed_offsets(&id_of));
+                all.extend(groups.share_offsets(DeliveryState::progress));
+            });
             tokio::task::yield_now().await;
         }
         all

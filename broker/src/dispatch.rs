@@ -230,6 +230,29 @@ fn dispatch(call: Call, request: Request) {
         Request::ConsumerGroupDescribe(request) => {
             handler::consumer_group_describe::handle(call, request)
         }
+        Request::ShareGroupHeartbeat(request) => {
+            handler::share_group_heartbeat::handle(call, request)
+        }
+        Request::ShareGroupDescribe(request) => {
+            handler::share_group_describe::handle(call, request)
+        }
+        Request::ShareFetch(request) => handler::share_fetch::handle(call, request),
+        Request::ShareAcknowledge(request) => handler::share_acknowledge::handle(call, request),
+        Request::DescribeShareGroupOffsets(request) => {
+            handler::share_group_offsets::describe(call, request)
+        }
+        Request::AlterShareGroupOffsets(request) => {
+            handler::share_group_offsets::alter(call, request)
+        }
+        Request::DeleteShareGroupOffsets(request) => {
+            handler::share_group_offsets::delete(call, request)
+        }
+        Request::StreamsGroupHeartbeat(request) => {
+            handler::streams_group_heartbeat::handle(call, request)
+        }
+        Request::StreamsGroupDescribe(request) => {
+            handler::streams_group_describe::handle(call, request)
+        }
         Request::OffsetCommit(request) => handler::offset_commit::handle(call, request),
         Request::OffsetFetch(request) => handler::offset_fetch::handle(call, request),
         Request::OffsetDelete(request) => handler::offset_delete::handle(call, request),

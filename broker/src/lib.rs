@@ -27,4 +27,5 @@ mod peer_port;
 mod recovery;
 mod relay;
 mod replays;
+mod sharing;
 mod upkeep;

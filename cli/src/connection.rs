@@ -68,6 +68,8 @@ impl Connection {
     pub(crate) fn properties(&self) -> Result<ClientConfig, CliError> {
         let mut config = ClientConfig::new();
         config.set("client.id", "klamm");
+        // Brokers show this software all types of groups as classic ones.
+        config.set("client.software.name", "klamm");
         config.set("bootstrap.servers", BOOTSTRAP);
         // These errors are not printed, but included in the message if the cluster does not answer.
         config.set_log_level(RDKafkaLogLevel::Error);

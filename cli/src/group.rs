@@ -20,8 +20,8 @@ use crate::cluster::{self, Bounds, Cluster, Partition, Watch};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::isolation;
+use crate::native::offsets;
 use crate::native::topics::Refusal;
-use crate::native::{self, offsets};
 use crate::output::{Column, Printer, TypedColumn, cell, note};
 use crate::topic::tell;
 
@@ -193,15 +193,10 @@ fn fetch(cluster: &Cluster, group: Option<&str>) -> Result<Vec<Description>, Cli
         .consumer()
         .fetch_group_list(group, cluster.timeout());
     let list = list.map_err(|error| cluster.failed("consumer groups", &error))?;
-    // A group that is listed, but dead as a classic one, has another type.
-    let groups = list.groups().iter().map(|group| match classic(group) {
-        classic if classic.exists() => Ok(Some(classic)),
-        other => native::groups::describe(cluster, &other.name),
-    });
-    groups.filter_map(Result::transpose).collect()
+    Ok(list.groups().iter().map(description).collect())
 }
 
-fn classic(group: &GroupInfo) -> Description {
+fn description(group: &GroupInfo) -> Description {
     let members = group.members().iter().map(|member| Member {
         id: member.id().to_owned(),
         client_id: member.client_id().to_owned(),
@@ -210,9 +205,8 @@ fn classic(group: &GroupInfo) -> Description {
     });
     Description {
         name: group.name().to_owned(),
-        group_type: "classic",
         state: group.state().to_owned(),
-        kind: group.protocol_type().to_owned(),
+        protocol_type: group.protocol_type().to_owned(),
         assignor: group.protocol().to_owned(),
         members: members.collect(),
     }
@@ -241,7 +235,10 @@ fn silent(who: String, error: CliError) -> CliError {
 
 /// The group, if it exists.
 fn find(cluster: &Cluster, list: Vec<Description>, name: &str) -> Result<Description, CliError> {
-    if let Some(group) = list.into_iter().find(|group| group.name == name) {
+    if let Some(group) = list
+        .into_iter()
+        .find(|group| group.name == name && group.exists())
+    {
         return Ok(group);
     }
     ask_coordinator(cluster, name)?;

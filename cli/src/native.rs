@@ -12,7 +12,6 @@
 )]
 
 pub(crate) mod acls;
-pub(crate) mod groups;
 #[cfg(target_env = "gnu")]
 pub(crate) mod name_service;
 pub(crate) mod offsets;

@@ -135,6 +135,7 @@ export interface ProblemEvent {
 
 export interface GroupBase {
   group: string;
+  type: 'classic' | 'consumer' | 'share' | 'streams';
   state: string;
   kind: string;
   assignor: string | null;

@@ -38,6 +38,7 @@ export default function GroupPage({ name }) {
           'Lag in records': lagInRecords(group),
           'Lag in time': lagInTime(group),
           'Members': count(group.members.length),
+          'Type': group.type === 'classic' ? undefined : group.type,
           'Assignor': group.assignor ? text(group.assignor) : undefined,
           'State': groupState(group),
         }} />

@@ -3,7 +3,7 @@
 //! The answer to ApiVersions and the dispatch of requests both use it, so that everything
 //! advertised is served. (Some APIs are advertised only while they are in use.) An API is listed once its
 //! handler supports the whole range of versions. The ranges are those of Kafka 4.4 without unstable
-//! versions. Not listed until they are served: streams and share groups (76–79, 88–93).
+//! versions.
 
 /// An API and its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +119,15 @@ apis! {
     72 PushTelemetry 0..=0 Some(0);
     74 ListConfigResources 0..=1 Some(0);
     75 DescribeTopicPartitions 0..=0 Some(0);
+    76 ShareGroupHeartbeat 1..=1 Some(0);
+    77 ShareGroupDescribe 1..=1 Some(0);
+    78 ShareFetch 1..=2 Some(0);
+    79 ShareAcknowledge 1..=2 Some(0);
+    88 StreamsGroupHeartbeat 0..=1 Some(0);
+    89 StreamsGroupDescribe 0..=1 Some(0);
+    90 DescribeShareGroupOffsets 0..=1 Some(0);
+    91 AlterShareGroupOffsets 0..=0 Some(0);
+    92 DeleteShareGroupOffsets 0..=0 Some(0);
 }
 
 /// The lowest Produce version that is served. Lower ones are advertised anyway, because librdkafka

@@ -15,7 +15,7 @@ pub struct CodecError(String);
 
 /// A request that the gateway sends.
 pub trait ClientRequest: Request {
-    /// The version that is sent. Every release of Klamm that has the API serves it.
+    /// The version that is sent. Every release of Klamm serves it.
     const VERSION: i16;
 
     /// Appends the request with its header, but without a length.
@@ -65,7 +65,6 @@ versions! {
     DeleteTopicsRequest 5;
     DescribeAclsRequest 3;
     DescribeConfigsRequest 4;
-    ConsumerGroupDescribeRequest 1;
     DescribeGroupsRequest 5;
     DescribeLogDirsRequest 4;
     DescribeProducersRequest 0;
@@ -74,7 +73,7 @@ versions! {
     FetchRequest 12;
     FindCoordinatorRequest 3;
     IncrementalAlterConfigsRequest 1;
-    ListGroupsRequest 5;
+    ListGroupsRequest 4;
     ListOffsetsRequest 8;
     ListTransactionsRequest 0;
     MetadataRequest 12;

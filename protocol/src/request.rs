@@ -1,6 +1,6 @@
 //! Decodes the requests of served APIs.
 //!
-//! Produce, Fetch, ApiVersions, WriteTxnMarkers and TxnOffsetCommit have their own decoders. All other APIs are decoded by the
+//! Some APIs have their own decoders: see [`messages`](crate::messages). All others are decoded by the
 //! `kafka-protocol` crate, which reserves memory for arrays based on their count. So a first pass
 //! over the frame (`shape`) checks that there are enough bytes for every count and length, and that
 //! the decoded message fits its memory budget.
@@ -24,8 +24,9 @@ use kafka_protocol::protocol::{Decodable, StrBytes};
 use crate::api::{Api, ApiKey};
 use crate::messages::{
     ApiVersionsRequest, FetchRequest, ProduceRequest, TxnOffsetCommitRequest,
-    WriteTxnMarkersRequest,
+    WriteTxnMarkersRequest, share, streams,
 };
+use crate::wire::field::Field;
 use crate::wire::{Fault, Reader};
 
 /// The header of a request.
@@ -151,6 +152,10 @@ requests! {
         ApiVersions(ApiVersionsRequest),
         WriteTxnMarkers(WriteTxnMarkersRequest),
         TxnOffsetCommit(TxnOffsetCommitRequest),
+        ShareFetch(share::ShareFetchRequest),
+        ShareAcknowledge(share::ShareAcknowledgeRequest),
+        StreamsGroupHeartbeat(streams::StreamsGroupHeartbeatRequest),
+        StreamsGroupDescribe(streams::StreamsGroupDescribeRequest),
     }
     crate {
         ListOffsets(kafka::ListOffsetsRequest),
@@ -209,6 +214,11 @@ requests! {
         PushTelemetry(kafka::PushTelemetryRequest),
         ListConfigResources(kafka::ListConfigResourcesRequest),
         DescribeTopicPartitions(kafka::DescribeTopicPartitionsRequest),
+        ShareGroupHeartbeat(kafka::ShareGroupHeartbeatRequest),
+        ShareGroupDescribe(kafka::ShareGroupDescribeRequest),
+        AlterShareGroupOffsets(kafka::AlterShareGroupOffsetsRequest),
+        DeleteShareGroupOffsets(kafka::DeleteShareGroupOffsetsRequest),
+        DescribeShareGroupOffsets(kafka::DescribeShareGroupOffsetsRequest),
     }
 }
 
@@ -265,6 +275,14 @@ fn decode_body(api: &Api, version: i16, mut reader: Reader) -> Result<Request, F
         (ApiKey::ApiVersions, _) => ApiVersionsRequest::decode(reader, version)?.into(),
         (ApiKey::WriteTxnMarkers, _) => WriteTxnMarkersRequest::decode(reader, version)?.into(),
         (ApiKey::TxnOffsetCommit, _) => TxnOffsetCommitRequest::decode(reader, version)?.into(),
+        (ApiKey::ShareFetch, _) => Request::ShareFetch(Field::read(reader, version)?),
+        (ApiKey::ShareAcknowledge, _) => Request::ShareAcknowledge(Field::read(reader, version)?),
+        (ApiKey::StreamsGroupHeartbeat, _) => {
+            Request::StreamsGroupHeartbeat(Field::read(reader, version)?)
+        }
+        (ApiKey::StreamsGroupDescribe, _) => {
+            Request::StreamsGroupDescribe(Field::read(reader, version)?)
+        }
         (ApiKey::OffsetCommit, 10..) => offsets::decode_commit(reader)?.into(),
         (ApiKey::OffsetFetch, 10..) => offsets::decode_fetch(reader)?.into(),
         (key, _) => {
@@ -284,6 +302,7 @@ pub(crate) fn version_in_crate(key: ApiKey, version: i16) -> i16 {
         ApiKey::ApiVersions | ApiKey::DescribeLogDirs => version.min(4),
         ApiKey::DeleteGroups => version.min(2),
         ApiKey::WriteTxnMarkers => version.min(1),
+        ApiKey::DescribeShareGroupOffsets => 0,
         _ => version,
     }
 }

@@ -12,10 +12,11 @@ use kafka_protocol::protocol::Encodable;
 
 use crate::api::ApiKey;
 use crate::messages::{
-    DeleteGroupsResponse, FetchResponse, ProduceResponse, TxnOffsetCommitResponse,
+    DeleteGroupsResponse, FetchResponse, ProduceResponse, TxnOffsetCommitResponse, share, streams,
 };
 use crate::request::{RequestHeader, version_in_crate};
 use crate::wire::Writer;
+use crate::wire::field::Field as _;
 
 /// An encoded response: pieces that together are the frame, including its length field.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +91,11 @@ responses! {
         Fetch(FetchResponse),
         DeleteGroups(DeleteGroupsResponse),
         TxnOffsetCommit(TxnOffsetCommitResponse),
+        ShareFetch(share::ShareFetchResponse),
+        ShareAcknowledge(share::ShareAcknowledgeResponse),
+        StreamsGroupHeartbeat(streams::StreamsGroupHeartbeatResponse),
+        StreamsGroupDescribe(streams::StreamsGroupDescribeResponse),
+        DescribeShareGroupOffsets(share::DescribeShareGroupOffsetsResponse),
     }
     crate {
         ListOffsets(kafka::ListOffsetsResponse),
@@ -149,6 +155,10 @@ responses! {
         PushTelemetry(kafka::PushTelemetryResponse),
         ListConfigResources(kafka::ListConfigResourcesResponse),
         DescribeTopicPartitions(kafka::DescribeTopicPartitionsResponse),
+        ShareGroupHeartbeat(kafka::ShareGroupHeartbeatResponse),
+        ShareGroupDescribe(kafka::ShareGroupDescribeResponse),
+        AlterShareGroupOffsets(kafka::AlterShareGroupOffsetsResponse),
+        DeleteShareGroupOffsets(kafka::DeleteShareGroupOffsetsResponse),
     }
 }
 
@@ -187,6 +197,11 @@ impl Response {
             (Self::Fetch(message), _) => message.encode(&mut writer, version),
             (Self::DeleteGroups(message), _) => message.encode(&mut writer, version),
             (Self::TxnOffsetCommit(message), _) => message.encode(&mut writer, version),
+            (Self::ShareFetch(message), _) => message.write(&mut writer, version),
+            (Self::ShareAcknowledge(message), _) => message.write(&mut writer, version),
+            (Self::StreamsGroupHeartbeat(message), _) => message.write(&mut writer, version),
+            (Self::StreamsGroupDescribe(message), _) => message.write(&mut writer, version),
+            (Self::DescribeShareGroupOffsets(message), _) => message.write(&mut writer, version),
             (Self::OffsetCommit(message), 10..) => offsets::encode_commit(message, &mut writer),
             (Self::OffsetFetch(message), 10..) => offsets::encode_fetch(message, &mut writer),
             (Self::DescribeLogDirs(message), 5..) => log_dirs::encode(message, &mut writer),

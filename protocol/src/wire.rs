@@ -4,6 +4,7 @@
 //! subtracted. Sources: Kafka's protocol guide ("Protocol Primitive Types"), and KIP-482 for
 //! compact types and tagged fields.
 
+pub(crate) mod field;
 mod reader;
 mod writer;
 

@@ -31,6 +31,7 @@ mod retention;
 mod salvaged;
 mod security;
 mod settings;
+mod share_groups;
 mod small_disk;
 mod start;
 mod strace;

@@ -12,7 +12,7 @@
 //! Each test starts its own broker on a free port.
 
 mod admin;
-mod ask;
+pub(crate) mod ask;
 mod clients;
 mod epochs;
 mod every_api;

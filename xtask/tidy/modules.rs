@@ -38,6 +38,7 @@ const BROKER: &[Layer] = &[
         ("moves", "moves replicas between log directories"),
         ("recovery", "restores clusters and topics from the archive"),
         ("replays", "processes that replay old records"),
+        ("sharing", "hands out records to share groups"),
     ],
     &[(
         "coordinator",

@@ -99,6 +99,14 @@ pub struct Counters {
     pub timed_out_members: Count,
     /// Target assignments that coordinators have computed.
     pub group_assignments: Count,
+    /// Records that members of share groups have accepted, released, rejected and renewed.
+    pub share_verdicts: [Count; 4],
+    /// Records of share groups whose locks have expired.
+    pub expired_locks: Count,
+    /// Dead letters that were written.
+    pub dead_letters: Count,
+    /// Failed attempts to write dead letters.
+    pub dead_letter_failures: Count,
     /// Committed offsets deleted because their retention was over.
     pub expired_offsets: Count,
     /// Elections won by replicas on this broker.
@@ -145,7 +153,7 @@ impl RequestKind {
     pub fn of(api: ApiKey) -> Self {
         match api {
             ApiKey::Produce => Self::Produce,
-            ApiKey::Fetch => Self::Fetch,
+            ApiKey::Fetch | ApiKey::ShareFetch => Self::Fetch,
             ApiKey::JoinGroup | ApiKey::SyncGroup => Self::Rebalance,
             ApiKey::EndTxn => Self::EndTransaction,
             _ => Self::Other,
@@ -306,6 +314,10 @@ impl Default for Counters {
             timed_out_transactions: Count::default(),
             timed_out_members: Count::default(),
             group_assignments: Count::default(),
+            share_verdicts: Default::default(),
+            expired_locks: Count::default(),
+            dead_letters: Count::default(),
+            dead_letter_failures: Count::default(),
             expired_offsets: Count::default(),
             elections: Count::default(),
             in_sync_left: Count::default(),

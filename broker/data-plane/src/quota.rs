@@ -230,6 +230,21 @@ impl QuotaManager {
         }
     }
 
+    /// Counts records that a client gets in any case, and returns how long it has to pause afterwards.
+    pub fn fetched(
+        &self,
+        metered: &MeteredRequest,
+        bytes: usize,
+        now: Instant,
+    ) -> Option<Throttle> {
+        self.charge(
+            &metered.client,
+            QuotaKey::ConsumerByteRate,
+            bytes as f64,
+            now,
+        )
+    }
+
     /// Bytes that a fetch may return without exceeding the quota on its own
     /// (`maxValueInQuotaWindow`); `None` means no limit.
     pub fn fetch_bytes_max(&self, metered: &MeteredRequest) -> Option<usize> {

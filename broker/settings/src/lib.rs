@@ -53,8 +53,8 @@ pub use typed::{
     CleanerConfig, ClusterConfig, ConnectionLimit, ConsumerGroupConfig, DiagnosticsConfig,
     DiskLimits, FetchConfig, GroupConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener,
     LogConfig, LogFormat, LostClusterPolicy, NetworkConfig, OffsetsConfig, PeerSecurity,
-    ProduceValidation, ProducerConfig, ThrottleConfig, TopicCreationConfig, TransactionsConfig,
-    WriterMode,
+    ProduceValidation, ProducerConfig, ShareGroupConfig, ThrottleConfig, TopicCreationConfig,
+    TransactionsConfig, WriterMode,
 };
 
 /// The settings given at start, as text. Cheap to clone.

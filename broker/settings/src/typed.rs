@@ -446,6 +446,23 @@ pub struct GroupConfig {
     pub defaults: GroupDefaults,
     /// The other settings of consumer groups.
     pub consumer: ConsumerGroupConfig,
+    /// The other settings of share groups.
+    pub share: ShareGroupConfig,
+    /// `group.streams.max.size`.
+    pub streams_max_size: usize,
+}
+
+/// Share groups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareGroupConfig {
+    /// `group.share.max.size`.
+    pub max_size: usize,
+    /// `group.share.max.share.sessions`.
+    pub max_sessions: usize,
+    /// `errors.deadletterqueue.topic.name.prefix`.
+    pub dead_letter_prefix: String,
+    /// `errors.deadletterqueue.auto.create.topics.enable`.
+    pub creates_dead_letter_topics: bool,
 }
 
 /// Groups of the consumer protocol.

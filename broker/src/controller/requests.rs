@@ -130,6 +130,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         Request::Register(record) => register(controller, record).await,
         Request::ProducerIds => allocate_producer_ids(controller).await,
         Request::CreateOnFirstUse(names) => create_on_first_use(controller, &names).await,
+        Request::CreateTopic(topic) => create_if_missing(controller, topic).await,
         Request::Reassigned { group, members } => {
             super::completions::complete(controller, group, members).await
         }
@@ -142,6 +143,8 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::Enlist(_)
         | Request::Mark(_)
         | Request::Settle(_)
+        | Request::ShareState(_)
+        | Request::Append(..)
         | Request::Report
         | Request::Admin(_)
         | Request::Operate(_)
@@ -350,6 +353,24 @@ async fn create_on_first_use(
     Ok(Answer::Created(existing.cloned().collect()))
 }
 
+async fn create_if_missing(
+    controller: &Rc<Controller>,
+    topic: NewTopic,
+) -> Result<Answer, ErrorCode> {
+    let outcomes =
+        super::change_topics(controller, |decider| decider.create_topics(&[topic], false)).await?;
+    super::warnings::of_two_replicas(&outcomes);
+    Ok(
+        match outcomes
+            .iter()
+            .find_map(|(_, outcome)| outcome.as_ref().err())
+        {
+            None | Some(Refusal::TopicExists(_)) => Answer::Done,
+            Some(refusal) => refused(refusal),
+        },
+    )
+}
+
 /// How long after its start a controller waits for the other founders of its cluster.
 const FOUNDING_TIME: Duration = Duration::from_secs(10);
 
@@ -376,6 +397,14 @@ pub(crate) async fn take_producer_ids(controller: &Rc<Controller>) -> Option<Ran
             None
         }
     }
+}
+
+/// Creates a topic that a group needs, unless it exists.
+pub(crate) async fn create_topic(
+    controller: &Rc<Controller>,
+    topic: NewTopic,
+) -> Result<(), ControllerRefusal> {
+    ask(controller, Request::CreateTopic(topic)).await.map(drop)
 }
 
 /// How long a response waits for new topics. Responses to later requests of the connection, such as

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_coordinator::{Catalog, Timing};
+use klamm_coordinator::{Catalog, GroupType, Timing};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{MetadataImage, MetadataRecord, ResourceKind};
+use klamm_metadata::{GroupConfig, MetadataImage, MetadataRecord, ResourceKind};
 use klamm_model::TopicId;
 use klamm_settings::BrokerConfig;
 
@@ -78,14 +78,47 @@ impl Catalog for ImageCatalog {
         Some(self.image.topic_by_id(id)?.name.as_str())
     }
 
-    fn timing(&self, group_id: &str) -> Timing {
-        let overrides = self.image.configs(ResourceKind::Group, group_id);
-        let group = self.config.groups.defaults.with(overrides);
+    fn timing(&self, group_type: GroupType, group_id: &str) -> Timing {
+        let [session, heartbeat, assignment] = match group_type {
+            GroupType::Share => [
+                "share.session.timeout.ms",
+                "share.heartbeat.interval.ms",
+                "share.assignment.interval.ms",
+            ],
+            GroupType::Streams => [
+                "streams.session.timeout.ms",
+                "streams.heartbeat.interval.ms",
+                "streams.assignment.interval.ms",
+            ],
+            _ => [
+                "consumer.session.timeout.ms",
+                "consumer.heartbeat.interval.ms",
+                "consumer.assignment.interval.ms",
+            ],
+        };
+        let group = self.settings(group_id);
         Timing {
-            session_timeout: group.millis("consumer.session.timeout.ms"),
-            heartbeat_interval: group.millis("consumer.heartbeat.interval.ms"),
-            is_interval_fixed: group.is_set("consumer.heartbeat.interval.ms"),
-            assignment_interval: group.millis("consumer.assignment.interval.ms"),
+            session_timeout: group.millis(session),
+            heartbeat_interval: group.millis(heartbeat),
+            is_interval_fixed: group.is_set(heartbeat),
+            assignment_interval: group.millis(assignment),
+            initial_delay: group.millis("streams.initial.rebalance.delay.ms"),
         }
+    }
+
+    fn standby_replicas(&self, group_id: &str) -> usize {
+        let number = self
+            .settings(group_id)
+            .number("streams.num.standby.replicas");
+        number.try_into().unwrap_or(0)
+    }
+}
+
+impl ImageCatalog {
+    fn settings(&self, group_id: &str) -> GroupConfig<'_> {
+        self.config
+            .groups
+            .defaults
+            .with(self.image.configs(ResourceKind::Group, group_id))
     }
 }

@@ -82,6 +82,7 @@ impl Machine for GroupCoordinator {
             Request::OffsetCommit(_)
             | Request::TxnOffsetCommit(_)
             | Request::OffsetDelete(_)
+            | Request::Share { .. }
             | Request::DeleteGroup { .. } => {
                 let reply = request.refused(GroupError::CoordinatorNotAvailable);
                 Some((shard.config().offsets.commit_timeout, reply))
@@ -90,7 +91,9 @@ impl Machine for GroupCoordinator {
             | Request::Sync(_)
             | Request::Heartbeat(_)
             | Request::Leave(_)
-            | Request::ConsumerHeartbeat(_) => None,
+            | Request::ConsumerHeartbeat(_)
+            | Request::ShareHeartbeat(_)
+            | Request::StreamsHeartbeat(_) => None,
         }
     }
 }
@@ -152,6 +155,8 @@ fn config_of(config: &BrokerConfig) -> Config {
         offset_metadata_max: config.offsets.metadata_max_bytes,
         offsets_retention: config.offsets.retention,
         offsets_retention_check_interval: config.offsets.retention_check_interval,
+        share_max_size: config.groups.share.max_size,
+        streams_max_size: config.groups.streams_max_size,
         consumer: consumer_config_of(&config.groups.consumer),
     }
 }

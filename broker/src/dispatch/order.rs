@@ -10,6 +10,8 @@ pub(super) fn order_of(api: ApiKey) -> Order {
         ApiKey::OffsetCommit => Order::Pipelined(Pipeline::Offsets),
         // A fetch that waits for records must not delay a producer on the same connection.
         ApiKey::Fetch => Order::Passable,
+        // Its acknowledgements take effect before its handler returns.
+        ApiKey::ShareFetch => Order::Passable,
         _ => Order::Alone,
     }
 }

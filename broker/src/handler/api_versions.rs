@@ -1,7 +1,7 @@
 //! ApiVersions: the APIs, versions and features that this broker supports.
 
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::image::CONSUMER_GROUPS_LEVEL;
+use klamm_metadata::image::MODERN_GROUPS_LEVEL;
 use klamm_model::BrokerId;
 use klamm_protocol::api_versions::{Feature, api_versions_response};
 use klamm_protocol::messages::ApiVersionsRequest;
@@ -14,7 +14,16 @@ use crate::handler::call::Call;
 const TELEMETRY: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
 
 /// APIs that are listed only once all brokers serve them.
-const CONSUMER_GROUPS: [ApiKey; 2] = [
+const MODERN_GROUPS: [ApiKey; 11] = [
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::ShareGroupDescribe,
+    ApiKey::ShareFetch,
+    ApiKey::ShareAcknowledge,
+    ApiKey::StreamsGroupHeartbeat,
+    ApiKey::StreamsGroupDescribe,
+    ApiKey::DescribeShareGroupOffsets,
+    ApiKey::AlterShareGroupOffsets,
+    ApiKey::DeleteShareGroupOffsets,
     ApiKey::ConsumerGroupHeartbeat,
     ApiKey::ConsumerGroupDescribe,
 ];
@@ -58,8 +67,8 @@ pub(crate) fn handle(call: Call, request: &ApiVersionsRequest) {
     if !call.broker.subscriptions.borrow().are_any() {
         hide(&TELEMETRY);
     }
-    if call.broker.shard.image().level() < CONSUMER_GROUPS_LEVEL {
-        hide(&CONSUMER_GROUPS);
+    if call.broker.shard.image().level() < MODERN_GROUPS_LEVEL {
+        hide(&MODERN_GROUPS);
     }
     call.reply(response);
 }

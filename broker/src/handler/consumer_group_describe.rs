@@ -1,24 +1,18 @@
 //! ConsumerGroupDescribe: state, members and assignments of consumer groups (KIP-848).
 
-use std::collections::BTreeSet;
-
 use klamm_coordinator::GroupType;
-use klamm_coordinator::record::consumer::Partitions;
-use klamm_coordinator::reply::DescribedConsumer;
+use klamm_coordinator::record::modern::{Partition, Partitions};
+use klamm_coordinator::reply::DescribedModernMember;
 use klamm_metadata::MetadataImage;
-use klamm_metadata::acl::{Operation, Resource};
-use klamm_protocol::ErrorCode;
+use klamm_metadata::acl::Resource;
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::consumer_group_describe_response::{
     Assignment, ConsumerGroupDescribeResponse, DescribedGroup, Member, TopicPartitions,
 };
 use klamm_protocol::messages::{TopicName, text_of, uuid_of};
 
-use super::groups;
+use super::groups::{self, Failure};
 use crate::handler::call::Call;
-
-/// An error code, with its message if there is one.
-type Failure = (i16, Option<String>);
 
 pub(crate) fn handle(call: Call, request: ConsumerGroupDescribeRequest) {
     let described = request.group_ids.into_iter().map(|group_id| {
@@ -29,7 +23,7 @@ pub(crate) fn handle(call: Call, request: ConsumerGroupDescribeRequest) {
             Ok(group) => group,
             Err((code, message)) => DescribedGroup::default()
                 .with_error_code(code)
-                .with_error_message(message.map(Into::into)),
+                .with_error_message(message),
         };
         group.with_group_id(group_id)
     });
@@ -38,40 +32,24 @@ pub(crate) fn handle(call: Call, request: ConsumerGroupDescribeRequest) {
 }
 
 fn describe(call: &Call, group_id: &str) -> Result<DescribedGroup, Failure> {
-    let plain = |error: ErrorCode| (error.code(), None);
-    groups::check_level(call).map_err(|why| (ErrorCode::UnsupportedVersion.code(), Some(why)))?;
-    let rights = &call.rights;
-    (rights.check(Operation::Describe, Resource::group(group_id))).map_err(plain)?;
-    if group_id.is_empty() {
-        return Err(plain(ErrorCode::InvalidGroupId));
-    }
-    let coordinators = &call.broker.coordinators;
-    let found = coordinators.read(group_id, |one| one.describe_consumer_group(group_id));
-    let group = found.map_err(|error| (error.code(), None))?;
-    let group = group.map_err(|found| {
-        let message = groups::not_found(group_id, GroupType::Consumer, found);
-        (ErrorCode::GroupIdNotFound.code(), Some(message))
+    let group = groups::described(call, (group_id, GroupType::Consumer), |one| {
+        one.describe_consumer_group(group_id)
     })?;
     let image = call.broker.shard.image();
     let members = group.members.into_iter().map(|one| member(&image, one));
     let members: Vec<_> = members.collect();
     let assignments = (members.iter()).flat_map(|one| [&one.assignment, &one.target_assignment]);
     let topics = assignments.flat_map(|one| &one.topic_partitions);
-    let names: BTreeSet<&str> = topics.map(|one| one.topic_name.as_str()).collect();
-    if !(names.into_iter()).all(|name| rights.allow(Operation::Describe, Resource::topic(name))) {
-        let message = "the group reads topics for which this user lacks the permission Describe";
-        let code = ErrorCode::TopicAuthorizationFailed.code();
-        return Err((code, Some(message.to_owned())));
-    }
+    groups::check_shown(call, topics.map(|one| one.topic_name.as_str()))?;
     Ok(DescribedGroup::default()
         .with_group_state(text_of(group.state.as_str()))
         .with_group_epoch(group.epoch.0)
         .with_assignment_epoch(group.target_epoch.0)
-        .with_assignor_name(text_of(group.assignor.name()))
+        .with_assignor_name(text_of(group.details.name()))
         .with_members(members))
 }
 
-fn member(image: &MetadataImage, member: DescribedConsumer) -> Member {
+fn member(image: &MetadataImage, member: DescribedModernMember<Partition>) -> Member {
     let profile = member.profile;
     let topics = profile.topics.iter().map(|name| TopicName(text_of(name)));
     Member::default()
@@ -83,18 +61,17 @@ fn member(image: &MetadataImage, member: DescribedConsumer) -> Member {
         .with_client_host(profile.client_host.into())
         .with_subscribed_topic_names(topics.collect())
         .with_subscribed_topic_regex(Some(profile.pattern.into()))
-        .with_assignment(assignment(image, &member.owned))
-        .with_target_assignment(assignment(image, &member.target))
+        .with_assignment(assignment(image, &member.assigned | &member.revoking))
+        .with_target_assignment(assignment(image, member.target))
         .with_member_type(profile.classic.is_none().into())
 }
 
-/// Deleted topics are left out.
-fn assignment(image: &MetadataImage, partitions: &Partitions) -> Assignment {
-    let topics = groups::by_topic(partitions).into_iter();
-    let topics = topics.filter_map(|(id, numbers)| {
-        let name = TopicName(text_of(image.topic_by_id(id)?.name.as_str()));
+fn assignment(image: &MetadataImage, partitions: Partitions) -> Assignment {
+    let topics = groups::named(image, partitions).map(|(id, name, numbers)| {
         let topic = TopicPartitions::default().with_topic_id(uuid_of(id));
-        Some(topic.with_topic_name(name).with_partitions(numbers))
+        topic
+            .with_topic_name(TopicName(text_of(name)))
+            .with_partitions(numbers)
     });
     Assignment::default().with_topic_partitions(topics.collect())
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use klamm_coordinator::pattern::{InvalidPattern, TopicPattern};
-use klamm_coordinator::record::consumer::Partitions;
+use klamm_coordinator::record::modern::{Partition, Partitions};
 use klamm_coordinator::reply::Membership;
-use klamm_coordinator::request::{ConsumerHeartbeat, ResolvedPattern};
-use klamm_coordinator::{ConnectionId, Epoch, Reply, Request};
+use klamm_coordinator::request::{ConsumerHeartbeat, MemberHeartbeat, ResolvedPattern};
+use klamm_coordinator::{Reply, Request};
 use klamm_data_plane::tasks;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::ErrorCode;
@@ -16,24 +16,22 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
 };
 use klamm_protocol::messages::{text_of, topic_id_of, uuid_of};
 
-use super::groups;
+use super::groups::{self, Failure};
 use crate::handler::call::Call;
 
 /// The first version in which a member chooses its own id (KIP-1082).
 const OWN_ID_FROM: i16 = 1;
-/// Stands for a rebalance timeout that has not changed.
-const UNCHANGED: i32 = -1;
 
 pub(crate) fn handle(call: Call, request: ConsumerGroupHeartbeatRequest) {
-    if let Err(message) = groups::check_level(&call) {
-        return call.reply(refused(ErrorCode::UnsupportedVersion.code(), Some(message)));
-    }
-    if let Err(error) = check_permissions(&call, &request) {
-        return call.reply(refused(error.code(), None));
+    let topics = request.subscribed_topic_names.iter().flatten();
+    if let Err(failure) =
+        groups::check_member(&call, &request.group_id, topics.map(|name| name.as_str()))
+    {
+        return call.reply(refused(failure));
     }
     let mut heartbeat = heartbeat_of(&call, request);
     let (coordinators, now) = (&call.broker.coordinators, call.broker.shard.checked_wall());
-    let pattern = coordinators.read(&heartbeat.group_id, |coordinator| {
+    let pattern = coordinators.read(&heartbeat.member.group_id, |coordinator| {
         coordinator.pattern_to_resolve(&heartbeat, now)
     });
     let Ok(Some(pattern)) = pattern else {
@@ -47,20 +45,10 @@ pub(crate) fn handle(call: Call, request: ConsumerGroupHeartbeatRequest) {
             }
             Err(invalid) => {
                 let code = ErrorCode::InvalidRegularExpression.code();
-                call.reply(refused(code, Some(invalid.to_string())));
+                call.reply(refused((code, Some(invalid.to_string().into()))));
             }
         }
     });
-}
-
-fn check_permissions(
-    call: &Call,
-    request: &ConsumerGroupHeartbeatRequest,
-) -> Result<(), ErrorCode> {
-    let rights = &call.rights;
-    rights.check(Operation::Read, Resource::group(&request.group_id))?;
-    let mut topics = request.subscribed_topic_names.iter().flatten();
-    topics.try_for_each(|topic| rights.check(Operation::Describe, Resource::topic(topic)))
 }
 
 fn heartbeat_of(call: &Call, request: ConsumerGroupHeartbeatRequest) -> Box<ConsumerHeartbeat> {
@@ -73,22 +61,25 @@ fn heartbeat_of(call: &Call, request: ConsumerGroupHeartbeatRequest) -> Box<Cons
         });
         partitions.collect()
     });
-    Box::new(ConsumerHeartbeat {
-        group_id: request.group_id.to_string(),
-        member_id: request.member_id.to_string(),
+    let member = MemberHeartbeat {
         may_lack_id: call.version() < OWN_ID_FROM,
-        epoch: Epoch(request.member_epoch),
-        connection: ConnectionId(call.slot.connection().number),
         instance_id: groups::owned(request.instance_id.as_ref()),
         rack: groups::owned(request.rack_id.as_ref()),
-        client_id: call.client_id().to_owned(),
-        client_host: groups::client_host(call.rights.client.address),
-        rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| *ms != UNCHANGED),
+        rebalance_timeout_ms: groups::changed(request.rebalance_timeout_ms),
+        owned,
+        ..groups::member_of(
+            call,
+            &request.group_id,
+            &request.member_id,
+            request.member_epoch,
+        )
+    };
+    Box::new(ConsumerHeartbeat {
+        member,
         topics,
         pattern: groups::owned(request.subscribed_topic_regex.as_ref()),
         resolved: None,
         assignor: groups::owned(request.server_assignor.as_ref()),
-        owned,
     })
 }
 
@@ -117,39 +108,36 @@ fn ask(call: Call, heartbeat: Box<ConsumerHeartbeat>) {
         call,
         Request::ConsumerHeartbeat(heartbeat),
         |call, reply| {
-            let Reply::ConsumerHeartbeat(result) = reply else {
+            let Reply::MemberHeartbeat(result) = reply else {
                 unreachable!("a heartbeat is answered as one")
             };
             call.reply(match result {
                 Ok(membership) => accepted(membership),
-                Err(refusal) => refused(refusal.error.code(), Some(refusal.message)),
+                Err(refusal) => refused(groups::failure(refusal)),
             });
         },
     );
 }
 
-fn accepted(membership: Membership) -> ConsumerGroupHeartbeatResponse {
-    let interval = i32::try_from(membership.heartbeat_interval.as_millis());
+fn accepted(membership: Membership<Partition>) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse::default()
         .with_member_id(Some(text_of(membership.member_id.as_str())))
         .with_member_epoch(membership.epoch.0)
-        .with_heartbeat_interval_ms(interval.unwrap_or(i32::MAX))
-        .with_assignment(membership.assignment.as_ref().map(assignment))
+        .with_heartbeat_interval_ms(groups::millis(membership.heartbeat_interval))
+        .with_assignment(membership.assignment.map(assignment))
 }
 
-fn assignment(partitions: &Partitions) -> Assignment {
-    let topics = groups::by_topic(partitions)
-        .into_iter()
-        .map(|(id, numbers)| {
-            TopicPartitions::default()
-                .with_topic_id(uuid_of(id))
-                .with_partitions(numbers)
-        });
+fn assignment(partitions: Partitions) -> Assignment {
+    let topics = groups::gather(partitions).into_iter().map(|(id, numbers)| {
+        TopicPartitions::default()
+            .with_topic_id(uuid_of(id))
+            .with_partitions(numbers)
+    });
     Assignment::default().with_topic_partitions(topics.collect())
 }
 
-fn refused(code: i16, message: Option<String>) -> ConsumerGroupHeartbeatResponse {
+fn refused((code, message): Failure) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(code)
-        .with_error_message(message.map(Into::into))
+        .with_error_message(message)
 }

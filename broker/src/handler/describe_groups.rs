@@ -9,7 +9,7 @@ use klamm_protocol::messages::describe_groups_response::{
 };
 use klamm_protocol::messages::{GroupId, text_of};
 
-use super::groups;
+use super::{groups, own_tools};
 use crate::handler::call::Call;
 
 /// The first version in which an unknown group is an error; before, its state is "Dead" (KIP-1043).
@@ -35,10 +35,10 @@ fn describe(call: &Call, group_id: &GroupId) -> DescribedGroup {
     if let Err(error) = call.rights.check(Operation::Describe, resource) {
         return response.with_error_code(error.code());
     }
-    let found = call
-        .broker
-        .coordinators
-        .read(group_id, |coordinator| coordinator.describe_group(group_id));
+    let found = call.broker.coordinators.read(group_id, |coordinator| {
+        let classic = coordinator.describe_group(group_id);
+        classic.or_else(|found| own_tools::describe(call, coordinator, group_id).ok_or(found))
+    });
     match found {
         Ok(Ok(group)) => response
             .with_group_state(text_of(group.state.as_str()))

@@ -1,12 +1,20 @@
 //! Shared code of the handlers of group APIs: asking the coordinator, and converting error codes,
 //! texts and addresses.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
-use klamm_coordinator::record::consumer::Partitions;
-use klamm_coordinator::{GroupError, GroupType, OFFSETS_TOPIC, Reply, Request};
+use klamm_coordinator::record::modern::Partition;
+use klamm_coordinator::reply::Refusal;
+use klamm_coordinator::request::MemberHeartbeat;
+use klamm_coordinator::{
+    ConnectionId, Epoch, GroupCoordinator, GroupError, GroupType, OFFSETS_TOPIC, Reply, Request,
+};
 use klamm_data_plane::tasks;
-use klamm_metadata::image::CONSUMER_GROUPS_LEVEL;
+use klamm_metadata::MetadataImage;
+use klamm_metadata::acl::{Operation, Resource};
+use klamm_metadata::image::MODERN_GROUPS_LEVEL;
 use klamm_model::TopicId;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
@@ -14,6 +22,9 @@ use klamm_protocol::messages::{StrBytes, text_of};
 use super::call::Call;
 use super::succession;
 use crate::coordinator;
+
+/// An error code, with its message if there is one.
+pub(crate) type Failure = (i16, Option<StrBytes>);
 
 /// Hands a member's request to the group's coordinator, and its reply to `respond`.
 ///
@@ -37,11 +48,107 @@ pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply
     });
 }
 
-/// Checks that all brokers can coordinate consumer groups. The error says what to do.
+/// Checks that all brokers can coordinate modern groups. The error says what to do.
 pub(crate) fn check_level(call: &Call) -> Result<(), String> {
     let image = call.broker.shard.image();
-    let checked = image.require_level(CONSUMER_GROUPS_LEVEL, "The consumer group protocol");
+    let checked = image.require_level(MODERN_GROUPS_LEVEL, "This type of group");
     checked.map_err(|refusal| refusal.to_string())
+}
+
+/// Checks that the client may perform an operation on a modern group.
+pub(crate) fn check_group(
+    call: &Call,
+    group_id: &str,
+    operation: Operation,
+) -> Result<(), Failure> {
+    check_level(call).map_err(|why| (ErrorCode::UnsupportedVersion.code(), Some(why.into())))?;
+    let checked = call.rights.check(operation, Resource::group(group_id));
+    checked.map_err(|error| (error.code(), None))
+}
+
+/// Checks that the client may be a member of a modern group that reads these topics.
+pub(crate) fn check_member<'a>(
+    call: &Call,
+    group_id: &str,
+    mut topics: impl Iterator<Item = &'a str>,
+) -> Result<(), Failure> {
+    check_group(call, group_id, Operation::Read)?;
+    let checked = topics.try_for_each(|name| {
+        call.rights
+            .check(Operation::Describe, Resource::topic(name))
+    });
+    checked.map_err(|error| (error.code(), None))
+}
+
+/// The heartbeat of a member that reports no change.
+pub(crate) fn member_of<U>(
+    call: &Call,
+    group_id: &str,
+    member_id: &str,
+    epoch: i32,
+) -> MemberHeartbeat<U> {
+    MemberHeartbeat {
+        connection: ConnectionId(call.slot.connection().number),
+        client_id: call.client_id().to_owned(),
+        client_host: client_host(call.rights.client.address),
+        ..MemberHeartbeat::new(group_id, member_id, Epoch(epoch))
+    }
+}
+
+/// A rebalance timeout, unless the member says that it has not changed.
+pub(crate) fn changed(timeout_ms: i32) -> Option<i32> {
+    Some(timeout_ms).filter(|ms| *ms != -1)
+}
+
+/// The description of a modern group. `describe` fails with the type of the group, if there is one.
+pub(crate) fn described<T>(
+    call: &Call,
+    (group_id, wanted): (&str, GroupType),
+    describe: impl FnOnce(&GroupCoordinator) -> Result<T, Option<GroupType>>,
+) -> Result<T, Failure> {
+    check_group(call, group_id, Operation::Describe)?;
+    if group_id.is_empty() {
+        return Err((ErrorCode::InvalidGroupId.code(), None));
+    }
+    let found = call.broker.coordinators.read(group_id, describe);
+    found
+        .map_err(|error| (error.code(), None))?
+        .map_err(|found| {
+            let message = not_found(group_id, wanted, found);
+            (ErrorCode::GroupIdNotFound.code(), Some(message.into()))
+        })
+}
+
+/// Checks that the client may see the topics in the description of a group.
+pub(crate) fn check_shown<'a>(
+    call: &Call,
+    topics: impl Iterator<Item = &'a str>,
+) -> Result<(), Failure> {
+    let mut names = BTreeSet::from_iter(topics).into_iter();
+    if names.all(|name| {
+        call.rights
+            .allow(Operation::Describe, Resource::topic(name))
+    }) {
+        return Ok(());
+    }
+    let message = "the group reads topics for which this user lacks the permission Describe";
+    Err((
+        ErrorCode::TopicAuthorizationFailed.code(),
+        Some(text_of(message)),
+    ))
+}
+
+pub(crate) fn failure(refusal: Refusal) -> Failure {
+    (refusal.error.code(), Some(refusal.message.into()))
+}
+
+/// An error with Kafka's text for it.
+pub(crate) fn explained(error: ErrorCode) -> Failure {
+    (error.code(), Some(text_of(error.message())))
+}
+
+pub(crate) fn millis(time: Duration) -> i32 {
+    i32::try_from(time.as_millis()).unwrap_or(i32::MAX)
 }
 
 /// The message for a request about a group of type `wanted`, whose id has `found` instead.
@@ -52,16 +159,25 @@ pub(crate) fn not_found(group_id: &str, wanted: GroupType, found: Option<GroupTy
     }
 }
 
-/// The numbers of the partitions of each topic.
-pub(crate) fn by_topic(partitions: &Partitions) -> Vec<(TopicId, Vec<i32>)> {
-    let mut topics: Vec<(TopicId, Vec<i32>)> = Vec::new();
-    for (id, number) in partitions {
-        match topics.last_mut() {
-            Some((last, numbers)) if last == id => numbers.push(*number),
-            _ => topics.push((*id, vec![*number])),
+/// Collects the values of consecutive equal keys, such as the partitions of each topic.
+pub(crate) fn gather<K: PartialEq, V>(pairs: impl IntoIterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
+    let mut lists: Vec<(K, Vec<V>)> = Vec::new();
+    for (key, value) in pairs {
+        match lists.last_mut() {
+            Some((last, values)) if *last == key => values.push(value),
+            _ => lists.push((key, vec![value])),
         }
     }
-    topics
+    lists
+}
+
+/// The id, the name and the partitions of each topic. Deleted topics are left out.
+pub(crate) fn named(
+    image: &MetadataImage,
+    sorted: impl IntoIterator<Item = Partition>,
+) -> impl Iterator<Item = (TopicId, &str, Vec<i32>)> {
+    let topics = gather(sorted).into_iter();
+    topics.filter_map(|(id, numbers)| Some((id, image.topic_by_id(id)?.name.as_str(), numbers)))
 }
 
 /// The error's code on the wire; 0 for none.

@@ -17,7 +17,7 @@ use klamm_protocol::messages::offset_commit_response::{
 };
 use klamm_protocol::messages::{TopicName, text_of, topic_id_of, uuid_of};
 
-use super::groups;
+use super::{groups, own_tools};
 use crate::handler::call::Call;
 
 /// The first version in which topics are named by id only.
@@ -48,11 +48,15 @@ pub(crate) fn handle(call: Call, request: OffsetCommitRequest) {
         knows_member_epochs: version >= GROUP_ID_NOT_FOUND_FROM,
         topics: std::mem::take(&mut wanted.topics),
     };
-    groups::ask(call, Request::OffsetCommit(commit), move |call, reply| {
-        let Reply::OffsetCommit(result) = reply else {
-            unreachable!("a commit is answered as one")
-        };
-        call.reply(response.with_topics(wanted.answered(&result)));
+    let request = own_tools::reset(&call, &commit).unwrap_or(Request::OffsetCommit(commit));
+    groups::ask(call, request, move |call, reply| {
+        call.reply(response.with_topics(match reply {
+            Reply::OffsetCommit(result) => wanted.answered(&result),
+            Reply::Share(result) => {
+                wanted.respond(|_, _| groups::code(result.as_ref().err().copied()))
+            }
+            _ => unreachable!("a commit is answered as one"),
+        }));
     });
 }
 

@@ -20,7 +20,7 @@ use klamm_protocol::messages::{StrBytes, TopicName, text_of, topic_id_of, uuid_o
 
 use crate::coordinator::topic_ids;
 use crate::handler::call::Call;
-use crate::handler::groups;
+use crate::handler::{groups, own_tools};
 
 /// The first version in which a request may name many groups.
 const BATCH_FROM: i16 = 8;
@@ -235,8 +235,10 @@ fn fetch(call: &Call, fetch: &OffsetFetch) -> Result<Vec<FetchedTopic>, GroupErr
     let id_of = topic_ids(&call.broker.shard);
     let coordinators = &call.broker.coordinators;
     let mut fetched = coordinators.read(&fetch.group_id, |coordinator| {
-        let checked = coordinator.check_fetch(fetch);
-        checked.map(|()| coordinator.fetch_offsets(fetch, id_of))
+        match coordinator.check_fetch(fetch) {
+            Ok(()) => Ok(coordinator.fetch_offsets(fetch, id_of)),
+            Err(error) => own_tools::offsets(call, coordinator, fetch).ok_or(error),
+        }
     })??;
     if fetch.topics.is_none() {
         let rights = &call.rights;

@@ -53,6 +53,8 @@ pub(crate) struct Survey {
     /// Number of groups of each type in each state.
     pub(crate) groups: BTreeMap<(GroupType, GroupState), u64>,
     pub(crate) group_lags: GroupLags,
+    pub(crate) share_sessions: u64,
+    pub(crate) share_acquired: u64,
     pub(crate) transactions: TransactionSurvey,
     /// CPU time that the data plane's thread has used.
     pub(crate) cpu: Duration,
@@ -129,6 +131,8 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
         }
         tokio::task::yield_now().await;
     }
+    let (sessions, acquired) = broker.sharing.count();
+    (survey.share_sessions, survey.share_acquired) = (sessions as u64, acquired.unsigned_abs());
     survey.group_lags = lag::of_groups(&broker.operations, &broker.coordinators).await;
     survey.transactions.count(broker).await;
     survey.cpu = process::thread_cpu_time();

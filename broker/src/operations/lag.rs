@@ -15,6 +15,8 @@ use crate::coordinator::{Coordinators, topic_ids};
 /// Records that each group has yet to read in each topic: group, topic, and lag.
 pub(crate) type GroupLags = Vec<(String, String, u64)>;
 
+pub(crate) type EndOffsets = BTreeMap<PartitionKey, i64>;
+
 /// How long a result is reused, so that frequent scrapes do not keep all brokers busy.
 const LIFETIME: Duration = Duration::from_secs(5);
 /// How long leaders may take to name their end offsets. A scrape waits half a second in all.
@@ -39,11 +41,7 @@ pub(crate) async fn of_groups(
     if committed.is_empty() {
         return Vec::new();
     }
-    let reports = reports::collect(operations, TIMEOUT).await;
-    let replicas = reports.values().flat_map(|report| &report.replicas);
-    let ends: BTreeMap<PartitionKey, _> = replicas
-        .filter_map(|replica| Some((replica.key, replica.end_offset?.get())))
-        .collect();
+    let ends = end_offsets(operations, TIMEOUT).await;
     let id_of = topic_ids(&operations.shard);
     let lags = committed.into_iter().filter_map(|committed| {
         let GroupOffsets {
@@ -64,6 +62,15 @@ pub(crate) async fn of_groups(
     let lags = limited(lags.collect());
     operations.lags.replace(Some((now, lags.clone())));
     lags
+}
+
+/// The end offsets of all partitions whose leaders name them in time.
+pub(crate) async fn end_offsets(operations: &Rc<Operations>, timeout: Duration) -> EndOffsets {
+    let reports = reports::collect(operations, timeout).await;
+    let replicas = reports.values().flat_map(|report| &report.replicas);
+    replicas
+        .filter_map(|replica| Some((replica.key, replica.end_offset?.get())))
+        .collect()
 }
 
 fn limited(mut lags: GroupLags) -> GroupLags {

@@ -7,9 +7,9 @@ use klamm_data_plane::shard::{clocks, log_starts};
 use klamm_protocol::ErrorCode;
 
 use crate::broker::Broker;
-use crate::controller;
 use crate::operations::{commands, reports};
 use crate::recovery::old_replicas;
+use crate::{controller, sharing};
 
 /// Answers a request. This can take a while, since some wait for the cluster.
 pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
@@ -57,6 +57,16 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
         };
         let response = admin.ask(*request).await;
         return response.map_or_else(|| refused("it has given up the request"), Answer::Admin);
+    }
+    if let Request::ShareState(request) = request {
+        return sharing::store::answer(&broker.sharing, request).await;
+    }
+    if let Request::Append(target, batch) = request {
+        return of_code(
+            sharing::append_here(shard, target, batch)
+                .await
+                .map_err(ErrorCode::code),
+        );
     }
     let transactions = &broker.coordinators.transactions;
     if let Request::Enlist(enlist) = request {

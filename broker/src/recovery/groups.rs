@@ -38,7 +38,14 @@ pub(super) async fn restore(
     create_offsets_topic(recovery).await?;
     let mut restored = Vec::new();
     for (group, offsets) in &found.groups {
-        match commit(recovery, group, topics(&found.topics, offsets)).await {
+        let topics = topics(&found.topics, offsets);
+        match commit(
+            recovery,
+            (group, found.share_groups.contains(group)),
+            topics,
+        )
+        .await
+        {
             Ok(()) => restored.push(group.clone()),
             Err(error) => tracing::warn!(group, %error, "committed offsets could not be restored"),
         }
@@ -125,13 +132,13 @@ fn topics(found: &[FoundTopic], offsets: &Value) -> Vec<CommitTopic> {
 
 async fn commit(
     recovery: &Recovery,
-    group: &str,
+    (group, is_shared): (&str, bool),
     topics: Vec<CommitTopic>,
 ) -> Result<(), GroupError> {
     if topics.is_empty() {
         return Ok(());
     }
-    let commit = OffsetCommit {
+    let mut request = Request::OffsetCommit(OffsetCommit {
         group_id: group.to_owned(),
         generation: -1,
         member_id: String::new(),
@@ -139,17 +146,22 @@ async fn commit(
         retention_time_ms: None,
         knows_member_epochs: true,
         topics,
-    };
+    });
+    if let (Request::OffsetCommit(commit), true) = (&request, is_shared) {
+        request = commit.for_share_group();
+    }
     let deadline = Instant::now() + LOADING_TIME;
     loop {
         let (sender, answer) = oneshot::channel();
-        let request = Request::OffsetCommit(commit.clone());
-        recovery.coordinators.request_always(request, move |reply| {
-            // The receiver may have stopped waiting.
-            sender.send(reply).ok();
-        });
+        recovery
+            .coordinators
+            .request_always(request.clone(), move |reply| {
+                // The receiver may have stopped waiting.
+                sender.send(reply).ok();
+            });
         let committed = match answer.await {
             Ok(Reply::OffsetCommit(committed)) => committed,
+            Ok(Reply::Share(moved)) => moved.map(|_| Vec::new()),
             _ => Err(GroupError::UnknownServerError),
         };
         match committed {

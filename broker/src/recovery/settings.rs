@@ -29,7 +29,10 @@ pub(super) fn written(shard: &Shard) -> Value {
             LIMITS: limits.collect::<Map<_, Value>>(),
         })
     });
+    let groups = image.configured(ResourceKind::Group);
+    let groups = groups.map(|id| (id.to_owned(), json!(image.configs(ResourceKind::Group, id))));
     json!({
+        "groups": groups.collect::<Map<_, _>>(),
         "brokers": image.configs(ResourceKind::Broker, ""),
         "quotas": quotas.collect::<Vec<_>>(),
         "acls": acls::written(image),
@@ -39,22 +42,27 @@ pub(super) fn written(shard: &Shard) -> Value {
 
 /// Restores all settings, quotas, users and ACLs. Logs those that this version of Klamm does not accept.
 pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
-    let configs = written["brokers"].as_object().into_iter().flatten();
-    let configs = configs.map(|(key, value)| (key.clone(), value.as_str().map(str::to_owned)));
-    let brokers = AlterResource {
-        kind: ResourceKind::Broker as i8,
-        name: String::new(),
-        changes: configs.collect(),
+    let resource = |kind: ResourceKind, name: &str, configs: &Value| {
+        let configs = configs.as_object().into_iter().flatten();
+        let configs = configs.map(|(key, value)| (key.clone(), value.as_str().map(str::to_owned)));
+        AlterResource {
+            kind: kind as i8,
+            name: name.to_owned(),
+            changes: configs.collect(),
+        }
     };
+    let groups = written["groups"].as_object().into_iter().flatten();
+    let mut resources = vec![resource(ResourceKind::Broker, "", &written["brokers"])];
+    resources.extend(groups.map(|(id, configs)| resource(ResourceKind::Group, id, configs)));
     let altered = controller::change(&recovery.controller, |decider| {
-        decider.alter_configs(&[brokers], false)
+        decider.alter_configs(&resources, false)
     });
     for refusal in altered
         .await?
         .into_iter()
         .filter_map(|(_, _, outcome)| outcome.err())
     {
-        tracing::warn!(%refusal, "a broker setting could not be restored");
+        tracing::warn!(%refusal, "a setting could not be restored");
     }
     let quotas = written["quotas"].as_array().into_iter().flatten();
     let quotas: Vec<_> = quotas.map(quota).collect();

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
 use klamm_archive::{Archiver, OpenArchive, worker};
+use klamm_coordinator::GroupOffsets;
 use klamm_coordinator::request::OffsetFetch;
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::tasks;
@@ -354,7 +355,10 @@ pub(crate) fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: 
     }
 }
 
-/// Committed offsets by group; `None` while some coordinator is loading.
+/// Marks the offsets of a share group, as their fourth element.
+pub(super) const SHARE: &str = "share";
+
+/// Committed offsets by group, and the first unfinished records of share groups; `None` while some coordinator is loading.
 fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
     let id_of = topic_ids(&recovery.shard);
     let read = recovery.coordinators.read_all(|coordinator| {
@@ -368,10 +372,27 @@ fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
             };
             (group.group_id, coordinator.fetch_offsets(&fetch, &id_of))
         });
-        groups.collect::<Vec<_>>()
+        (
+            groups.collect::<Vec<_>>(),
+            coordinator.share_offsets(|state| state.start),
+        )
     });
+    let (committed, shared): (Vec<_>, Vec<_>) = read.ok()?.into_iter().unzip();
     let mut written = Map::new();
-    for (group, topics) in read.ok()?.into_iter().flatten() {
+    for GroupOffsets {
+        group,
+        topic,
+        offsets,
+    } in shared.into_iter().flatten()
+    {
+        let offsets = offsets
+            .into_iter()
+            .map(|(partition, start)| json!([topic, partition, start, SHARE]));
+        if let Value::Array(all) = written.entry(group).or_insert(json!([])) {
+            all.extend(offsets);
+        }
+    }
+    for (group, topics) in committed.into_iter().flatten() {
         let offsets = topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
             partitions.filter_map(|(partition, offset)| {

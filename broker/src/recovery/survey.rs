@@ -1,7 +1,7 @@
 //! Determines which state can be restored from an archive, without changing the archive.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use super::deleted;
 use super::history::{History, Position};
 use super::rows::{UnfinishedFiles, find_rows};
-use super::snapshot::VERSION;
+use super::snapshot::{SHARE, VERSION};
 use super::{DeletedTopicSelector, RecoveryError};
 
 /// Maximum number of partitions to look up in the store at the same time.
@@ -40,6 +40,8 @@ pub(super) struct Survey {
     pub(super) settings: Value,
     /// The offsets with which the groups continue.
     pub(super) groups: Map<String, Value>,
+    /// Those of them that are share groups.
+    pub(super) share_groups: BTreeSet<String>,
     /// How these offsets were chosen.
     pub(super) positions: BTreeMap<String, Position>,
     /// The time up to which all archived topics are complete; `None` if there are none.
@@ -183,6 +185,10 @@ pub(super) async fn survey(
         topics,
         settings: value["settings"].take(),
         groups: groups.collect(),
+        share_groups: (saved.latest.iter())
+            .filter(|(_, offsets)| offsets[0][3] == SHARE)
+            .map(|(group, _)| group.clone())
+            .collect(),
         positions,
         safe_until,
         next_producer_id: value["next_producer_id"].as_i64().unwrap_or(0).max(0),
@@ -250,6 +256,7 @@ pub(super) async fn survey_deleted(
         topics: vec![topic],
         settings: Value::Null,
         groups: Map::new(),
+        share_groups: BTreeSet::new(),
         positions: BTreeMap::new(),
         safe_until: None,
         next_producer_id: 0,

@@ -1,17 +1,19 @@
-//! The assignors of consumer groups: functions from subscriptions to a target assignment.
+//! The assignors: functions from members to a target assignment.
 //!
-//! The results are those of Kafka's assignors with the same names. Kafka visits members and topics
+//! The results for consumer groups are those of Kafka's assignors with the same names. Kafka visits members and topics
 //! in the order of its hash maps, and Klamm in the order of their ids.
 
 mod mixed;
 mod range;
+pub mod simple;
+pub mod sticky;
 mod uniform;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_model::TopicId;
 
-use crate::record::consumer::Partitions;
+use crate::record::modern::Partitions;
 
 /// A way to divide partitions among members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

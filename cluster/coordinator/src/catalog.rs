@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use klamm_model::TopicId;
 
+use crate::GroupType;
+
 /// The topics and the settings of groups at one moment. A catalog never changes; the driver passes
 /// in the next one with [`Event::CatalogChanged`](crate::Event::CatalogChanged).
 pub trait Catalog: Debug + Send + Sync {
@@ -17,8 +19,11 @@ pub trait Catalog: Debug + Send + Sync {
     /// The name of a topic.
     fn topic_name(&self, id: TopicId) -> Option<&str>;
 
-    /// The times that apply to a consumer group.
-    fn timing(&self, group_id: &str) -> Timing;
+    /// The times that apply to a modern group.
+    fn timing(&self, group_type: GroupType, group_id: &str) -> Timing;
+
+    /// The number of standby copies of each task of a streams group.
+    fn standby_replicas(&self, group_id: &str) -> usize;
 }
 
 /// The times of a group whose coordinator assigns the partitions. The defaults are Kafka's.
@@ -32,6 +37,8 @@ pub struct Timing {
     pub is_interval_fixed: bool,
     /// The shortest time between two target assignments.
     pub assignment_interval: Duration,
+    /// How long an empty streams group waits for more members.
+    pub initial_delay: Duration,
 }
 
 impl Default for Timing {
@@ -41,6 +48,7 @@ impl Default for Timing {
             heartbeat_interval: Duration::from_secs(5),
             is_interval_fixed: false,
             assignment_interval: Duration::from_secs(1),
+            initial_delay: Duration::from_secs(3),
         }
     }
 }

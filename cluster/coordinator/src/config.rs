@@ -26,6 +26,10 @@ pub struct Config {
     pub offsets_retention_check_interval: Duration,
     /// The settings of consumer groups that a group cannot override.
     pub consumer: ConsumerConfig,
+    /// `group.share.max.size`: the maximum number of members of a share group.
+    pub share_max_size: usize,
+    /// `group.streams.max.size`: the maximum number of members of a streams group.
+    pub streams_max_size: usize,
 }
 
 /// The settings that begin with `group.consumer.`.
@@ -64,6 +68,8 @@ impl Default for Config {
             offset_metadata_max: 4_096,
             offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
             offsets_retention_check_interval: Duration::from_secs(10 * 60),
+            share_max_size: 200,
+            streams_max_size: i32::MAX as usize,
             consumer: ConsumerConfig {
                 max_size: i32::MAX as usize,
                 assignors: vec![Assignor::Uniform, Assignor::Range],

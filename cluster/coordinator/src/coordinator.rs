@@ -1,12 +1,12 @@
 //! The groups and offsets of one partition of `__consumer_offsets`.
 //!
 //! This module dispatches events to the groups and offsets concerned. The effects of a request on a
-//! group are in [`crate::classic`] and [`crate::consumer`]. [`Loader`] creates a coordinator from the log.
+//! group are in [`crate::classic`] and [`crate::modern`]. [`Loader`] creates a coordinator from the log.
 
 mod appended;
 mod clean_up;
-mod consumers;
 mod deletion;
+mod heartbeats;
 mod load;
 mod membership;
 mod offset_requests;
@@ -23,14 +23,16 @@ pub use load::{Loader, RecordOrigin};
 use crate::append::Appends;
 use crate::context::GroupContext;
 use crate::deadlines::{Deadlines, Timer};
-use crate::group::Group;
+use crate::group::{Group, with_modern};
 use crate::member_id::MemberIds;
 use crate::notice::NoticeLimit;
 use crate::offsets::Offsets;
 use crate::record::STRING_LENGTH_MAX;
 use crate::request::TxnOffsetCommit;
 use crate::writes::Writes;
-use crate::{Catalog, Config, CurrentTime, Effect, Event, GroupError, GroupId, Request, Token};
+use crate::{
+    Catalog, Config, CurrentTime, Effect, Event, GroupError, GroupId, Reply, Request, Token,
+};
 
 /// The groups and committed offsets of one partition of `__consumer_offsets`, after it was loaded.
 ///
@@ -58,7 +60,7 @@ use crate::{Catalog, Config, CurrentTime, Effect, Event, GroupError, GroupId, Re
 /// - Offsets change only in the order of the log, by the same code that loads them. So a coordinator
 ///   that loads the log has the same offsets as the one that wrote it.
 /// - Members are ahead of the log. A classic group writes only finished generations, and its clients
-///   repeat an unfinished rebalance after a failover. A consumer group tells its members nothing
+///   repeat an unfinished rebalance after a failover. A modern group tells its members nothing
 ///   before it is written.
 #[derive(Debug)]
 pub struct GroupCoordinator {
@@ -161,7 +163,25 @@ impl GroupCoordinator {
             Request::Heartbeat(heartbeat) => self.heartbeat(now, token, &heartbeat, effects),
             Request::Leave(leave) => self.leave(now, token, leave, effects),
             Request::ConsumerHeartbeat(heartbeat) => {
-                self.consumer_heartbeat(now, token, *heartbeat, effects);
+                let id = heartbeat.member.group_id.clone();
+                let reply =
+                    Reply::MemberHeartbeat(self.consumer_heartbeat(now, *heartbeat, effects));
+                self.conclude(now, &id, Some((token, reply)), effects);
+            }
+            Request::ShareHeartbeat(heartbeat) => {
+                let id = heartbeat.member.group_id.clone();
+                let reply = Reply::MemberHeartbeat(self.share_heartbeat(now, *heartbeat, effects));
+                self.write_and_reply(now, &id, (token, reply), effects);
+            }
+            Request::StreamsHeartbeat(heartbeat) => {
+                let id = heartbeat.member.group_id.clone();
+                let reply =
+                    Reply::StreamsHeartbeat(self.streams_heartbeat(now, *heartbeat, effects));
+                self.write_and_reply(now, &id, (token, reply), effects);
+            }
+            Request::Share { group_id, action } => {
+                let reply = Reply::Share(self.share_action(now, (&group_id, action), effects));
+                self.write_and_reply(now, &group_id, (token, reply), effects);
             }
             Request::OffsetCommit(commit) => self.commit_offsets(now, token, commit, None, effects),
             Request::TxnOffsetCommit(TxnOffsetCommit { producer, commit }) => {
@@ -181,7 +201,11 @@ impl GroupCoordinator {
         }
         let needs_name = matches!(
             request,
-            Request::Join(_) | Request::Sync(_) | Request::Heartbeat(_) | Request::Leave(_)
+            Request::Join(_)
+                | Request::Sync(_)
+                | Request::Heartbeat(_)
+                | Request::Leave(_)
+                | Request::Share { .. }
         );
         let group_id = request.group_id();
         if group_id.len() > STRING_LENGTH_MAX || (needs_name && group_id.is_empty()) {
@@ -194,13 +218,9 @@ impl GroupCoordinator {
         while let Some(timer) = self.shared.deadlines.pop_due(now.instant) {
             let Timer { group_id, kind } = timer;
             let mut context = self.shared.context(now, effects);
-            match self.groups.get_mut(&group_id) {
-                Some(Group::Classic(group)) => group.deadline_reached(&mut context, kind),
-                Some(Group::Consumer(group)) => {
-                    group.deadline_reached(&mut context, kind);
-                    self.conclude(now, group_id.as_str(), None, effects);
-                }
-                None => {}
+            if let Some(group) = self.groups.get_mut(&group_id) {
+                with_modern!(group, one => one.deadline_reached(&mut context, kind), one => one.deadline_reached(&mut context, kind));
+                self.conclude(now, group_id.as_str(), None, effects);
             }
         }
         if self.next_clean_up.is_some_and(|at| at <= now.instant) {

@@ -89,6 +89,18 @@ pub enum GroupError {
     /// STALE_MEMBER_EPOCH: retry with the epoch of the next heartbeat.
     #[error("the member's epoch is outdated")]
     StaleMemberEpoch,
+    /// STREAMS_INVALID_TOPOLOGY: no tasks can be derived from the topology.
+    #[error("the topology is not valid")]
+    StreamsInvalidTopology,
+    /// UNKNOWN_TOPIC_OR_PARTITION: no member of the share group has subscribed to the partition.
+    #[error("the share group has not subscribed to the partition")]
+    UnknownTopicOrPartition,
+    /// FENCED_LEADER_EPOCH: a later leader has loaded the state of the partition.
+    #[error("the partition has a later leader")]
+    FencedLeaderEpoch,
+    /// FENCED_STATE_EPOCH: the state of the partition was loaded again, or replaced.
+    #[error("the state of the partition has been replaced")]
+    FencedStateEpoch,
 }
 
 impl GroupError {
@@ -96,6 +108,7 @@ impl GroupError {
     pub const fn code(self) -> i16 {
         match self {
             Self::UnknownServerError => -1,
+            Self::UnknownTopicOrPartition => 3,
             Self::OffsetMetadataTooLarge => 12,
             Self::CoordinatorLoadInProgress => 14,
             Self::CoordinatorNotAvailable => 15,
@@ -111,6 +124,7 @@ impl GroupError {
             Self::InvalidProducerEpoch => 47,
             Self::NonEmptyGroup => 68,
             Self::GroupIdNotFound => 69,
+            Self::FencedLeaderEpoch => 74,
             Self::MemberIdRequired => 79,
             Self::GroupMaxSizeReached => 81,
             Self::FencedInstanceId => 82,
@@ -120,6 +134,8 @@ impl GroupError {
             Self::UnreleasedInstanceId => 111,
             Self::UnsupportedAssignor => 112,
             Self::StaleMemberEpoch => 113,
+            Self::FencedStateEpoch => 124,
+            Self::StreamsInvalidTopology => 130,
         }
     }
 }

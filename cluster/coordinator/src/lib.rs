@@ -1,7 +1,7 @@
 //! Consumer groups, committed offsets and transactions. Pure.
 //!
 //! One [`GroupCoordinator`] serves the groups of one partition of `__consumer_offsets`: the
-//! classic group protocol, the consumer protocol (KIP-848), offset commits, and the admin requests
+//! classic group protocol, consumer, share and streams groups, offset commits, and the admin requests
 //! about them. The behaviour is that of Apache Kafka's `GroupMetadataManager` and
 //! `OffsetMetadataManager`; the records are byte-compatible with Kafka's.
 //!
@@ -20,8 +20,9 @@
 //! Not here: which partition serves a group ([`partition_for_group`]) and which broker leads it,
 //! whether a topic exists, authorization, and protocol versions.
 //!
-//! Start with [`coordinator`] (the effects of each event), then read [`classic`] or [`consumer`]
-//! (the two types of groups). [`transactions`] is a second coordinator of the same design, for `__transaction_state`.
+//! Start with [`coordinator`] (the effects of each event), then read [`classic`] or [`modern`]
+//! (the two families of groups). [`delivery`] hands out records to share groups.
+//! [`transactions`] is a second coordinator of the same design, for `__transaction_state`.
 #![forbid(unsafe_code)]
 
 /// The topic of committed offsets and groups.
@@ -30,7 +31,11 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub mod classic;
 pub mod consumer;
 pub mod coordinator;
+pub mod delivery;
 pub mod group;
+pub mod modern;
+pub mod share;
+pub mod streams;
 pub mod transactions;
 
 pub mod assign;
@@ -47,9 +52,7 @@ pub mod reply;
 pub mod request;
 
 mod append;
-mod contact;
 mod context;
-mod counts;
 mod deadlines;
 mod member_id;
 mod offsets;
@@ -58,13 +61,12 @@ mod writes;
 pub use assign::Assignor;
 pub use catalog::{Catalog, Timing};
 pub use config::{Config, ConsumerConfig, MigrationPolicy};
-pub use consumer::{Target, TargetJob};
-pub use contact::ConnectionId;
 pub use coordinator::{GroupCoordinator, Loader, RecordOrigin};
 pub use error::{AppendError, GroupError};
 pub use event::{AppendId, CurrentTime, Effect, Event, LogRecord, Token};
 pub use group::{GroupState, GroupType};
 pub use ids::{Epoch, GroupId, MemberId, TransactionalId};
+pub use modern::{ConnectionId, Target, TargetJob};
 pub use notice::{MissingRequest, Notice};
 pub use partition::partition_for_group;
 pub use reply::{GroupOffsets, Reply};

@@ -88,11 +88,13 @@ impl Translator<'_> {
     fn repetition(&mut self, first: char) -> Translation<bool> {
         let counts = match first {
             '*' | '+' | '?' => String::new(),
-            '{' => match self.counts() {
+            '{' => match Self::counts_in(self.rest.clone()) {
                 Some((_, highest)) if highest > REPEATS_MAX => {
                     return Err("a repetition count is above 1000");
                 }
                 Some((text, _)) => text,
+                // RE2J takes such a brace for a repetition, although it matches itself.
+                None if self.is_repeated() => return Err("a brace is repeated: escape it"),
                 None => return Ok(false),
             },
             _ => return Ok(false),
@@ -105,11 +107,20 @@ impl Translator<'_> {
         Ok(true)
     }
 
+    /// Whether a repetition follows.
+    fn is_repeated(&self) -> bool {
+        let mut rest = self.rest.clone();
+        match rest.next() {
+            Some('{') => Self::counts_in(rest).is_some(),
+            next => matches!(next, Some('*' | '+' | '?')),
+        }
+    }
+
     /// The rest of `{2}`, `{2,}` or `{2,5}`, and its highest number. Any other brace is a literal.
-    fn counts(&self) -> Option<(String, u32)> {
+    fn counts_in(rest: impl Iterator<Item = char> + Clone) -> Option<(String, u32)> {
         let is_inside = |c: &char| c.is_ascii_digit() || *c == ',';
-        let inside: String = self.rest.clone().take_while(is_inside).collect();
-        self.rest.clone().nth(inside.len()).filter(|c| *c == '}')?;
+        let inside: String = rest.clone().take_while(is_inside).collect();
+        rest.clone().nth(inside.len()).filter(|c| *c == '}')?;
         let (least, most) = inside.split_once(',').unwrap_or((&inside, ""));
         let most = if most.is_empty() { least } else { most };
         let is_number = |text: &str| {

@@ -1,8 +1,8 @@
 //! The records of `__consumer_offsets`, identical to those of Kafka 4.4.
 //!
 //! A key starts with two bytes that determine its kind: 0 and 1 for offsets
-//! (`LegacyOffsetCommitKey`, `OffsetCommitKey`), 2 for classic groups (`GroupMetadataKey`), 3 to 8
-//! and 16 for [`consumer`] groups. Other kinds are skipped. A value starts with a version of two
+//! (`LegacyOffsetCommitKey`, `OffsetCommitKey`), 2 for classic groups (`GroupMetadataKey`), and higher
+//! numbers for [`modern`] groups. Other kinds are skipped. A value starts with a version of two
 //! bytes.
 //!
 //! Offsets are written in version 4, or in version 1 if the client chose a retention time. Classic
@@ -10,10 +10,13 @@
 //!
 //! The records of `__transaction_state` are in [`transaction`].
 
-pub mod consumer;
+mod consumer;
 pub mod embedded;
 mod group_metadata;
+pub mod modern;
 mod offset_commit;
+mod share;
+mod streams;
 pub mod transaction;
 mod wire;
 
@@ -23,8 +26,8 @@ pub use group_metadata::{GroupMetadata, MemberMetadata};
 pub use offset_commit::CommittedOffset;
 pub use wire::STRING_LENGTH_MAX;
 
-use crate::LogRecord;
-use consumer::{Part, PartValue};
+use crate::{GroupType, LogRecord};
+use modern::{Part, PartValue};
 use wire::{Reader, Writer};
 
 /// The reason why a record cannot be read. All records were written by this broker or by Kafka, so
@@ -66,8 +69,10 @@ pub enum Record {
         /// The generation.
         value: Option<GroupMetadata>,
     },
-    /// A part of a consumer group.
+    /// A part of a modern group.
     Part {
+        /// The type of the group.
+        group_type: GroupType,
         /// The id of the group.
         group_id: String,
         /// The part.
@@ -102,9 +107,12 @@ impl Record {
                 Ok(Self::Group { group_id, value })
             }
             kind => match Part::decode(kind, &mut reader)? {
-                Some((group_id, part)) => Ok(Self::Part {
+                Some((group_type, group_id, part)) => Ok(Self::Part {
+                    group_type,
                     group_id,
-                    value: value.map(|value| part.decode_value(value)).transpose()?,
+                    value: value
+                        .map(|value| part.decode_value(group_type, value))
+                        .transpose()?,
                     part,
                 }),
                 None => Ok(Self::Unknown),

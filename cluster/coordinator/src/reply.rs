@@ -1,12 +1,15 @@
 //! Replies to clients, independent of protocol versions.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::TopicId;
 
-use crate::record::consumer::{MemberProfile, Partitions};
-use crate::{Assignor, Epoch, GroupError, GroupState, GroupType, MemberId};
+use crate::delivery::DeliveryState;
+use crate::record::modern::{MemberProfile, Partition};
+use crate::streams::{Endpoint, InternalTopic, Task, TaskOffsets, Topology};
+use crate::{Epoch, GroupError, GroupState, GroupType, MemberId};
 
 /// The reply to the [`Request`](crate::Request) of the same name.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,8 +22,12 @@ pub enum Reply {
     Heartbeat(Result<(), GroupError>),
     /// The reply to LeaveGroup, with one entry per member in the order of the request.
     Leave(Result<Vec<LeaveResult>, GroupError>),
-    /// The reply to ConsumerGroupHeartbeat.
-    ConsumerHeartbeat(Result<Membership, Refusal>),
+    /// The reply to ConsumerGroupHeartbeat and ShareGroupHeartbeat.
+    MemberHeartbeat(Result<Membership<Partition>, Refusal>),
+    /// The reply to StreamsGroupHeartbeat.
+    StreamsHeartbeat(Result<StreamsMembership, Refusal>),
+    /// The reply to an action on a share group. Only a load has a state.
+    Share(Result<Option<DeliveryState>, GroupError>),
     /// The reply to OffsetCommit, in the order of the request.
     OffsetCommit(Result<Vec<TopicResult>, GroupError>),
     /// The reply to TxnOffsetCommit, in the order of the request.
@@ -32,6 +39,15 @@ pub enum Reply {
 }
 
 impl Reply {
+    /// The member of a modern group that this reply accepts.
+    pub(crate) fn member_id(&self) -> Option<&MemberId> {
+        match self {
+            Self::MemberHeartbeat(Ok(membership)) => Some(&membership.member_id),
+            Self::StreamsHeartbeat(Ok(streams)) => Some(&streams.membership.member_id),
+            _ => None,
+        }
+    }
+
     /// Turns the reply into a refusal, because its records could not be stored.
     #[must_use]
     pub(crate) fn refused(&self, error: GroupError) -> Self {
@@ -40,7 +56,9 @@ impl Reply {
             Self::Sync(_) => Self::Sync(Err(error)),
             Self::Heartbeat(_) => Self::Heartbeat(Err(error)),
             Self::Leave(_) => Self::Leave(Err(error)),
-            Self::ConsumerHeartbeat(_) => Self::ConsumerHeartbeat(Err(error.into())),
+            Self::MemberHeartbeat(_) => Self::MemberHeartbeat(Err(error.into())),
+            Self::StreamsHeartbeat(_) => Self::StreamsHeartbeat(Err(error.into())),
+            Self::Share(_) => Self::Share(Err(error)),
             Self::OffsetCommit(_) => Self::OffsetCommit(Err(error)),
             Self::TxnOffsetCommit(_) => Self::TxnOffsetCommit(Err(error)),
             Self::OffsetDelete(_) => Self::OffsetDelete(Err(error)),
@@ -119,17 +137,88 @@ pub struct LeaveResult {
     pub error: Option<GroupError>,
 }
 
-/// The place of a member in its consumer group.
+/// The place of a member in its modern group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Membership {
+pub struct Membership<U> {
     /// The member id.
     pub member_id: MemberId,
     /// The member's epoch.
     pub epoch: Epoch,
     /// When to send the next heartbeat.
     pub heartbeat_interval: Duration,
-    /// The partitions that the member may read; `None` if it knows them.
-    pub assignment: Option<Partitions>,
+    /// The partitions or tasks that the member may work on; `None` if it knows them.
+    pub assignment: Option<BTreeSet<U>>,
+}
+
+/// The place of a member in its streams group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamsMembership {
+    /// The member's epoch and tasks.
+    pub membership: Membership<Task>,
+    /// What keeps the group from working.
+    pub status: Vec<StreamsStatus>,
+    /// The internal topics that the driver has to create.
+    pub missing_topics: Vec<InternalTopic>,
+    /// The epoch of the endpoints.
+    pub endpoint_epoch: i32,
+    /// The partitions of all members with endpoints; `None` if the member knows them.
+    pub endpoints: Option<Vec<EndpointPartitions>>,
+}
+
+impl StreamsMembership {
+    pub(crate) fn of(membership: Membership<Task>) -> Self {
+        Self {
+            membership,
+            status: Vec::new(),
+            missing_topics: Vec::new(),
+            endpoint_epoch: 0,
+            endpoints: None,
+        }
+    }
+}
+
+/// Something that a member of a streams group has to know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamsStatus {
+    /// The kind.
+    pub code: StreamsStatusCode,
+    /// The text for the user.
+    pub detail: String,
+}
+
+/// The kinds of [`StreamsStatus`], with Kafka's numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamsStatusCode {
+    /// The member's topology is older than the group's.
+    StaleTopology = 0,
+    /// Topics of the user are missing.
+    MissingSourceTopics = 1,
+    /// Topics that need the same number of partitions have different ones.
+    IncorrectlyPartitionedTopics = 2,
+    /// Topics that the broker creates are missing.
+    MissingInternalTopics = 3,
+    /// A member has asked all instances to stop.
+    ShutdownApplication = 4,
+    /// The target is older than the last change.
+    AssignmentDelayed = 5,
+}
+
+impl StreamsStatusCode {
+    pub(crate) fn with(self, detail: impl Into<String>) -> StreamsStatus {
+        let (code, detail) = (self, detail.into());
+        StreamsStatus { code, detail }
+    }
+}
+
+/// The partitions whose state one member has, by topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EndpointPartitions {
+    /// The address of the member.
+    pub endpoint: Endpoint,
+    /// The partitions of its active tasks.
+    pub active: BTreeMap<String, Vec<i32>>,
+    /// The partitions of its other tasks.
+    pub standby: BTreeMap<String, Vec<i32>>,
 }
 
 /// An error with a text for the user.
@@ -145,6 +234,10 @@ impl Refusal {
     pub(crate) fn new(error: GroupError, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { error, message }
+    }
+
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(GroupError::InvalidRequest, message)
     }
 
     pub(crate) fn unknown_member() -> Self {
@@ -205,34 +298,45 @@ pub struct ListedGroup {
     pub state: GroupState,
 }
 
-/// A group in the reply to ConsumerGroupDescribe.
+/// A modern group, whose members have units `U`, and whose type adds the details `D`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DescribedConsumerGroup {
+pub struct DescribedModernGroup<U, D> {
     /// The state of the group.
     pub state: GroupState,
     /// The epoch of the group.
     pub epoch: Epoch,
     /// The epoch of the target assignment.
     pub target_epoch: Epoch,
-    /// The assignor for the next target.
-    pub assignor: Assignor,
     /// The members, sorted by member id.
-    pub members: Vec<DescribedConsumer>,
+    pub members: Vec<DescribedModernMember<U>>,
+    /// What only this type has.
+    pub details: D,
 }
 
-/// A member in the reply to ConsumerGroupDescribe.
+/// A member of a modern group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DescribedConsumer {
+pub struct DescribedModernMember<U> {
     /// The member id.
     pub member_id: MemberId,
     /// The member's epoch.
     pub epoch: Epoch,
     /// What the member has said about itself.
     pub profile: MemberProfile,
-    /// The partitions that the member has, including those that it is giving up.
-    pub owned: Partitions,
-    /// The partitions that it should have.
-    pub target: Partitions,
+    /// What the member may work on.
+    pub assigned: BTreeSet<U>,
+    /// What it is giving up.
+    pub revoking: BTreeSet<U>,
+    /// What it should have.
+    pub target: BTreeSet<U>,
+}
+
+/// The details of a streams group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamsDetails {
+    /// The topology. If all of its topics are there, the internal ones have their partitions.
+    pub topology: Topology,
+    /// The offsets that members have reported.
+    pub offsets: BTreeMap<MemberId, TaskOffsets>,
 }
 
 /// A group in the reply to DescribeGroups.

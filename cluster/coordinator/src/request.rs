@@ -1,12 +1,14 @@
 //! Requests of clients, independent of protocol versions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use klamm_model::TopicId;
+use klamm_model::{LeaderEpoch, Offset, TopicId};
 
-use crate::record::consumer::Partitions;
+use crate::delivery::DeliveryState;
+use crate::record::modern::Partition;
 use crate::reply::JoinRefused;
+use crate::streams::{Endpoint, Task, TaskId, Topology};
 use crate::transactions::Producer;
 use crate::{ConnectionId, Epoch, GroupError, Reply};
 
@@ -24,6 +26,17 @@ pub enum Request {
     Leave(Leave),
     /// Joins a consumer group, stays in it, or leaves it.
     ConsumerHeartbeat(Box<ConsumerHeartbeat>),
+    /// The same for a share group.
+    ShareHeartbeat(Box<ShareHeartbeat>),
+    /// The same for a streams group.
+    StreamsHeartbeat(Box<StreamsHeartbeat>),
+    /// Reads or changes how far a share group has come.
+    Share {
+        /// The id of the group.
+        group_id: String,
+        /// What to do.
+        action: ShareAction,
+    },
     /// Commits offsets.
     OffsetCommit(OffsetCommit),
     /// Commits offsets as part of a transaction.
@@ -45,11 +58,13 @@ impl Request {
             Self::Sync(request) => &request.group_id,
             Self::Heartbeat(request) => &request.group_id,
             Self::Leave(request) => &request.group_id,
-            Self::ConsumerHeartbeat(request) => &request.group_id,
+            Self::ConsumerHeartbeat(request) => &request.member.group_id,
+            Self::ShareHeartbeat(request) => &request.member.group_id,
+            Self::StreamsHeartbeat(request) => &request.member.group_id,
             Self::OffsetCommit(request) => &request.group_id,
             Self::TxnOffsetCommit(request) => &request.commit.group_id,
             Self::OffsetDelete(request) => &request.group_id,
-            Self::DeleteGroup { group_id } => group_id,
+            Self::DeleteGroup { group_id } | Self::Share { group_id, .. } => group_id,
         }
     }
 
@@ -65,7 +80,11 @@ impl Request {
             }
             Self::Heartbeat(_) => Reply::Heartbeat(Err(error)),
             Self::Leave(_) => Reply::Leave(Err(error)),
-            Self::ConsumerHeartbeat(_) => Reply::ConsumerHeartbeat(Err(error.into())),
+            Self::ConsumerHeartbeat(_) | Self::ShareHeartbeat(_) => {
+                Reply::MemberHeartbeat(Err(error.into()))
+            }
+            Self::StreamsHeartbeat(_) => Reply::StreamsHeartbeat(Err(error.into())),
+            Self::Share { .. } => Reply::Share(Err(error)),
             Self::OffsetCommit(_) => Reply::OffsetCommit(Err(error)),
             Self::TxnOffsetCommit(_) => Reply::TxnOffsetCommit(Err(error)),
             Self::OffsetDelete(_) => Reply::OffsetDelete(Err(error)),
@@ -162,9 +181,10 @@ pub struct LeavingMember {
     pub instance_id: Option<String>,
 }
 
-/// A ConsumerGroupHeartbeat request. Fields that are `None` have not changed since the last one.
-#[derive(Clone, Debug, Default)]
-pub struct ConsumerHeartbeat {
+/// What the heartbeats of all modern groups have. Fields that are `None` have not changed since the
+/// last one.
+#[derive(Clone, Debug)]
+pub struct MemberHeartbeat<U> {
     /// The id of the group.
     pub group_id: String,
     /// The member id.
@@ -185,6 +205,34 @@ pub struct ConsumerHeartbeat {
     pub client_host: String,
     /// How long the member may take to give up partitions, in ms.
     pub rebalance_timeout_ms: Option<i32>,
+    /// The partitions or tasks that the member has.
+    pub owned: Option<BTreeSet<U>>,
+}
+
+impl<U> MemberHeartbeat<U> {
+    /// A heartbeat that reports no change.
+    pub fn new(group_id: &str, member_id: &str, epoch: Epoch) -> Self {
+        Self {
+            group_id: group_id.to_owned(),
+            member_id: member_id.to_owned(),
+            may_lack_id: false,
+            epoch,
+            connection: ConnectionId::default(),
+            instance_id: None,
+            rack: None,
+            client_id: String::new(),
+            client_host: String::new(),
+            rebalance_timeout_ms: None,
+            owned: None,
+        }
+    }
+}
+
+/// A ConsumerGroupHeartbeat request.
+#[derive(Clone, Debug)]
+pub struct ConsumerHeartbeat {
+    /// The member.
+    pub member: MemberHeartbeat<Partition>,
     /// The topics that the member subscribes to by name.
     pub topics: Option<BTreeSet<String>>,
     /// The regular expression for further topics; empty to remove it.
@@ -194,8 +242,51 @@ pub struct ConsumerHeartbeat {
     pub resolved: Option<ResolvedPattern>,
     /// The assignor that the member prefers.
     pub assignor: Option<String>,
-    /// The partitions that the member has.
-    pub owned: Option<Partitions>,
+}
+
+/// A ShareGroupHeartbeat request.
+#[derive(Clone, Debug)]
+pub struct ShareHeartbeat {
+    /// The member.
+    pub member: MemberHeartbeat<Partition>,
+    /// The topics that the member subscribes to.
+    pub topics: Option<BTreeSet<String>>,
+}
+
+/// A StreamsGroupHeartbeat request.
+#[derive(Clone, Debug)]
+pub struct StreamsHeartbeat {
+    /// The member.
+    pub member: MemberHeartbeat<Task>,
+    /// The topology of a member that joins.
+    pub topology: Option<Topology>,
+    /// The id of the member's process.
+    pub process_id: Option<String>,
+    /// Where the process answers queries.
+    pub endpoint: Option<Endpoint>,
+    /// The epoch of the endpoints that the member knows.
+    pub endpoint_epoch: i32,
+    /// The settings that begin with `client.tag.`.
+    pub tags: Option<BTreeMap<String, String>>,
+    /// How much state the member has of each task.
+    pub offsets: Option<BTreeMap<TaskId, i64>>,
+    /// How much state each task has in its changelogs.
+    pub end_offsets: Option<BTreeMap<TaskId, i64>>,
+    /// Whether all instances of the application should stop.
+    pub shuts_down: bool,
+}
+
+/// A request about the partitions of a share group.
+#[derive(Clone, Debug)]
+pub enum ShareAction {
+    /// The leader of a partition, with this epoch, takes over its state.
+    Load(Partition, LeaderEpoch),
+    /// The leader of a partition replaces its state.
+    Store(Partition, DeliveryState),
+    /// An administrator lets an empty group begin at these offsets; `None` is as for a new group.
+    SetStarts(Vec<(Partition, Option<Offset>)>),
+    /// An administrator lets an empty group forget these topics.
+    DeleteTopics(BTreeSet<TopicId>),
 }
 
 /// The topics that a regular expression matches, and that the member may see.
@@ -207,6 +298,20 @@ pub struct ResolvedPattern {
     pub topics: BTreeSet<String>,
     /// The [version](crate::Catalog::version) of the catalog whose topics were searched.
     pub catalog_version: u64,
+}
+
+impl OffsetCommit {
+    /// The request that lets a share group begin at these offsets.
+    pub fn for_share_group(&self) -> Request {
+        let starts = self.topics.iter().flat_map(|topic| {
+            let partitions = topic.partitions.iter();
+            partitions.map(|one| ((topic.topic_id, one.partition), Offset::checked(one.offset)))
+        });
+        Request::Share {
+            group_id: self.group_id.clone(),
+            action: ShareAction::SetStarts(starts.collect()),
+        }
+    }
 }
 
 /// An OffsetCommit request.

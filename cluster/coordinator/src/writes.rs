@@ -1,4 +1,4 @@
-//! The changes of consumer groups that are not in the log yet, and the replies that wait for them.
+//! The changes of modern groups that are not in the log yet, and the replies that wait for them.
 //!
 //! A group changes in memory, and notes the keys of the records that this has made outdated. After
 //! each event, the coordinator appends the current value of these keys. If the append fails, the keys
@@ -9,15 +9,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::record::consumer::Part;
-use crate::{AppendId, GroupId, Reply, Token};
+use crate::record::modern::Part;
+use crate::{AppendId, GroupId, GroupType, Reply, Token};
 
 /// The key of a record, within its group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Key {
     /// The record of a classic group, when a group changes its type.
     Classic,
-    Part(Part),
+    Part(GroupType, Part),
 }
 
 /// The groups with unfinished writes.

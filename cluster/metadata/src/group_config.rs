@@ -4,9 +4,14 @@
 //! The broker's settings give each number its default and its bounds: those of `consumer.X` are
 //! `group.consumer.X`, `group.consumer.min.X` and `group.consumer.max.X`.
 
+mod offset_reset;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_model::TopicName;
+
+pub use self::offset_reset::OffsetReset;
 use crate::layers::{BrokerLayers, ConfigSource};
 use crate::setting::{
     ConfigError, Kind, Problem, Setting, Synonym, Table, Unit, ValidValues, Value, setting,
@@ -56,6 +61,7 @@ impl GroupDefaults {
             let value = number(layers.topic_default(row))?;
             let (kind, rest) = row.name.split_once('.')?;
             let bound = |side| {
+                let rest = rest.trim_start_matches("num.");
                 let row = layers.table.get(&format!("group.{kind}.{side}.{rest}"))?;
                 number(layers.broker_value(row))
             };
@@ -107,6 +113,7 @@ impl GroupDefaults {
                 _ => {}
             }
         }
+        group.check_texts()?;
         for (session, heartbeat) in SESSIONS {
             let is_own = configs.contains_key(session) || configs.contains_key(heartbeat);
             let (timeout, interval) = (group.number(session), group.number(heartbeat));
@@ -119,7 +126,7 @@ impl GroupDefaults {
     }
 }
 
-impl GroupConfig<'_> {
+impl<'a> GroupConfig<'a> {
     /// A number. The group's own is kept within the bounds, which may have changed since it was set.
     pub fn number(&self, name: &str) -> i64 {
         let BoundedDefault {
@@ -136,6 +143,51 @@ impl GroupConfig<'_> {
     /// Whether a number was set, for the group or for the broker.
     pub fn is_set(&self, name: &str) -> bool {
         self.defaults.0[name].is_set || self.overrides.contains_key(name)
+    }
+
+    /// A text, as it was set.
+    pub fn text(&self, name: &str) -> &'a str {
+        let default = || GROUP_SETTINGS.get(name)?.default;
+        let own = self.overrides.get(name).map(String::as_str);
+        own.or_else(default).unwrap_or_default().trim()
+    }
+
+    /// A boolean.
+    pub fn flag(&self, name: &str) -> bool {
+        self.text(name).eq_ignore_ascii_case("true")
+    }
+
+    /// The topic for records that a share group has given up; empty if there is none.
+    pub fn dead_letter_topic(&self) -> &'a str {
+        self.text(DEAD_LETTER_TOPIC)
+    }
+
+    /// Where a share group begins.
+    pub fn offset_reset(&self) -> OffsetReset {
+        OffsetReset::parse(self.text(OFFSET_RESET)).unwrap_or(OffsetReset::Latest)
+    }
+
+    fn check_texts(&self) -> Result<(), ConfigError> {
+        let topic = self.dead_letter_topic();
+        let (name, wanted) = if OffsetReset::parse(self.text(OFFSET_RESET)).is_none() {
+            (
+                OFFSET_RESET,
+                "earliest, latest, or by_duration: and a duration such as PT1H or P2DT30M",
+            )
+        } else if topic.starts_with("__") || !topic.is_empty() && TopicName::new(topic).is_err() {
+            (
+                DEAD_LETTER_TOPIC,
+                "the name of a topic that does not begin with __",
+            )
+        } else {
+            return Ok(());
+        };
+        let (value, problem) = (self.text(name).to_owned(), Problem::Not(wanted));
+        Err(ConfigError::Invalid {
+            name,
+            value,
+            problem,
+        })
     }
 
     fn own(&self, name: &str) -> Option<i64> {
@@ -155,8 +207,8 @@ fn number(value: Option<Value>) -> Option<i64> {
     }
 }
 
-const SHARE_GROUPS: &str = "share groups (KIP-932) are not supported yet";
-const STREAMS_GROUPS: &str = "streams groups (KIP-1071) are not supported yet";
+const OFFSET_RESET: &str = "share.auto.offset.reset";
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 const fn millis(name: &'static str, default: &'static str, least: i64) -> Setting {
     setting(name, Kind::Int, Some(default))
@@ -165,80 +217,83 @@ const fn millis(name: &'static str, default: &'static str, least: i64) -> Settin
         .at_once()
 }
 
-const fn share(name: &'static str, kind: Kind, default: &'static str) -> Setting {
-    setting(name, kind, Some(default))
-        .at_once()
-        .default_only(SHARE_GROUPS)
+const fn plain(name: &'static str, kind: Kind, default: &'static str) -> Setting {
+    setting(name, kind, Some(default)).at_once()
 }
 
-const fn streams(name: &'static str, kind: Kind, default: &'static str) -> Setting {
-    setting(name, kind, Some(default))
-        .at_once()
-        .default_only(STREAMS_GROUPS)
-}
+const SESSION: &str =
+    "How long a member may send no heartbeat before it is removed from the group.";
+const HEARTBEAT: &str = "How often a member sends a heartbeat. Unless this is set for the group or the broker, the interval is shorter while the coordinator has few members, and during a rebalance.";
+const ASSIGNMENT: &str = "The shortest time between two assignments.";
 
 const CONSUMER: &[Setting] = &[
     millis("consumer.session.timeout.ms", "45000", 1)
         .synonyms(&[Synonym::same("group.consumer.session.timeout.ms")])
-        .says("How long a member may send no heartbeat before it is removed from the group."),
+        .says(SESSION),
     millis("consumer.heartbeat.interval.ms", "5000", 1)
         .synonyms(&[Synonym::same("group.consumer.heartbeat.interval.ms")])
-        .says("How often a member sends a heartbeat. Unless this is set for the group or the broker, the interval is shorter while the coordinator has few members, and during a rebalance."),
+        .says(HEARTBEAT),
     millis("consumer.assignment.interval.ms", "1000", 0)
         .synonyms(&[Synonym::same("group.consumer.assignment.interval.ms")])
-        .says("The shortest time between two assignments."),
+        .says(ASSIGNMENT),
 ];
 
 const SHARE: &[Setting] = &[
-    share("share.session.timeout.ms", Kind::Int, "45000")
-        .unit(Unit::Millis)
-        .says("How long a member may send no heartbeat before it is removed from the group."),
-    share("share.heartbeat.interval.ms", Kind::Int, "5000")
-        .unit(Unit::Millis)
-        .says("How often a member sends a heartbeat."),
-    share("share.assignment.interval.ms", Kind::Int, "1000")
-        .unit(Unit::Millis)
-        .says("The shortest time between two assignments."),
-    share("share.record.lock.duration.ms", Kind::Int, "30000")
-        .unit(Unit::Millis)
+    millis("share.session.timeout.ms", "45000", 1)
+        .synonyms(&[Synonym::same("group.share.session.timeout.ms")])
+        .says(SESSION),
+    millis("share.heartbeat.interval.ms", "5000", 1)
+        .synonyms(&[Synonym::same("group.share.heartbeat.interval.ms")])
+        .says(HEARTBEAT),
+    millis("share.assignment.interval.ms", "1000", 0)
+        .synonyms(&[Synonym::same("group.share.assignment.interval.ms")])
+        .says(ASSIGNMENT),
+    millis("share.record.lock.duration.ms", "30000", 1000)
+        .synonyms(&[Synonym::same("group.share.record.lock.duration.ms")])
         .says("How long a record stays locked for the member that received it."),
-    share("share.delivery.count.limit", Kind::Int, "5")
+    plain("share.delivery.count.limit", Kind::Int, "5")
+        .valid(ValidValues::Between(2, 25))
+        .synonyms(&[Synonym::same("group.share.delivery.count.limit")])
         .says("How many times a record is delivered at most."),
-    share("share.partition.max.record.locks", Kind::Int, "2000")
-        .says("How many records of a partition may be locked at once."),
-    share("share.auto.offset.reset", Kind::String, "latest")
-        .says("The offset at which a new group starts."),
-    share("share.isolation.level", Kind::String, "read_uncommitted")
-        .says("Whether records of open transactions are delivered."),
-    share("share.renew.acknowledge.enable", Kind::Boolean, "true")
+    plain("share.partition.max.record.locks", Kind::Int, "2000")
+        .valid(ValidValues::AtLeast(100))
+        .synonyms(&[Synonym::same("group.share.partition.max.record.locks")])
+        .says("How many records of a partition may be delivered but not finished."),
+    plain(OFFSET_RESET, Kind::String, "latest")
+        .says("Where the group begins in a topic that is new to it: `latest`, `earliest`, or a time ago, such as `by_duration:PT1H`."),
+    plain("share.isolation.level", Kind::String, "read_uncommitted")
+        .valid(ValidValues::OneOf(&["read_committed", "read_uncommitted"]))
+        .says("Whether records of open and aborted transactions are delivered."),
+    plain("share.renew.acknowledge.enable", Kind::Boolean, "true")
         .says("Whether a member may extend the lock of a record."),
-    share("errors.deadletterqueue.topic.name", Kind::String, "")
-        .says("The topic for records that could not be delivered."),
-    share(
-        "errors.deadletterqueue.copy.record.enable",
-        Kind::Boolean,
-        "false",
-    )
-    .says("Whether that topic receives the contents of the records."),
+    plain(DEAD_LETTER_TOPIC, Kind::String, "")
+        .says("The topic that gets a [dead letter](groups.md#dead-letters) for each record that is rejected, or delivered too often."),
+    plain("errors.deadletterqueue.copy.record.enable", Kind::Boolean, "false")
+        .says("Whether dead letters have the keys and values of their records."),
 ];
 
 const STREAMS: &[Setting] = &[
-    streams("streams.session.timeout.ms", Kind::Int, "45000")
-        .unit(Unit::Millis)
-        .says("How long a member may send no heartbeat before it is removed from the group."),
-    streams("streams.heartbeat.interval.ms", Kind::Int, "5000")
-        .unit(Unit::Millis)
-        .says("How often a member sends a heartbeat."),
-    streams("streams.assignment.interval.ms", Kind::Int, "1000")
-        .unit(Unit::Millis)
-        .says("The shortest time between two assignments."),
-    streams("streams.initial.rebalance.delay.ms", Kind::Int, "3000")
-        .unit(Unit::Millis)
+    millis("streams.session.timeout.ms", "45000", 1)
+        .synonyms(&[Synonym::same("group.streams.session.timeout.ms")])
+        .says(SESSION),
+    millis("streams.heartbeat.interval.ms", "5000", 1)
+        .synonyms(&[Synonym::same("group.streams.heartbeat.interval.ms")])
+        .says(HEARTBEAT),
+    millis("streams.assignment.interval.ms", "1000", 0)
+        .synonyms(&[Synonym::same("group.streams.assignment.interval.ms")])
+        .says(ASSIGNMENT),
+    millis("streams.initial.rebalance.delay.ms", "3000", 0)
+        .synonyms(&[Synonym::same("group.streams.initial.rebalance.delay.ms")])
         .says("How long an empty group waits for more members."),
-    streams("streams.num.standby.replicas", Kind::Int, "0")
+    plain("streams.num.standby.replicas", Kind::Int, "0")
+        .valid(ValidValues::AtLeast(0))
+        .synonyms(&[Synonym::same("group.streams.num.standby.replicas")])
         .says("The number of standby copies of each task's state."),
-    streams("streams.assignor.name", Kind::String, "sticky").says("How tasks are assigned."),
-    streams("streams.rack.aware.assignment.tags", Kind::List, "")
+    plain("streams.assignor.name", Kind::String, "sticky")
+        .default_only("there is no other assignor")
+        .says("How tasks are assigned."),
+    plain("streams.rack.aware.assignment.tags", Kind::List, "")
+        .default_only("the assignor does not look at tags")
         .says("The member tags used to place standby copies on different racks."),
 ];
 

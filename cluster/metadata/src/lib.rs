@@ -36,7 +36,7 @@ pub use client_quota::{ClientQuotas, QuotaKey};
 pub use controller::{Controller, Decision, NewTopic, Registration, TableChecks, TopicRules};
 pub use delegation_token::DelegationToken;
 pub use describe::{ConfigEntry, Describer};
-pub use group_config::{GROUP_SETTINGS, GroupDefaults};
+pub use group_config::{GROUP_SETTINGS, GroupConfig, GroupDefaults};
 pub use image::{
     BalanceMode, BrokerImage, ConfigResource, DUTIES_LEVEL, Duty, DutyOrder, EXACT_FOLDERS_LEVEL,
     FIELD_COLUMNS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LogEnd, Loss, MetadataImage,

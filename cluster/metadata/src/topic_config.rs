@@ -84,6 +84,8 @@ pub struct TopicConfig {
     pub min_insync_replicas: u32,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election_enable: bool,
+    /// `errors.deadletterqueue.group.enable`.
+    pub takes_dead_letters: bool,
     /// The settings for remote storage.
     pub remote: RemoteConfig,
     /// The settings of the topic's table.
@@ -202,6 +204,7 @@ impl TopicConfig {
         min_cleanable_dirty_ratio: 0.0,
         min_insync_replicas: 0,
         unclean_leader_election_enable: false,
+        takes_dead_letters: false,
         remote: RemoteConfig::NONE,
         table: TableSettings::NONE,
         leader_throttled: ThrottledReplicas::NONE,
@@ -238,6 +241,9 @@ impl TopicConfig {
             "max.compaction.lag.ms" => self.max_compaction_lag_ms = unsigned(value),
             "min.cleanable.dirty.ratio" => self.min_cleanable_dirty_ratio = real(value),
             "min.insync.replicas" => self.min_insync_replicas = small(value),
+            "errors.deadletterqueue.group.enable" => {
+                self.takes_dead_letters = *value == Value::Boolean(true)
+            }
             "unclean.leader.election.enable" => {
                 self.unclean_leader_election_enable = *value == Value::Boolean(true);
             }

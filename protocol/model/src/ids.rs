@@ -30,7 +30,7 @@ impl ProducerEpoch {
 }
 
 /// A topic's id. A topic that is deleted and created again gets a new one (KIP-516).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicId([u8; 16]);
 
 impl TopicId {

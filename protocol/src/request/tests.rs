@@ -40,6 +40,8 @@ fn encode_again(request: &Request, version: i16) -> Option<BytesMut> {
         UnregisterBroker ListConfigResources DescribeTopicPartitions UpdateFeatures
         AddPartitionsToTxn AddOffsetsToTxn EndTxn
         DescribeTransactions ListTransactions ConsumerGroupHeartbeat ConsumerGroupDescribe
+        ShareGroupHeartbeat ShareGroupDescribe DescribeShareGroupOffsets AlterShareGroupOffsets
+        DeleteShareGroupOffsets
         GetTelemetrySubscriptions PushTelemetry SaslHandshake SaslAuthenticate
         CreateDelegationToken RenewDelegationToken ExpireDelegationToken DescribeDelegationToken
     }

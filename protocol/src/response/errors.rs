@@ -57,6 +57,47 @@ impl Response {
             Self::JoinGroup(message) => found(message.error_code),
             Self::Heartbeat(message) => found(message.error_code),
             Self::ConsumerGroupHeartbeat(message) => found(message.error_code),
+            Self::ShareGroupHeartbeat(message) => found(message.error_code),
+            Self::StreamsGroupHeartbeat(message) => found(message.error_code),
+            Self::ShareGroupDescribe(message) => message
+                .groups
+                .iter()
+                .for_each(|group| found(group.error_code)),
+            Self::StreamsGroupDescribe(message) => message
+                .groups
+                .iter()
+                .for_each(|group| found(group.error_code)),
+            Self::ShareFetch(message) => {
+                found(message.error_code);
+                for partition in message.responses.iter().flat_map(|topic| &topic.partitions) {
+                    found(partition.error_code);
+                    found(partition.acknowledge_error_code);
+                }
+            }
+            Self::ShareAcknowledge(message) => {
+                found(message.error_code);
+                let partitions = message.responses.iter().flat_map(|topic| &topic.partitions);
+                partitions.for_each(|partition| found(partition.error_code));
+            }
+            Self::DescribeShareGroupOffsets(message) => {
+                for group in &message.groups {
+                    found(group.error_code);
+                    let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
+                    partitions.for_each(|partition| found(partition.error_code));
+                }
+            }
+            Self::AlterShareGroupOffsets(message) => {
+                found(message.error_code);
+                let partitions = message.responses.iter().flat_map(|topic| &topic.partitions);
+                partitions.for_each(|partition| found(partition.error_code));
+            }
+            Self::DeleteShareGroupOffsets(message) => {
+                found(message.error_code);
+                message
+                    .responses
+                    .iter()
+                    .for_each(|topic| found(topic.error_code));
+            }
             Self::ConsumerGroupDescribe(message) => {
                 let groups = message.groups.iter();
                 groups.for_each(|group| found(group.error_code));

@@ -104,16 +104,34 @@ fn blank_responses() -> Vec<Response> {
         PushTelemetry(kafka::PushTelemetryResponse),
         ListConfigResources(kafka::ListConfigResourcesResponse),
         DescribeTopicPartitions(kafka::DescribeTopicPartitionsResponse),
+        ShareGroupHeartbeat(kafka::ShareGroupHeartbeatResponse),
+        ShareGroupDescribe(kafka::ShareGroupDescribeResponse),
+        ShareFetch(share::ShareFetchResponse),
+        ShareAcknowledge(share::ShareAcknowledgeResponse),
+        StreamsGroupHeartbeat(streams::StreamsGroupHeartbeatResponse),
+        StreamsGroupDescribe(streams::StreamsGroupDescribeResponse),
+        DescribeShareGroupOffsets(share::DescribeShareGroupOffsetsResponse),
+        AlterShareGroupOffsets(kafka::AlterShareGroupOffsetsResponse),
+        DeleteShareGroupOffsets(kafka::DeleteShareGroupOffsetsResponse),
     }
 }
 
 /// Whether a client that uses the schema crate reads all of `body` as a response of this version.
 fn is_read_whole(key: ApiKey, version: i16, mut body: Bytes) -> bool {
+    // The crate lacks these. The comparison with Kafka decodes them with Java's client.
+    if matches!(
+        key,
+        ApiKey::StreamsGroupHeartbeat | ApiKey::StreamsGroupDescribe
+    ) || (key, version) == (ApiKey::ShareAcknowledge, 2)
+    {
+        return true;
+    }
     let version = version_in_crate(key, version);
     let key = kafka::ApiKey::try_from(key.code()).unwrap();
     let kind = match key {
         kafka::ApiKey::OffsetCommit | kafka::ApiKey::OffsetFetch => version.min(9),
         kafka::ApiKey::TxnOffsetCommit => version.min(5),
+        kafka::ApiKey::ShareFetch => 1,
         _ => version,
     };
     macro_rules! read {
@@ -162,6 +180,13 @@ fn is_read_whole(key: ApiKey, version: i16, mut body: Bytes) -> bool {
         DescribeTopicPartitions DescribeTopicPartitionsResponse,
         ConsumerGroupHeartbeat ConsumerGroupHeartbeatResponse,
         ConsumerGroupDescribe ConsumerGroupDescribeResponse,
+        ShareGroupHeartbeat ShareGroupHeartbeatResponse,
+        ShareGroupDescribe ShareGroupDescribeResponse,
+        ShareFetch ShareFetchResponse,
+        ShareAcknowledge ShareAcknowledgeResponse,
+        DescribeShareGroupOffsets DescribeShareGroupOffsetsResponse,
+        AlterShareGroupOffsets AlterShareGroupOffsetsResponse,
+        DeleteShareGroupOffsets DeleteShareGroupOffsetsResponse,
     );
     is_read && body.is_empty()
 }

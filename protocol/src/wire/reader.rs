@@ -70,6 +70,10 @@ impl Reader {
         Ok(self.bytes.try_get_i16()?)
     }
 
+    pub(crate) fn uint16(&mut self) -> Result<u16, Fault> {
+        Ok(self.bytes.try_get_u16()?)
+    }
+
     /// A signed integer of 32 bits.
     pub(crate) fn int32(&mut self) -> Result<i32, Fault> {
         Ok(self.bytes.try_get_i32()?)

@@ -3,7 +3,7 @@
 //! Their keys are binary too, so one object has the fields of both key and value. A tombstone has
 //! the fields of its key, and `deleted`.
 
-mod consumer;
+mod modern;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -43,11 +43,12 @@ pub(crate) fn to_json(record: &Record) -> Result<String, String> {
             }
         }),
         record::Record::Part {
+            group_type,
             group_id,
             part,
             value,
         } => Object::write(&mut json, |object| {
-            consumer::write(object, &group_id, &part, value.as_ref());
+            modern::write(object, (group_type, &group_id), &part, value.as_ref());
         }),
         record::Record::Unknown => {
             return Err("the record belongs to an unknown kind of group".to_owned());

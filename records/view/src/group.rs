@@ -5,19 +5,18 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 /// The state that brokers report for a group that does not exist.
-pub const DEAD: &str = "Dead";
+const DEAD: &str = "Dead";
 
 /// A group with its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
     /// The group id.
     pub name: String,
-    /// The protocol of the group: `classic` or `consumer`.
-    pub group_type: &'static str,
     /// The state, such as `Stable`.
     pub state: String,
-    /// What the members are, such as `consumer` or `connect`.
-    pub kind: String,
+    /// What the members of a classic group are, such as `consumer` or `connect`. For other groups,
+    /// `klamm:` and their type.
+    pub protocol_type: String,
     /// The assignor in use.
     pub assignor: String,
     /// The members.
@@ -45,11 +44,12 @@ impl Description {
 
     /// The fields of the group in a list.
     pub fn summary(&self) -> Value {
+        let modern = self.protocol_type.strip_prefix("klamm:");
         json!({
             "group": self.name,
-            "type": self.group_type,
+            "type": modern.unwrap_or("classic"),
             "state": self.state,
-            "kind": self.kind,
+            "kind": modern.unwrap_or(&self.protocol_type),
             "assignor": self.assignor,
             "members": self.members.len(),
         })
@@ -72,7 +72,7 @@ impl Description {
         rows.collect()
     }
 
-    /// The member that reads each partition.
+    /// The member that reads each partition; one of them in a share group.
     pub fn owners(&self) -> BTreeMap<(String, i32), String> {
         let owners = self.members.iter().flat_map(|member| {
             let partitions = member.partitions.iter().flatten();

@@ -62,6 +62,7 @@ pub(crate) fn sample(key: ApiKey, version: i16, seed: u64) -> Option<Bytes> {
     {
         Served::Produce(request) => (request.acks != 0).then_some(frame),
         Served::Fetch(request) => (request.max_wait_ms < 1_000).then_some(frame),
+        Served::ShareFetch(request) => (request.share_session_epoch != 0).then_some(frame),
         _ => Some(frame),
     }
 }
@@ -73,6 +74,8 @@ pub(crate) fn check(key: ApiKey, version: i16, answer: Bytes) -> Result<String, 
         ($($key:ident => $request:ident,)+) => {
             match key {
                 $(ApiKey::$key => again::<kafka::$request>(version, answer),)+
+                ApiKey::StreamsGroupHeartbeat => first_error(answer, 0),
+                ApiKey::StreamsGroupDescribe => first_error(answer, 1),
             }
         };
     }
@@ -125,6 +128,13 @@ pub(crate) fn check(key: ApiKey, version: i16, answer: Bytes) -> Result<String, 
         DescribeTopicPartitions => DescribeTopicPartitionsRequest,
         ConsumerGroupHeartbeat => ConsumerGroupHeartbeatRequest,
         ConsumerGroupDescribe => ConsumerGroupDescribeRequest,
+        ShareGroupHeartbeat => ShareGroupHeartbeatRequest,
+        ShareGroupDescribe => ShareGroupDescribeRequest,
+        ShareFetch => ShareFetchRequest,
+        ShareAcknowledge => ShareAcknowledgeRequest,
+        DescribeShareGroupOffsets => DescribeShareGroupOffsetsRequest,
+        AlterShareGroupOffsets => AlterShareGroupOffsetsRequest,
+        DeleteShareGroupOffsets => DeleteShareGroupOffsetsRequest,
         SaslHandshake => SaslHandshakeRequest,
         SaslAuthenticate => SaslAuthenticateRequest,
         CreateDelegationToken => CreateDelegationTokenRequest,
@@ -150,11 +160,13 @@ where
         // These versions are newer than the client library, but their responses have not changed.
         (2, 11) => 10,
         (18, 5) => 4,
-        (27, 2) => 1,
+        (27, 2) | (78, 2) => 1,
         // These responses have changed.
         (35, 5) => return log_dirs(answer).map(|()| String::new()),
         (42, 3) => return deleted_groups(answer).map(|()| String::new()),
         (28, 6) => return committed_offsets(answer).map(|()| String::new()),
+        (79, 2) => return first_error(answer, 0),
+        (90, 1) => return Ok(String::new()),
         _ => version,
     };
     let mut rest = answer.clone();
@@ -184,6 +196,18 @@ where
         return Err(format!("the client would have said {:?}", encoded.freeze()));
     }
     Ok(format!("{body:?}"))
+}
+
+/// The error code that follows the throttle time after `skipped` bytes. The client library lacks these
+/// responses; the comparison with Kafka decodes them completely.
+fn first_error(answer: Bytes, skipped: usize) -> Result<String, String> {
+    let code = answer
+        .get(9 + skipped..)
+        .and_then(|rest| rest.first_chunk());
+    Ok(format!(
+        "error_code: {},",
+        code.map_or(0, |code| i16::from_be_bytes(*code))
+    ))
 }
 
 /// Reads fields one by one, for responses that the client library does not support yet.

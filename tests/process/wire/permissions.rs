@@ -96,6 +96,15 @@ fn refusals(api: ApiKey) -> &'static [ErrorCode] {
         | ApiKey::DescribeGroups
         | ApiKey::ConsumerGroupHeartbeat
         | ApiKey::ConsumerGroupDescribe
+        | ApiKey::ShareGroupHeartbeat
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::ShareFetch
+        | ApiKey::ShareAcknowledge
+        | ApiKey::StreamsGroupHeartbeat
+        | ApiKey::StreamsGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::AlterShareGroupOffsets
+        | ApiKey::DeleteShareGroupOffsets
         | ApiKey::DeleteGroups => &[Group],
         ApiKey::FindCoordinator => &[Group, TransactionalId],
         ApiKey::CreateDelegationToken
@@ -145,6 +154,7 @@ fn is_exempt(api: ApiKey, version: i16) -> bool {
         ApiKey::DescribeLogDirs => !(3..5).contains(&version),
         ApiKey::DeleteGroups => version >= 3,
         ApiKey::TxnOffsetCommit => version >= 6,
+        ApiKey::DescribeShareGroupOffsets => version >= 1,
         _ => false,
     }
 }

@@ -18,6 +18,10 @@ impl ClientInfo {
         self.software.borrow().clone()
     }
 
+    pub fn is_software(&self, name: &str) -> bool {
+        self.software.borrow().0 == name
+    }
+
     pub fn set_software(&self, name: &str, version: &str) {
         let software = (name.to_owned(), version.to_owned());
         self.software.replace(software);

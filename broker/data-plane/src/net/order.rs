@@ -16,8 +16,8 @@ pub enum Order {
     /// place in a log before it returns, or else [holds](super::connection::Connection::hold) the
     /// connection.
     Pipelined(Pipeline),
-    /// The request begins after all earlier ones, but later ones do not wait for it. It changes
-    /// nothing.
+    /// The request begins after all earlier ones, but later ones do not wait for it. Nothing that
+    /// they depend on changes after its handler has returned.
     Passable,
 }
 

@@ -1,15 +1,17 @@
 //! The requests between brokers, other than Raft's messages, and the answers to them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use klamm_metadata::MetadataRecord;
+use klamm_metadata::{MetadataRecord, NewTopic};
 use klamm_model::{BrokerId, ByteReader, LogIndex, Offset, Term, TopicId};
 use klamm_partition::HoldingReport;
 use klamm_replication::{Configuration, EntryId, Members, ReplicaId};
 
 mod admin;
+mod groups;
 mod transactions;
 
 pub use self::admin::{AdminRequest, AdminResponse};
+pub use self::groups::ShareState;
 pub use self::transactions::{Enlist, Mark, SettleRequest};
 use super::wire::{
     Address, Group, Levels, WireError, end, put_address, put_broker, put_group, put_text,
@@ -97,6 +99,12 @@ pub enum Request {
     /// Orders the other broker to continue these replicas at the end of their archive, if that is later
     /// than their own. No group has a majority on other brokers.
     SkipToArchiveEnd(Vec<Group>),
+    /// Asks the coordinator of a share group to load or store the state of a partition.
+    ShareState(ShareState),
+    /// Asks the leader of a partition to append a batch of dead letters.
+    Append(Group, Bytes),
+    /// Creates a topic that a group needs, unless it exists.
+    CreateTopic(NewTopic),
 }
 
 /// The answer to a [`Request`].
@@ -164,6 +172,9 @@ mod kind {
     pub(super) const METADATA_START: u8 = 21;
     pub(super) const CONTINUE_ALONE: u8 = 22;
     pub(super) const SKIP_TO_ARCHIVE_END: u8 = 23;
+    pub(super) const SHARE_STATE: u8 = 24;
+    pub(super) const APPEND: u8 = 25;
+    pub(super) const CREATE_TOPIC: u8 = 26;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -189,6 +200,7 @@ impl Request {
             | Self::MetadataStart
             | Self::ContinueAlone(_)
             | Self::SkipToArchiveEnd(_) => Levels::CROSS_CHECKS,
+            Self::ShareState(_) | Self::Append(..) | Self::CreateTopic(_) => Levels::MODERN_GROUPS,
             _ => Levels::FIRST,
         }
     }
@@ -256,6 +268,19 @@ impl Request {
             Self::Settle(settle) => {
                 out.put_u8(kind::SETTLE);
                 settle.put(&mut out);
+            }
+            Self::ShareState(request) => {
+                out.put_u8(kind::SHARE_STATE);
+                request.put(&mut out);
+            }
+            Self::Append(group, batch) => {
+                out.put_u8(kind::APPEND);
+                put_group(&mut out, *group);
+                put_document(&mut out, batch);
+            }
+            Self::CreateTopic(topic) => {
+                out.put_u8(kind::CREATE_TOPIC);
+                groups::put_topic(&mut out, topic);
             }
             Self::Report => out.put_u8(kind::REPORT),
             Self::Operate(command) => {
@@ -334,6 +359,9 @@ impl Request {
             kind::ENLIST => Self::Enlist(Enlist::take(bytes)?),
             kind::MARK => Self::Mark(Mark::take(bytes)?),
             kind::SETTLE => Self::Settle(SettleRequest::take(bytes)?),
+            kind::SHARE_STATE => Self::ShareState(ShareState::take(bytes)?),
+            kind::APPEND => Self::Append(take_group(bytes)?, bytes.try_split_u32()?),
+            kind::CREATE_TOPIC => Self::CreateTopic(groups::take_topic(bytes)?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
@@ -554,6 +582,18 @@ mod tests {
             Request::ReadClock,
             Request::FindToken(TopicId::from_bytes([5; 16])),
             Request::MetadataStart,
+            Request::ShareState(ShareState {
+                group_id: "g".to_owned(),
+                partition: group,
+                leader_epoch: klamm_model::LeaderEpoch(2),
+                state: Bytes::from_static(b"state"),
+            }),
+            Request::Append(group, Bytes::from_static(b"batch")),
+            Request::CreateTopic(NewTopic {
+                num_partitions: 3,
+                configs: vec![("k".to_owned(), Some("v".to_owned()))],
+                ..NewTopic::with_defaults("t")
+            }),
             Request::ContinueAlone(vec![BrokerId(4), BrokerId(5)]),
             Request::SkipToArchiveEnd(vec![group, group]),
             Request::Operate(Bytes::from_static(b"{}")),

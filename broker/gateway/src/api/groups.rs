@@ -1,7 +1,6 @@
 //! Consumer groups with their members and offsets.
 
 mod changes;
-mod description;
 mod lag;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,12 +9,15 @@ use std::rc::Rc;
 use klamm_metadata::acl::Resource;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::describe_groups_response::DescribedGroup;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use klamm_protocol::messages::{GroupId, text_of};
-use klamm_view::group::Description;
+use klamm_view::assignment;
+use klamm_view::group::{Description, Member};
 use serde_json::{Value, json};
 
 pub(super) use self::changes::{delete, reset};
@@ -106,6 +108,26 @@ async fn coordinator(caller: &Caller, group: &str) -> Result<BrokerId, ApiError>
     Ok(BrokerId(response.node_id.0))
 }
 
+/// Brokers describe groups of all types to the gateway in this form.
+fn description(group: &DescribedGroup) -> Result<Description, ErrorCode> {
+    if group.error_code != 0 {
+        return Err(code_of(group.error_code));
+    }
+    let members = group.members.iter().map(|member| Member {
+        id: member.member_id.to_string(),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        partitions: assignment::parse(&member.member_assignment),
+    });
+    Ok(Description {
+        name: group.group_id.to_string(),
+        state: group.group_state.to_string(),
+        protocol_type: group.protocol_type.to_string(),
+        assignor: group.protocol_data.to_string(),
+        members: members.collect(),
+    })
+}
+
 impl Group {
     async fn find(caller: &Caller, coordinator: BrokerId, name: &str) -> Result<Self, ApiError> {
         let mut found = Self::read(caller, coordinator, vec![group_id(name)]).await?;
@@ -130,9 +152,10 @@ impl Group {
         let offsets = caller.kafka.call(coordinator, &request).await?.groups;
         let offsets = offsets.into_iter().map(|one| (one.group_id.clone(), one));
         let mut offsets: BTreeMap<_, _> = offsets.collect();
-        let described = description::describe(&caller.kafka, coordinator, names).await?;
+        let request = DescribeGroupsRequest::default().with_groups(names);
+        let described = caller.kafka.call(coordinator, &request).await?.groups;
         let groups = described.into_iter().map(|described| {
-            let described = described?;
+            let described = description(&described)?;
             let offsets = offsets
                 .remove(&group_id(&described.name))
                 .unwrap_or_default();

@@ -40,6 +40,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::replays",
     "klamm_broker::server",
     "klamm_broker::shard",
+    "klamm_broker::sharing",
     "klamm_broker::tasks",
     "klamm_broker::upkeep",
     "klamm_broker::writer",

@@ -6,7 +6,9 @@ use klamm_metadata::GroupDefaults;
 
 use super::Resolver;
 use crate::SettingsConflict;
-use crate::typed::{ConsumerGroupConfig, GroupConfig, OffsetsConfig, TransactionsConfig};
+use crate::typed::{
+    ConsumerGroupConfig, GroupConfig, OffsetsConfig, ShareGroupConfig, TransactionsConfig,
+};
 
 impl Resolver<'_> {
     pub(super) fn groups(&self) -> Result<GroupConfig, SettingsConflict> {
@@ -15,6 +17,17 @@ impl Resolver<'_> {
         if min > max {
             return Err(SettingsConflict::SessionTimeouts { min, max });
         }
+        for kind in ["consumer", "share", "streams"] {
+            let session = self.number(&format!("group.{kind}.session.timeout.ms"));
+            let heartbeat = self.number(&format!("group.{kind}.heartbeat.interval.ms"));
+            if session <= heartbeat {
+                return Err(SettingsConflict::Heartbeats {
+                    kind,
+                    session,
+                    heartbeat,
+                });
+            }
+        }
         Ok(GroupConfig {
             initial_rebalance_delay: self.millis("group.initial.rebalance.delay.ms"),
             min_session_timeout: self.millis("group.min.session.timeout.ms"),
@@ -22,6 +35,14 @@ impl Resolver<'_> {
             max_size: self.size("group.max.size"),
             defaults: GroupDefaults::of(&self.layers),
             consumer: self.consumer_groups()?,
+            share: ShareGroupConfig {
+                max_size: self.size("group.share.max.size"),
+                max_sessions: self.size("group.share.max.share.sessions"),
+                dead_letter_prefix: self.text("errors.deadletterqueue.topic.name.prefix"),
+                creates_dead_letter_topics: self
+                    .flag("errors.deadletterqueue.auto.create.topics.enable"),
+            },
+            streams_max_size: self.size("group.streams.max.size"),
         })
     }
 
@@ -30,16 +51,6 @@ impl Resolver<'_> {
         let migration_policy = self.text("group.consumer.migration.policy").to_lowercase();
         if !POLICIES.contains(&migration_policy.as_str()) {
             return Err(SettingsConflict::MigrationPolicy(migration_policy));
-        }
-        let session = self.number("group.consumer.session.timeout.ms");
-        let heartbeat = self.number("group.consumer.heartbeat.interval.ms");
-        if session <= heartbeat {
-            let kind = "consumer";
-            return Err(SettingsConflict::Heartbeats {
-                kind,
-                session,
-                heartbeat,
-            });
         }
         let names = self.list("group.consumer.assignors");
         let assignors = names.iter().filter_map(|name| {

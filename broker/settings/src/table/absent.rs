@@ -22,10 +22,9 @@ const MUTATION_QUOTA: &str = "there is no quota for metadata changes";
 const METRICS: &str = "metrics are not reported through Java classes";
 const REMOTE: &str = "the archive is configured by klamm.archive.url and related settings, without plugins or thread pools";
 const OTHER_REMOTE: &str = "except for the settings with `remote` above, these configure plugins and thread pools of Kafka";
-const NEW_GROUPS: &str =
-    "share groups (KIP-932) and streams groups (KIP-1071) are not supported yet";
-const OFFLOAD: &str =
-    "except for the settings above; large assignments are always computed on another thread";
+const ASSIGNMENTS: &str =
+    "except for the settings above, these configure plugins, threads and warm-up tasks of Kafka";
+const SHARE_STATE: &str = "the state of share groups is in `__consumer_offsets`";
 const GROUPS: &str = "groups are kept in memory and have no threads of their own";
 const VERSIONS: &str = "there is only one version of the formats";
 const OTHER_BROKERS: &str = "brokers connect to each other's klamm.peer.listener";
@@ -122,11 +121,14 @@ pub(super) const ROWS: &[Setting] = &[
     absent("remote.*", OTHER_REMOTE),
     absent("rlmm.config.*", REMOTE),
     absent("rsm.config.*", REMOTE),
-    absent("group.consumer.*", OFFLOAD),
-    absent("group.share.*", NEW_GROUPS),
-    absent("group.streams.*", NEW_GROUPS),
-    absent("share.coordinator.*", NEW_GROUPS),
-    absent("errors.deadletterqueue.*", NEW_GROUPS),
+    absent("group.consumer.*", ASSIGNMENTS),
+    absent("group.share.*", ASSIGNMENTS),
+    absent("group.streams.*", ASSIGNMENTS),
+    absent("share.coordinator.*", SHARE_STATE),
+    absent(
+        "errors.deadletterqueue.*",
+        "except for the settings above, these belong to groups and topics",
+    ),
     absent("group.coordinator.*", GROUPS),
     absent("offsets.commit.required.acks", GROUPS),
     absent("inter.broker.protocol.version", VERSIONS),

@@ -62,6 +62,77 @@ pub(super) const ROWS: &[Setting] = &[
     millis("group.consumer.regex.refresh.interval.ms", "600000", 1)
         .internal()
         .says("How often regular expressions are matched again although no topic and no ACL has changed."),
+    millis("group.share.session.timeout.ms", "45000", 1)
+        .says("The `share.session.timeout.ms` of groups that do not set it."),
+    millis("group.share.min.session.timeout.ms", "45000", 1).says(LEAST),
+    millis("group.share.max.session.timeout.ms", "60000", 1).says(MOST),
+    millis("group.share.heartbeat.interval.ms", "5000", 1)
+        .says("The `share.heartbeat.interval.ms` of groups that do not set it."),
+    millis("group.share.min.heartbeat.interval.ms", "5000", 1).says(LEAST),
+    millis("group.share.max.heartbeat.interval.ms", "15000", 1).says(MOST),
+    millis("group.share.assignment.interval.ms", "1000", 0)
+        .at_once()
+        .says("The `share.assignment.interval.ms` of groups that do not set it."),
+    millis("group.share.min.assignment.interval.ms", "0", 0).says(LEAST),
+    millis("group.share.max.assignment.interval.ms", "15000", 0).says(MOST),
+    millis("group.share.record.lock.duration.ms", "30000", 1000)
+        .says("The `share.record.lock.duration.ms` of groups that do not set it."),
+    millis("group.share.min.record.lock.duration.ms", "15000", 1000).says(LEAST),
+    millis("group.share.max.record.lock.duration.ms", "60000", 1000).says(MOST),
+    int("group.share.delivery.count.limit", "5")
+        .valid(ValidValues::Between(2, 25))
+        .says("The `share.delivery.count.limit` of groups that do not set it."),
+    int("group.share.min.delivery.count.limit", "2")
+        .valid(ValidValues::Between(2, 25))
+        .says(LEAST),
+    int("group.share.max.delivery.count.limit", "10")
+        .valid(ValidValues::Between(2, 25))
+        .says(MOST),
+    int("group.share.partition.max.record.locks", "2000")
+        .valid(ValidValues::AtLeast(100))
+        .says("The `share.partition.max.record.locks` of groups that do not set it."),
+    int("group.share.min.partition.max.record.locks", "100")
+        .valid(ValidValues::AtLeast(100))
+        .says(LEAST),
+    int("group.share.max.partition.max.record.locks", "4000")
+        .valid(ValidValues::AtLeast(100))
+        .says(MOST),
+    int("group.share.max.size", "200")
+        .valid(ValidValues::AtLeast(1))
+        .says("Maximum number of members in a share group."),
+    int("group.share.max.share.sessions", "2000")
+        .valid(ValidValues::AtLeast(1))
+        .says("Maximum number of members of share groups that read from this broker."),
+    setting("errors.deadletterqueue.topic.name.prefix", Kind::String, Some("dlq."))
+        .at_once()
+        .says("The names of dead-letter topics must begin with this."),
+    setting("errors.deadletterqueue.auto.create.topics.enable", Kind::Boolean, Some("false"))
+        .at_once()
+        .says("Whether a missing dead-letter topic is created when it is first needed."),
+    millis("group.streams.session.timeout.ms", "45000", 1)
+        .says("The `streams.session.timeout.ms` of groups that do not set it."),
+    millis("group.streams.min.session.timeout.ms", "45000", 1).says(LEAST),
+    millis("group.streams.max.session.timeout.ms", "60000", 1).says(MOST),
+    millis("group.streams.heartbeat.interval.ms", "5000", 1)
+        .says("The `streams.heartbeat.interval.ms` of groups that do not set it."),
+    millis("group.streams.min.heartbeat.interval.ms", "5000", 1).says(LEAST),
+    millis("group.streams.max.heartbeat.interval.ms", "15000", 1).says(MOST),
+    millis("group.streams.assignment.interval.ms", "1000", 0)
+        .at_once()
+        .says("The `streams.assignment.interval.ms` of groups that do not set it."),
+    millis("group.streams.min.assignment.interval.ms", "0", 0).says(LEAST),
+    millis("group.streams.max.assignment.interval.ms", "15000", 0).says(MOST),
+    millis("group.streams.initial.rebalance.delay.ms", "3000", 0)
+        .says("The `streams.initial.rebalance.delay.ms` of groups that do not set it."),
+    int("group.streams.num.standby.replicas", "0")
+        .valid(ValidValues::AtLeast(0))
+        .says("The `streams.num.standby.replicas` of groups that do not set it."),
+    int("group.streams.max.standby.replicas", "2")
+        .valid(ValidValues::AtLeast(0))
+        .says(MOST),
+    int("group.streams.max.size", "2147483647")
+        .valid(ValidValues::AtLeast(1))
+        .says("Maximum number of members in a streams group."),
     int("offset.metadata.max.bytes", "4096")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(0))

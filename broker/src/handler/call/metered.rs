@@ -84,6 +84,15 @@ impl Call {
         verdict.is_withheld
     }
 
+    /// Counts `bytes` of records that cannot be withheld, because they are locked for the client.
+    pub(crate) fn note_acquired(&mut self, bytes: usize) {
+        if let Some(call) = &mut self.0.metered {
+            let (quotas, now) = (&self.0.broker.quotas, self.0.broker.shard.clock.now());
+            let throttle = quotas.fetched(&call.metered, bytes, now);
+            call.decided = Some((longer(throttle, quotas.answering(&call.metered, now)), now));
+        }
+    }
+
     /// Ends the call without a response, because the client wants none.
     pub(crate) fn reply_nothing(self) {
         self.count_silent();

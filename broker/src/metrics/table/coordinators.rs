@@ -26,6 +26,30 @@ pub(super) const ROWS: &[Metric] = &[
         to.add(&[], from.counters.group_assignments.get());
     })
     .says("Assignments computed for groups coordinated here, other than classic ones. The log names the groups."),
+    gauge("klamm_share_sessions", |from, to| to.add(&[], from.survey.share_sessions))
+        .says("Members of share groups that read from this broker. The limit is `group.share.max.share.sessions`."),
+    gauge("klamm_share_acquired_records", |from, to| to.add(&[], from.survey.share_acquired))
+        .says("Records that members of share groups have received and not yet acknowledged."),
+    counter("klamm_share_acknowledged_records_total", |from, to| {
+        let types = ["accept", "release", "reject", "renew"];
+        for (name, count) in types.into_iter().zip(&from.counters.share_verdicts) {
+            to.add(&[name], count.get());
+        }
+    })
+    .labels(&["type"])
+    .says("Records that members of share groups have acknowledged."),
+    counter("klamm_share_expired_locks_total", |from, to| {
+        to.add(&[], from.counters.expired_locks.get());
+    })
+    .says("Records that a member of a share group did not acknowledge within `share.record.lock.duration.ms`."),
+    counter("klamm_dead_letters_total", |from, to| {
+        to.add(&[], from.counters.dead_letters.get());
+    })
+    .says("Records that share groups have written to their dead-letter topics."),
+    counter("klamm_dead_letter_failures_total", |from, to| {
+        to.add(&[], from.counters.dead_letter_failures.get());
+    })
+    .says("Failed attempts to write dead letters. Their records wait, and the log names the reason."),
     gauge("klamm_group_lag_records", |from, to| {
         for (group, topic, lag) in &from.survey.group_lags {
             to.add(&[group, topic], *lag);

@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 use klamm_model::TopicId;
 
 use super::{PartitionCounts, PreviousTarget, Subscriber, subscribers};
-use crate::record::consumer::Partitions;
+use crate::record::modern::Partitions;
 
 /// How often all topics are balanced at most, as in Kafka.
 const ROUNDS_MAX: usize = 16;

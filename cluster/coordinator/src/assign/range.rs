@@ -1,7 +1,7 @@
 //! The assignor `range`.
 
 use super::{PartitionCounts, Subscriber, subscribers};
-use crate::record::consumer::Partitions;
+use crate::record::modern::Partitions;
 
 pub(super) fn assign(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Vec<Partitions> {
     // Static members come first, by instance id, so that they keep their ranges after a restart.

@@ -1,7 +1,7 @@
 //! The assignor `uniform`, if all members have the same topics.
 
 use super::PreviousTarget;
-use crate::record::consumer::Partitions;
+use crate::record::modern::Partitions;
 
 pub(super) fn assign(PreviousTarget { mut kept, mut free }: PreviousTarget) -> Vec<Partitions> {
     let members = kept.len();

@@ -16,12 +16,11 @@ use bytes::Bytes;
 use klamm_model::TopicId;
 
 use super::ConsumerGroup;
-use super::heartbeat::SUBSCRIPTION_BYTES_MAX;
-use super::roster::Member;
 use crate::classic::{copy_protocols, rebalance_timeout_ms};
 use crate::context::GroupContext;
-use crate::record::consumer::{ClassicProfile, MemberProfile, Partitions};
+use crate::modern::{Member, SUBSCRIPTION_BYTES_MAX};
 use crate::record::embedded::{Assignment, CONSUMER, NamedPartitions, Subscription};
+use crate::record::modern::{ClassicProfile, MemberProfile, Partition, Partitions};
 use crate::reply::{JoinRefused, JoinResult, LeaveResult, SyncResult};
 use crate::request::{Heartbeat, Join, LeavingMember, Sync};
 use crate::{Catalog, Epoch, GroupError, MemberId, MigrationPolicy, MissingRequest};
@@ -45,13 +44,15 @@ impl ConsumerGroup {
             pattern: String::new(),
             rebalance_timeout_ms: rebalance_timeout_ms(join),
             assignor: None,
+            streams: None,
             classic: Some(ClassicProfile {
                 session_timeout_ms: join.session_timeout_ms,
                 protocols: copy_protocols(&join.protocols),
             }),
         };
-        let has_changed = self.set_profile(context, &member_id, profile);
-        self.update_target(context, has_changed);
+        let has_changed = self.subscribe(context, &member_id, profile);
+        self.update_epoch(context, has_changed);
+        self.update_target(context);
         let owned = by_id(&subscription.owned, &**context.catalog);
         self.reconcile(context, &member_id, Some(&owned));
         self.restart_session(context, &member_id);
@@ -141,7 +142,7 @@ impl ConsumerGroup {
         if differs(&sync.protocol_type, CONSUMER) || differs(&sync.protocol_name, &protocol.name) {
             return Err(GroupError::InconsistentGroupProtocol);
         }
-        if member.epoch() != self.target_epoch && !member.is_revoking() {
+        if member.epoch() != self.target_epoch() && !member.is_revoking() {
             self.expect(context, &member_id, Some(MissingRequest::JoinGroup));
             return Err(GroupError::RebalanceInProgress);
         }
@@ -164,14 +165,15 @@ impl ConsumerGroup {
         let (instance_id, generation) = (heartbeat.instance_id.as_deref(), heartbeat.generation);
         let member_id = self.find_classic(&heartbeat.member_id, instance_id, generation)?;
         self.restart_session(context, &member_id);
-        self.update_target(context, false);
+        self.update_epoch(context, false);
+        self.update_target(context);
         let member = &self.members[&member_id];
         // Each rebalance interrupts an eager member, so it waits until all its partitions are free.
         let mut missing = member.target.iter();
         let is_blocked =
             missing.any(|one| member.owns_since(one).is_none() && self.members.is_owned(one));
         let can_move = member.is_revoking() || (member.assignment().is_waiting && !is_blocked);
-        if member.epoch() == self.target_epoch && !can_move {
+        if member.epoch() == self.target_epoch() && !can_move {
             return Ok(());
         }
         self.expect(context, &member_id, Some(MissingRequest::JoinGroup));
@@ -224,7 +226,7 @@ impl ConsumerGroup {
 
 /// The assigned partitions of a member, in the format of its `subscription`.
 pub(super) fn embedded_assignment(
-    member: &Member,
+    member: &Member<Partition>,
     subscription: &[u8],
     catalog: &dyn Catalog,
 ) -> Bytes {

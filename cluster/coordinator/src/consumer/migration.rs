@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use super::ConsumerGroup;
 use super::classic_members::{by_id, embedded_assignment};
-use super::roster::Member;
-use super::target::hash;
 use crate::classic::{ClassicGroup, MigratingMember};
 use crate::context::GroupContext;
-use crate::record::consumer::{ClassicProfile, MemberAssignment, MemberProfile};
+use crate::modern::{Member, hash};
 use crate::record::embedded::{Assignment, CONSUMER, Subscription};
+use crate::record::modern::{ClassicProfile, MemberAssignment, MemberProfile, Partition};
 use crate::reply::Refusal;
-use crate::request::ConsumerHeartbeat;
+use crate::request::MemberHeartbeat;
 use crate::writes::Key;
 use crate::{Catalog, Epoch, GroupError, GroupState, MigrationPolicy};
 
@@ -22,11 +21,10 @@ impl ConsumerGroup {
     pub(crate) fn upgraded(
         context: &GroupContext<'_>,
         classic: &ClassicGroup,
-        request: &ConsumerHeartbeat,
+        request: &MemberHeartbeat<Partition>,
     ) -> Result<Self, Refusal> {
-        let mut group = Self::new(classic.id().clone());
         if classic.state() == GroupState::Empty {
-            return Ok(group);
+            return Ok(Self::new(classic.id().clone()));
         }
         let refused = |reason| {
             let message = format!(
@@ -45,6 +43,8 @@ impl ConsumerGroup {
             return Err(refused("its members are not consumers"));
         }
         let (epoch, catalog) = (Epoch(classic.generation()), &**context.catalog);
+        // Before its first generation, a classic group has the number that means "join" here.
+        let mut group = Self::at(classic.id().clone(), epoch.max(Epoch::FIRST));
         for member in classic.migrating_members() {
             let id = member.id.clone();
             let member = upgraded(member, epoch, catalog).map_err(refused)?;
@@ -55,10 +55,7 @@ impl ConsumerGroup {
         }
         let instance_id = request.instance_id.as_deref();
         group.check_room(context.config, &request.member_id, instance_id)?;
-        // Before its first generation, a classic group has the number that means "join" here.
-        group.epoch = epoch.max(Epoch::FIRST);
-        group.target_epoch = group.epoch;
-        group.metadata_hash = hash(group.existing_topics(catalog));
+        group.set_hash(hash(group.existing_topics(catalog)));
         Ok(group)
     }
 
@@ -98,10 +95,10 @@ impl ConsumerGroup {
             })
         });
         let members = members.collect();
-        context.deadlines.cancel_group(&self.id);
+        context.deadlines.cancel_group(self.id());
         self.note_all_parts(context);
-        context.writes.note(&self.id, Key::Classic);
-        let (id, generation) = (self.id.clone(), first.epoch().0);
+        context.writes.note(self.id(), Key::Classic);
+        let (id, generation) = (self.id().clone(), first.epoch().0);
         let mut classic = ClassicGroup::downgraded(context, id, generation, members);
         if self.state() != GroupState::Stable {
             classic.prepare_rebalance(context);
@@ -115,7 +112,7 @@ fn upgraded(
     member: MigratingMember,
     epoch: Epoch,
     catalog: &dyn Catalog,
-) -> Result<Member, &'static str> {
+) -> Result<Member<Partition>, &'static str> {
     const MALFORMED: &str = "a member's subscription or assignment cannot be read";
     let first = member.protocols.first().ok_or(MALFORMED)?;
     let subscription = Subscription::decode(&first.metadata).map_err(|_| MALFORMED)?;

@@ -10,7 +10,7 @@ use klamm_model::Timestamp;
 
 use super::ConsumerGroup;
 use crate::context::GroupContext;
-use crate::record::consumer::{MemberProfile, Part, TopicNames};
+use crate::record::modern::{MemberProfile, Part, TopicNames};
 use crate::request::{ConsumerHeartbeat, ResolvedPattern};
 use crate::{Catalog, Config};
 
@@ -33,9 +33,15 @@ impl ConsumerGroup {
     ) -> Option<&'a str> {
         let pattern = match &request.pattern {
             Some(pattern) => pattern,
-            None => &self.members.get(&request.member_id)?.profile().pattern,
+            None => {
+                &self
+                    .members
+                    .get(&request.member.member_id)?
+                    .profile()
+                    .pattern
+            }
         };
-        let is_recent = self.patterns.get(pattern).is_some_and(|known| {
+        let is_recent = self.kind.patterns.get(pattern).is_some_and(|known| {
             let age = now.millis().abs_diff(known.resolved_at.millis());
             known.catalog_version == Some(catalog.version())
                 && u128::from(age) < config.consumer.regex_refresh_interval.as_millis()
@@ -52,7 +58,7 @@ impl ConsumerGroup {
         let Some(resolved) = resolved.filter(|one| self.members.uses_pattern(&one.pattern)) else {
             return false;
         };
-        let old = self.patterns.get(&resolved.pattern);
+        let old = self.kind.patterns.get(&resolved.pattern);
         // The search for another member may have begun later, and ended earlier.
         if old.is_some_and(|old| old.catalog_version > Some(resolved.catalog_version)) {
             return false;
@@ -66,20 +72,13 @@ impl ConsumerGroup {
             resolved_at: context.now.wall,
             catalog_version: Some(resolved.catalog_version),
         };
-        self.patterns.insert(resolved.pattern, resolution);
+        self.kind.patterns.insert(resolved.pattern, resolution);
         has_changed
-    }
-
-    /// Deletes the topics of a regular expression that no member has any longer.
-    pub(super) fn forget_if_unused(&mut self, context: &mut GroupContext<'_>, pattern: &str) {
-        if !self.members.uses_pattern(pattern) && self.patterns.remove(pattern).is_some() {
-            self.note(context, Part::Pattern(pattern.to_owned()));
-        }
     }
 
     /// Whether a member with this profile reads the topic.
     pub(super) fn reads(&self, profile: &MemberProfile, topic: &str) -> bool {
-        let matched = self.patterns.get(&profile.pattern);
+        let matched = self.kind.patterns.get(&profile.pattern);
         profile.topics.contains(topic) || matched.is_some_and(|one| one.topics.contains(topic))
     }
 }

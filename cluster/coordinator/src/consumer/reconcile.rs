@@ -1,56 +1,21 @@
 //! Moves one member towards its target: first it gives up partitions, then it gets new ones.
 
+use std::collections::BTreeMap;
+
 use super::ConsumerGroup;
-use super::roster::Member;
-use crate::context::GroupContext;
-use crate::record::consumer::{MemberAssignment, OwnedPartitions, Part, Partitions};
-use crate::{Catalog, MemberId};
+use crate::modern::Member;
+use crate::record::modern::{MemberAssignment, Partition, Partitions};
+use crate::{Catalog, Epoch};
+
+type OwnedPartitions = BTreeMap<Partition, Epoch>;
 
 impl ConsumerGroup {
-    /// Takes the member as far as it can go now. `owned` is what it reports, if it does. Returns
-    /// whether its assigned partitions have changed.
-    pub(super) fn reconcile(
-        &mut self,
-        context: &mut GroupContext<'_>,
-        member_id: &MemberId,
-        owned: Option<&Partitions>,
-    ) -> bool {
-        let member = &self.members[member_id];
-        // While the target is outdated, it may have topics that the member no longer reads.
-        let is_current = member.epoch() == self.target_epoch && self.epoch == self.target_epoch;
-        if is_current && member.is_settled() {
-            return false;
-        }
-        let (old, new) = (
-            member.assignment(),
-            self.next_assignment(&**context.catalog, member, owned),
-        );
-        let has_moved = new.assigned != old.assigned;
-        if has_moved
-            || (new.epoch, new.is_waiting) != (old.epoch, old.is_waiting)
-            || new.revoking != old.revoking
-        {
-            self.set_assignment(context, member_id, new);
-        }
-        has_moved
-    }
-
-    pub(super) fn set_assignment(
-        &mut self,
-        context: &mut GroupContext<'_>,
-        member_id: &MemberId,
-        assignment: MemberAssignment,
-    ) {
-        self.members.set_assignment(member_id, assignment);
-        self.note(context, Part::Assignment(member_id.clone()));
-    }
-
-    fn next_assignment(
+    pub(super) fn next_assignment(
         &self,
         catalog: &dyn Catalog,
-        member: &Member,
+        member: &Member<Partition>,
         owned: Option<&Partitions>,
-    ) -> MemberAssignment {
+    ) -> MemberAssignment<Partition> {
         let old = member.assignment();
         let may_own = |partitions: &OwnedPartitions| {
             let mut partitions = partitions.keys();
@@ -83,11 +48,11 @@ impl ConsumerGroup {
             if member.owns_since(partition).is_none() && self.members.is_owned(partition) {
                 is_waiting = true;
             } else {
-                assigned.entry(*partition).or_insert(self.target_epoch);
+                assigned.entry(*partition).or_insert(self.target_epoch());
             }
         }
         MemberAssignment {
-            epoch: self.target_epoch,
+            epoch: self.target_epoch(),
             previous_epoch: old.epoch,
             is_waiting,
             assigned,

@@ -17,6 +17,13 @@ enum ExpiredPart {
 
 impl GroupCoordinator {
     pub(super) fn clean_up(&mut self, now: CurrentTime, effects: &mut Vec<Effect>) {
+        let context = &mut self.shared.context(now, effects);
+        for group in self.groups.values_mut() {
+            if let Group::Share(group) = group {
+                let catalog = context.catalog;
+                group.forget(context, |topic| catalog.topic_name(topic).is_none());
+            }
+        }
         // After a failed append, a group without requests has nothing else that would try again.
         for group_id in self.shared.writes.group_ids() {
             self.write(now, group_id.as_str(), effects);

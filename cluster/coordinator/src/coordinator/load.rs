@@ -8,22 +8,25 @@ use klamm_model::{Offset, ProducerId, Timestamp};
 use super::{GroupCoordinator, SharedState};
 use crate::append::Appends;
 use crate::classic::{ClassicGroup, restore};
-use crate::consumer::StoredParts;
+use crate::consumer::Consumers;
 use crate::deadlines::Deadlines;
-use crate::group::Group;
+use crate::group::{Group, with_modern};
 use crate::member_id::MemberIds;
+use crate::modern::StoredParts;
 use crate::notice::NoticeLimit;
 use crate::offsets::{Change, Offsets};
 use crate::record::{Record, RecordError};
+use crate::share::Sharers;
+use crate::streams::Streams;
 use crate::transactions::Producer;
 use crate::writes::{Key, Writes};
-use crate::{Catalog, Config, CurrentTime, Effect, GroupId, GroupState};
+use crate::{Catalog, Config, CurrentTime, Effect, GroupId, GroupState, GroupType};
 
 /// Collects the records of the partition, from its start to its end.
 #[derive(Debug, Default)]
 pub struct Loader {
     groups: BTreeMap<GroupId, ClassicGroup>,
-    parts: BTreeMap<GroupId, StoredParts>,
+    parts: BTreeMap<(GroupId, GroupType), StoredParts>,
     offsets: Offsets,
 }
 
@@ -77,14 +80,16 @@ impl Loader {
                 }
             }
             Record::Part {
+                group_type,
                 group_id,
                 part,
                 value,
             } => {
-                let parts = self.parts.entry(GroupId::new(&group_id)).or_default();
+                let key = (GroupId::new(&group_id), group_type);
+                let parts = self.parts.entry(key.clone()).or_default();
                 parts.apply(part, value, origin.timestamp);
                 if parts.is_empty() {
-                    self.parts.remove(group_id.as_str());
+                    self.parts.remove(&key);
                 }
             }
             Record::Unknown => {}
@@ -122,17 +127,14 @@ impl Loader {
             },
             next_clean_up: None,
         };
-        for (group_id, parts) in self.parts {
-            coordinator.restore_consumer_group(group_id, parts);
+        for (key, parts) in self.parts {
+            coordinator.restore_modern_group(key, parts);
         }
         coordinator.create_missing_groups();
         coordinator.schedule_clean_up(now);
         for group in coordinator.groups.values_mut() {
             let context = &mut coordinator.shared.context(now, effects);
-            match group {
-                Group::Classic(group) => group.resume(context),
-                Group::Consumer(group) => group.resume(context),
-            }
+            with_modern!(group, one => one.resume(context), one => one.resume(context));
         }
         for group_id in coordinator.shared.writes.group_ids() {
             coordinator.write(now, group_id.as_str(), effects);
@@ -142,23 +144,33 @@ impl Loader {
 }
 
 impl GroupCoordinator {
-    /// Restores a consumer group, and notes the records that belong to no group for deletion.
+    /// Restores a modern group, and notes the records that belong to no group for deletion.
     ///
     /// If the log ends within a change of protocol, it has both types. The classic one is then
     /// complete, because it has only one record.
-    fn restore_consumer_group(&mut self, group_id: GroupId, stored: StoredParts) {
+    fn restore_modern_group(
+        &mut self,
+        (id, group_type): (GroupId, GroupType),
+        stored: StoredParts,
+    ) {
         let (mut unused, writes) = (stored.parts(), &mut self.shared.writes);
-        let classic = self.groups.get(&group_id);
-        if classic.is_none_or(|group| group.state() == GroupState::Empty) {
-            if classic.is_some() {
-                writes.note(&group_id, Key::Classic);
+        let other = self.groups.get(&id);
+        if other.is_none_or(|one| {
+            (one.group_type(), one.state()) == (GroupType::Classic, GroupState::Empty)
+        }) {
+            if other.is_some() {
+                writes.note(&id, Key::Classic);
             }
-            let group = stored.restore(group_id.clone());
+            let group: Group = match group_type {
+                GroupType::Share => stored.restore::<Sharers>(id.clone()).into(),
+                GroupType::Streams => stored.restore::<Streams>(id.clone()).into(),
+                _ => stored.restore::<Consumers>(id.clone()).into(),
+            };
             unused.retain(|part| group.value_of(part).is_none());
-            self.groups.insert(group_id.clone(), group.into());
+            self.groups.insert(id.clone(), group);
         }
         for part in unused {
-            writes.note(&group_id, Key::Part(part));
+            writes.note(&id, Key::Part(group_type, part));
         }
     }
 

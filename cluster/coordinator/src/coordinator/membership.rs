@@ -3,7 +3,7 @@
 use super::GroupCoordinator;
 use crate::append::Purpose;
 use crate::classic::ClassicGroup;
-use crate::group::Group;
+use crate::group::{Group, with_modern};
 use crate::member_id::SUFFIX_LENGTH;
 use crate::record::STRING_LENGTH_MAX;
 use crate::reply::{JoinRefused, LeaveResult};
@@ -34,8 +34,12 @@ impl GroupCoordinator {
                 let reply = Reply::Join(group.classic_join(&mut context, &join));
                 self.conclude(now, &join.group_id, Some((token, reply)), effects);
             }
-            Some(Group::Consumer(group)) => {
-                group.note_all_parts(&mut context);
+            Some(group) if !group.is_unused() => {
+                let refused = JoinRefused::new(GroupError::InconsistentGroupProtocol, "");
+                context.reply(token, Reply::Join(Err(refused)));
+            }
+            Some(group) => {
+                with_modern!(group, modern => modern.note_all_parts(&mut context), _ => {});
                 self.groups.remove(join.group_id.as_str());
                 self.write(now, &join.group_id, effects);
                 self.create_classic_group(now, token, join, effects);
@@ -75,7 +79,7 @@ impl GroupCoordinator {
         if !is_storable(join) {
             return Err(GroupError::UnknownServerError);
         }
-        let is_replaced = |group: &Group| matches!(group, Group::Consumer(_)) && group.is_unused();
+        let is_replaced = |group: &Group| !matches!(group, Group::Classic(_)) && group.is_unused();
         if self
             .groups
             .get(join.group_id.as_str())
@@ -105,7 +109,7 @@ impl GroupCoordinator {
                 let reply = Reply::Sync(group.classic_sync(&mut context, &sync));
                 return self.conclude(now, &sync.group_id, Some((token, reply)), effects);
             }
-            None => Some(Err(GroupError::UnknownMemberId)),
+            _ => Some(Err(GroupError::UnknownMemberId)),
         };
         if let Some(result) = result {
             context.reply(token, Reply::Sync(result));
@@ -126,7 +130,7 @@ impl GroupCoordinator {
                 let reply = Reply::Heartbeat(group.classic_heartbeat(&mut context, heartbeat));
                 return self.conclude(now, &heartbeat.group_id, Some((token, reply)), effects);
             }
-            None => Err(GroupError::UnknownMemberId),
+            _ => Err(GroupError::UnknownMemberId),
         };
         context.reply(token, Reply::Heartbeat(result));
     }
@@ -145,7 +149,7 @@ impl GroupCoordinator {
                 let reply = Reply::Leave(Ok(group.classic_leave(&mut context, leave.members)));
                 return self.conclude(now, &leave.group_id, Some((token, reply)), effects);
             }
-            None => (refuse_all(leave), None),
+            _ => (refuse_all(leave), None),
         };
         let reply = Reply::Leave(Ok(left));
         match emptied {

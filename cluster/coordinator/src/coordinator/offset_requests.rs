@@ -86,6 +86,8 @@ impl GroupCoordinator {
         let mut context = self.shared.context(now, effects);
         match self.groups.get(commit.group_id.as_str()) {
             Some(Group::Consumer(group)) => group.check_commit(commit, producer.is_some()),
+            Some(Group::Streams(group)) => group.check_commit(commit, producer.is_some()),
+            Some(Group::Share(_)) => Err(GroupError::GroupIdNotFound),
             Some(Group::Classic(group)) if producer.is_some() => {
                 group.check_transactional_commit(commit)
             }

@@ -2,23 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use klamm_model::{Timestamp, TopicId};
+use klamm_model::{Offset, Timestamp, TopicId};
 
 use super::GroupCoordinator;
+use crate::delivery::DeliveryState;
 use crate::group::Group;
 use crate::offsets::Slot;
+use crate::record::modern::Partition;
 use crate::record::{CommittedOffset, STRING_LENGTH_MAX};
 use crate::reply::{
-    DescribedConsumerGroup, DescribedGroup, FetchedOffset, FetchedTopic, GroupOffsets, ListedGroup,
+    DescribedGroup, DescribedModernGroup, FetchedOffset, FetchedTopic, GroupOffsets, ListedGroup,
+    StreamsDetails,
 };
 use crate::request::{ConsumerHeartbeat, FetchTopic, OffsetFetch};
-use crate::{Epoch, GroupError, GroupState, GroupType};
+use crate::streams::Task;
+use crate::{Assignor, Epoch, GroupError, GroupState, GroupType};
 
 impl GroupCoordinator {
-    /// Checks the member that an OffsetFetch names. Only consumer groups do that.
+    /// Checks the member that an OffsetFetch names. Classic groups do not.
     pub fn check_fetch(&self, fetch: &OffsetFetch) -> Result<(), GroupError> {
         match self.groups.get(fetch.group_id.as_str()) {
             Some(Group::Consumer(group)) => group.check_fetch(fetch, &*self.shared.catalog),
+            Some(Group::Streams(group)) => group.check_fetch(fetch, &*self.shared.catalog),
+            Some(Group::Share(_)) => Err(GroupError::GroupIdNotFound),
             Some(Group::Classic(_)) | None => Ok(()),
         }
     }
@@ -110,10 +116,10 @@ impl GroupCoordinator {
         now: Timestamp,
     ) -> Option<String> {
         let shared = (&*self.shared.catalog, &self.shared.config);
-        let pattern = match self.groups.get(request.group_id.as_str()) {
-            _ if request.epoch < Epoch::JOIN => None,
+        let pattern = match self.groups.get(request.member.group_id.as_str()) {
+            _ if request.member.epoch < Epoch::JOIN => None,
             Some(Group::Consumer(group)) => group.pattern_to_resolve(request, shared, now),
-            Some(Group::Classic(_)) | None => request.pattern.as_deref(),
+            _ => request.pattern.as_deref(),
         };
         // A longer one is refused with the heartbeat.
         let is_valid = |pattern: &&str| (1..=STRING_LENGTH_MAX).contains(&pattern.len());
@@ -132,11 +138,72 @@ impl GroupCoordinator {
     pub fn describe_consumer_group(
         &self,
         group_id: &str,
-    ) -> Result<DescribedConsumerGroup, Option<GroupType>> {
+    ) -> Result<DescribedModernGroup<Partition, Assignor>, Option<GroupType>> {
         match self.groups.get(group_id) {
-            Some(Group::Consumer(group)) => Ok(group.describe(&self.shared.config)),
+            Some(Group::Consumer(group)) => Ok(group.describe(group.assignor(&self.shared.config))),
             other => Err(other.map(Group::group_type)),
         }
+    }
+
+    /// ShareGroupDescribe for one group. The error is the type of the group, if there is one.
+    pub fn describe_share_group(
+        &self,
+        group_id: &str,
+    ) -> Result<DescribedModernGroup<Partition, ()>, Option<GroupType>> {
+        match self.groups.get(group_id) {
+            Some(Group::Share(group)) => Ok(group.describe(())),
+            other => Err(other.map(Group::group_type)),
+        }
+    }
+
+    /// StreamsGroupDescribe for one group. The error is the type of the group, if there is one.
+    pub fn describe_streams_group(
+        &self,
+        group_id: &str,
+    ) -> Result<DescribedModernGroup<Task, StreamsDetails>, Option<GroupType>> {
+        match self.groups.get(group_id) {
+            Some(Group::Streams(group)) => Ok(group.describe(group.details(&*self.shared.catalog))),
+            other => Err(other.map(Group::group_type)),
+        }
+    }
+
+    /// The states of a share group's partitions; `None` if there is no such group.
+    pub fn deliveries(&self, group_id: &str) -> Option<&BTreeMap<Partition, DeliveryState>> {
+        match self.groups.get(group_id)? {
+            Group::Share(group) => Some(group.deliveries()),
+            _ => None,
+        }
+    }
+
+    /// An offset for each partition of each share group that `offset_of` finds one for.
+    pub fn share_offsets(
+        &self,
+        offset_of: impl Fn(&DeliveryState) -> Option<Offset>,
+    ) -> Vec<GroupOffsets> {
+        let mut all = Vec::new();
+        for group in self.groups.keys() {
+            let states = Vec::from_iter(self.deliveries(group.as_str()).into_iter().flatten());
+            for states in states.chunk_by(|(a, _), (b, _)| a.0 == b.0) {
+                let offsets = states
+                    .iter()
+                    .filter_map(|((_, at), state)| Some((*at, offset_of(state)?.get())));
+                let (offsets, ((topic, _), _)) = (Vec::from_iter(offsets), states[0]);
+                if let Some(topic) = self
+                    .shared
+                    .catalog
+                    .topic_name(*topic)
+                    .filter(|_| !offsets.is_empty())
+                {
+                    let (group, topic) = (group.to_string(), topic.to_owned());
+                    all.push(GroupOffsets {
+                        group,
+                        topic,
+                        offsets,
+                    });
+                }
+            }
+        }
+        all
     }
 
     /// Number of groups of each type in each state. Those without groups are omitted.

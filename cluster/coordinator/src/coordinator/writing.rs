@@ -2,9 +2,9 @@
 
 use super::GroupCoordinator;
 use crate::append::Purpose;
-use crate::group::Group;
-use crate::record::consumer::{Part, part_record};
+use crate::group::{Group, with_modern};
 use crate::record::group_record;
+use crate::record::modern::{Part, part_record};
 use crate::writes::Key;
 use crate::{AppendError, AppendId, CurrentTime, Effect, GroupId, LogRecord, Reply, Token};
 
@@ -66,10 +66,10 @@ impl GroupCoordinator {
             return effects.extend(replies.map(|(token, reply)| Effect::Reply { token, reply }));
         };
         for (token, reply) in self.shared.writes.failed(group_id, keys) {
-            if let (Some(Group::Consumer(group)), Reply::ConsumerHeartbeat(Ok(lost))) =
-                (self.groups.get_mut(group_id), &reply)
+            if let (Some(group), Some(member_id)) =
+                (self.groups.get_mut(group_id), reply.member_id())
             {
-                group.reply_lost(&lost.member_id);
+                with_modern!(group, modern => modern.reply_lost(member_id), _ => {});
             }
             let reply = reply.refused(error.group_error());
             effects.push(Effect::Reply { token, reply });
@@ -82,10 +82,11 @@ fn record_of(group_id: &GroupId, group: Option<&Group>, key: &Key) -> LogRecord 
     match (key, group) {
         (Key::Classic, Some(Group::Classic(group))) => group.converted_record(),
         (Key::Classic, _) => group_record(group_id.as_str(), None),
-        (Key::Part(part), Some(Group::Consumer(group))) => {
-            part_record(group_id.as_str(), part, group.value_of(part).as_ref())
+        (Key::Part(group_type, part), _) => {
+            let group = group.filter(|group| group.group_type() == *group_type);
+            let value = group.and_then(|group| group.value_of(part));
+            part_record((*group_type, group_id.as_str()), part, value.as_ref())
         }
-        (Key::Part(part), _) => part_record(group_id.as_str(), part, None),
     }
 }
 
@@ -97,15 +98,15 @@ fn record_of(group_id: &GroupId, group: Option<&Group>, key: &Key) -> LogRecord 
 /// - Parts are deleted in the reverse order of their creation, as Kafka expects.
 fn in_order(mut records: Vec<(Key, LogRecord)>) -> Vec<(Key, LogRecord)> {
     let is_deleted_part = |(key, record): &mut (Key, LogRecord)| {
-        matches!(key, Key::Part(_)) && record.value.is_none()
+        matches!(key, Key::Part(..)) && record.value.is_none()
     };
     let deleted: Vec<_> = records.extract_if(.., is_deleted_part).collect();
     records.extend(deleted.into_iter().rev());
     records.sort_by_key(|(key, record)| match (key, &record.value) {
         (Key::Classic, Some(_)) => 0,
-        (Key::Part(Part::Epoch), Some(_)) => 1,
-        (Key::Part(_), None) => 2,
-        (Key::Part(_), Some(_)) => 3,
+        (Key::Part(_, Part::Epoch), Some(_)) => 1,
+        (Key::Part(..), None) => 2,
+        (Key::Part(..), Some(_)) => 3,
         (Key::Classic, None) => 4,
     });
     records

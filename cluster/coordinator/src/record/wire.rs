@@ -95,6 +95,30 @@ impl<'a> Reader<'a> {
         (0..count).map(|_| element(self)).collect()
     }
 
+    /// Reads a flexible array of structures, and skips their tagged fields.
+    pub(super) fn structures<T, C: FromIterator<T>>(
+        &mut self,
+        mut fields: impl FnMut(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<C, RecordError> {
+        self.compact_array(|reader| reader.structure(&mut fields))
+    }
+
+    /// Reads a structure after a byte that says whether it is there.
+    pub(super) fn nullable_structure<T>(
+        &mut self,
+        fields: impl FnOnce(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<Option<T>, RecordError> {
+        (self.i8()? > 0).then(|| self.structure(fields)).transpose()
+    }
+
+    fn structure<T>(
+        &mut self,
+        fields: impl FnOnce(&mut Self) -> Result<T, RecordError>,
+    ) -> Result<T, RecordError> {
+        let value = fields(self)?;
+        self.tagged_fields(|_, _| Ok(())).map(|()| value)
+    }
+
     /// Reads the tagged fields at the end of a flexible structure, and decodes the one with tag 0.
     pub(super) fn first_tag<T>(
         &mut self,
@@ -252,6 +276,35 @@ impl Writer {
     ) {
         self.compact_length(Some(elements.len()));
         elements.for_each(|element| write(self, element));
+    }
+
+    pub(super) fn compact_strings<'a>(&mut self, texts: impl ExactSizeIterator<Item = &'a String>) {
+        self.compact_array(texts.map(String::as_str), Self::compact_string);
+    }
+
+    /// Writes a flexible array of structures without tagged fields.
+    pub(super) fn structures<T>(
+        &mut self,
+        elements: impl ExactSizeIterator<Item = T>,
+        mut fields: impl FnMut(&mut Self, T),
+    ) {
+        self.compact_array(elements, |writer, element| {
+            fields(writer, element);
+            writer.no_tagged_fields();
+        });
+    }
+
+    pub(super) fn nullable_structure<T>(
+        &mut self,
+        value: Option<T>,
+        fields: impl FnOnce(&mut Self, T),
+    ) {
+        let Some(value) = value else {
+            return self.i8(-1);
+        };
+        self.i8(1);
+        fields(self, value);
+        self.no_tagged_fields();
     }
 
     /// Starts a flexible array; `None` writes null.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_coordinator::{Catalog, Timing};
+use klamm_coordinator::{Catalog, GroupType, Timing};
 use klamm_model::TopicId;
 
 #[derive(Clone, Debug, Default)]
@@ -10,6 +10,7 @@ pub(crate) struct Topics {
     pub(crate) version: u64,
     pub(crate) counts: BTreeMap<String, i32>,
     pub(crate) timing: Timing,
+    pub(crate) standbys: usize,
 }
 
 impl Topics {
@@ -43,7 +44,11 @@ impl Catalog for Topics {
         Some(name)
     }
 
-    fn timing(&self, _group_id: &str) -> Timing {
+    fn timing(&self, _: GroupType, _group_id: &str) -> Timing {
         self.timing
+    }
+
+    fn standby_replicas(&self, _group_id: &str) -> usize {
+        self.standbys
     }
 }

@@ -6,9 +6,9 @@ pub(crate) mod show;
 
 use bytes::Bytes;
 use klamm_coordinator::pattern::TopicPattern;
-use klamm_coordinator::record::consumer::Partitions;
 use klamm_coordinator::record::embedded::Assignment;
-use klamm_coordinator::request::{ConsumerHeartbeat, ResolvedPattern};
+use klamm_coordinator::record::modern::{Partition, Partitions};
+use klamm_coordinator::request::{ConsumerHeartbeat, MemberHeartbeat, ResolvedPattern};
 use klamm_coordinator::{ConnectionId, Epoch, Request};
 
 use crate::catalog::{id_of, name_of};
@@ -20,24 +20,35 @@ pub(crate) fn heartbeat(command: &Command<'_>) -> ConsumerHeartbeat {
     let epoch = Epoch(command.number("e").unwrap_or(0));
     let is_full = epoch == Epoch::JOIN && !command.words.contains(&"bare");
     let text = |key| command.get(key).map(str::to_owned);
-    ConsumerHeartbeat {
-        group_id: command.text("g").to_owned(),
-        member_id: command.text("m").to_owned(),
+    let member = MemberHeartbeat {
         may_lack_id: command.number("v") == Some(0),
-        epoch,
         connection: ConnectionId(command.number("conn").unwrap_or(1).try_into().unwrap()),
         instance_id: text("i"),
         client_id: "c".to_owned(),
         client_host: "/10.0.0.1".to_owned(),
         rebalance_timeout_ms: (command.get("rebalance").map(millis)).or(is_full.then_some(60_000)),
-        topics: text("topics").map(|_| command.list("topics").into_iter().collect()),
-        pattern: text("regex"),
-        assignor: text("assignor"),
         owned: command
             .get("owned")
             .or(is_full.then_some(""))
             .map(partitions),
-        ..ConsumerHeartbeat::default()
+        ..MemberHeartbeat::new(command.text("g"), command.text("m"), epoch)
+    };
+    ConsumerHeartbeat {
+        topics: text("topics").map(|_| command.list("topics").into_iter().collect()),
+        pattern: text("regex"),
+        assignor: text("assignor"),
+        ..unchanged(member)
+    }
+}
+
+/// The heartbeat of a member whose subscription has not changed.
+pub(crate) fn unchanged(member: MemberHeartbeat<Partition>) -> ConsumerHeartbeat {
+    ConsumerHeartbeat {
+        member,
+        topics: None,
+        pattern: None,
+        resolved: None,
+        assignor: None,
     }
 }
 

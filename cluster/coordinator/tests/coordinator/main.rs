@@ -5,9 +5,12 @@
 
 mod catalog;
 mod consumers;
+mod deliveries;
 mod properties;
 mod recorded;
 mod script;
+mod sharers;
 mod show;
+mod streams;
 mod transactions;
 mod world;

@@ -16,8 +16,8 @@ use klamm_model::{ProducerEpoch, ProducerId, TopicId, TopicPartition};
 use crate::catalog::id_of;
 use crate::consumers;
 use crate::recorded::check_scripts;
-use crate::show;
 use crate::world::World;
+use crate::{sharers, show, streams};
 
 #[test]
 fn scripts_produce_their_recorded_output() {
@@ -27,6 +27,16 @@ fn scripts_produce_their_recorded_output() {
 #[test]
 fn scripts_about_consumer_groups_produce_their_recorded_output() {
     check_scripts("testdata/consumers", Session::new, Session::run);
+}
+
+#[test]
+fn scripts_about_share_groups_produce_their_recorded_output() {
+    check_scripts("testdata/share", Session::new, Session::run);
+}
+
+#[test]
+fn scripts_about_streams_groups_produce_their_recorded_output() {
+    check_scripts("testdata/streams", Session::new, Session::run);
 }
 
 #[test]
@@ -104,8 +114,11 @@ impl Session {
             "timing" => self.world.change_topics(|topics| {
                 topics.timing.assignment_interval = duration(command.text("assignment"));
                 topics.timing.is_interval_fixed = command.words.contains(&"fixed");
+                topics.standbys = command.number("standbys").unwrap_or(0).try_into().unwrap();
             }),
             "compute" => self.world.finish_jobs(),
+            "states" => output
+                .push(sharers::show_states(&self.world.coordinator, command.text("g")).join(", ")),
             "quiet" => self.is_quiet = true,
             "show" => {
                 let coordinator = &self.world.coordinator;
@@ -198,6 +211,10 @@ impl Session {
                 instance_id,
             }),
             "beat" => consumers::request(&self.world, consumers::heartbeat(command)),
+            "share" | "load" | "store" | "set-starts" | "delete-topics" => {
+                sharers::request(command, &self.world.coordinator)
+            }
+            "thread" => streams::request(command),
             "leave" => {
                 let members = command.list("m").into_iter().map(|id| LeavingMember {
                     member_id: self.real_id(&id),

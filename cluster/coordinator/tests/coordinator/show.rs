@@ -24,7 +24,10 @@ pub(crate) fn reply(reply: &Reply) -> String {
         Reply::Heartbeat(result) => format!("heartbeat: {}", outcome(*result)),
         Reply::Leave(Ok(left)) => format!("leave: {}", join(left.iter().map(self::left))),
         Reply::Leave(Err(error)) => format!("leave: {}", self::error(*error)),
-        Reply::ConsumerHeartbeat(result) => consumers::show::reply(result),
+        Reply::MemberHeartbeat(result) => consumers::show::reply(result),
+        Reply::StreamsHeartbeat(result) => crate::streams::show_reply(result),
+        Reply::Share(Ok(Some(state))) => format!("loaded: {}", crate::sharers::show_state(state)),
+        Reply::Share(result) => format!("share: {}", outcome(result.clone().map(drop))),
         Reply::OffsetCommit(result) => format!("commit: {}", topics(result)),
         Reply::TxnOffsetCommit(result) => format!("txn-commit: {}", topics(result)),
         Reply::OffsetDelete(result) => format!("offset-delete: {}", topics(result)),
@@ -178,6 +181,7 @@ fn record(record: &LogRecord) -> String {
             group_id,
             part,
             value,
+            ..
         } => {
             format!(
                 "log: {group_id} {}",

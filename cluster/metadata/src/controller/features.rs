@@ -6,7 +6,7 @@
 //! the meantime. Kafka's features for groups follow it.
 
 use super::{Controller, Decision};
-use crate::image::{CONSUMER_GROUPS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, MetadataImage};
+use crate::image::{KLAMM_VERSION, KLAMM_VERSION_LEVEL, MODERN_GROUPS_LEVEL, MetadataImage};
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 
@@ -46,15 +46,16 @@ const UNSAFE_DOWNGRADE: i8 = 3;
 
 impl MetadataImage {
     /// The features of the cluster.
-    pub fn feature_levels(&self) -> [FeatureLevels; 3] {
+    pub fn feature_levels(&self) -> [FeatureLevels; 5] {
         let level = |level: u16| i16::try_from(level).unwrap_or(i16::MAX);
+        let of_groups = |name, highest| FeatureLevels {
+            name,
+            supported_min: 0,
+            supported_max: highest,
+            finalized: highest * i16::from(self.level() >= MODERN_GROUPS_LEVEL),
+        };
         [
-            FeatureLevels {
-                name: "group.version",
-                supported_min: 0,
-                supported_max: 1,
-                finalized: (self.level() >= CONSUMER_GROUPS_LEVEL).into(),
-            },
+            of_groups("group.version", 1),
             FeatureLevels {
                 name: KLAMM_VERSION,
                 supported_min: 1,
@@ -67,6 +68,8 @@ impl MetadataImage {
                 supported_max: METADATA_VERSION_LEVEL,
                 finalized: METADATA_VERSION_LEVEL,
             },
+            of_groups("share.version", 2),
+            of_groups("streams.version", 1),
         ]
     }
 }

@@ -44,9 +44,9 @@ pub const TRANSACTIONS_LEVEL: u16 = 9;
 pub const DUTIES_LEVEL: u16 = 10;
 /// The level of [`KLAMM_VERSION`] from which on each column of a table records its field.
 pub const FIELD_COLUMNS_LEVEL: u16 = 11;
-/// The level of [`KLAMM_VERSION`] that introduced consumer groups of KIP-848. An older coordinator
-/// would skip their records.
-pub const CONSUMER_GROUPS_LEVEL: u16 = 12;
+/// The level of [`KLAMM_VERSION`] that introduced consumer, share and streams groups. An older
+/// coordinator would skip their records.
+pub const MODERN_GROUPS_LEVEL: u16 = 12;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

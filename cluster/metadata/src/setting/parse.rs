@@ -100,6 +100,9 @@ pub enum Problem {
         "{0} must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
     )]
     ThrottledReplicas(&'static str),
+    /// The value does not fit this description.
+    #[error("String must be {0}")]
+    Not(&'static str),
     /// The value is empty.
     #[error("String must be non-empty")]
     Empty,

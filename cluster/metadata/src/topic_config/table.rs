@@ -177,7 +177,6 @@ const REPLICATION: &[Setting] = &[
         .valid(ValidValues::ThrottledReplicas)
         .says("The replicas that receive log data no faster than `follower.replication.throttled.rate`, as pairs of partition and broker such as `0:1,1:2`, or `*` for all. Followers that are close behind their leader are never throttled."),
     topic("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"))
-        .default_only("share groups are not supported yet, so nothing would be written to the topic")
         .says("Whether share groups may write undeliverable records to this topic."),
 ];
 

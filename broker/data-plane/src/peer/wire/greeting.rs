@@ -42,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 9,
+        newest: 10,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -61,6 +61,8 @@ impl Levels {
     pub(crate) const ADMIN_REQUESTS: u8 = 8;
     /// The first level on which brokers compare clocks and archives, and repair metadata logs.
     pub(crate) const CROSS_CHECKS: u8 = 9;
+    /// The first level with the requests of share groups and streams groups.
+    pub(crate) const MODERN_GROUPS: u8 = 10;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {
@@ -429,7 +431,7 @@ mod tests {
         let mut newer = payload(&greeting().encode()).to_vec();
         newer[MAGIC.len() + 1..][..2].copy_from_slice(&[19, 20]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 9";
+        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 10";
         assert!(error.to_string().starts_with(said), "{error}");
     }
 }

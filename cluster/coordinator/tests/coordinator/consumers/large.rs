@@ -14,9 +14,9 @@ const PARTITIONS: i32 = 2_000;
 
 /// The first heartbeat of a member with a long id.
 fn join(number: usize) -> ConsumerHeartbeat {
-    let member_id = format!("{number:0>20000}");
-    let join = heartbeat(&Command::parse("beat g=g m=m topics=t"));
-    ConsumerHeartbeat { member_id, ..join }
+    let mut join = heartbeat(&Command::parse("beat g=g m=m topics=t"));
+    join.member.member_id = format!("{number:0>20000}");
+    join
 }
 
 /// Lets all members report that they have nothing, until the group is stable.
@@ -54,10 +54,10 @@ fn a_log_that_ends_within_a_target_leads_to_one_owner_for_each_partition() {
     settle(&mut world);
     let group = world.coordinator.describe_consumer_group("g").unwrap();
     assert_eq!(group.state, GroupState::Stable);
-    let owned: Vec<_> = group.members.iter().flat_map(|one| &one.owned).collect();
+    let owned: Vec<_> = group.members.iter().flat_map(|one| &one.assigned).collect();
     assert_eq!(owned.len(), PARTITIONS as usize);
     assert_eq!(BTreeSet::from_iter(&owned).len(), owned.len());
     let is_accepted =
-        |reply| matches!(reply, &Reply::ConsumerHeartbeat(Ok(ref it)) if it.epoch > Epoch::JOIN);
+        |reply| matches!(reply, &Reply::MemberHeartbeat(Ok(ref it)) if it.epoch > Epoch::JOIN);
     assert!(world.replies.iter().all(|(_, reply)| is_accepted(reply)));
 }

@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klamm_coordinator::record::consumer::Partitions;
 use klamm_coordinator::record::embedded::{Assignment, Subscription};
+use klamm_coordinator::record::modern::{Partition, Partitions};
 use klamm_coordinator::reply::{JoinResult, Membership};
 use klamm_coordinator::request::{
-    ConsumerHeartbeat, Heartbeat, Join, Leave, LeavingMember, Protocol, Sync,
+    ConsumerHeartbeat, Heartbeat, Join, Leave, LeavingMember, MemberHeartbeat, Protocol, Sync,
 };
 use klamm_coordinator::{
     AppendError, Config, ConnectionId, Epoch, GroupError, GroupState, Notice, Reply, Request, Token,
@@ -20,7 +20,7 @@ use klamm_coordinator::{
 use proptest::prelude::*;
 
 use crate::catalog::id_of;
-use crate::consumers::{assignment, request, subscription};
+use crate::consumers::{assignment, request, subscription, unchanged};
 use crate::world::{Entry, World};
 
 const CLIENTS: usize = 4;
@@ -249,7 +249,7 @@ impl Scene {
         let Some((token, sent)) = client.waiting.take() else {
             let mut next = client.next.take().unwrap_or_else(|| client.heartbeat());
             if let Request::ConsumerHeartbeat(mut heartbeat) = next {
-                heartbeat.connection = ConnectionId(client.connection);
+                heartbeat.member.connection = ConnectionId(client.connection);
                 next = request(&self.world, *heartbeat);
             }
             client.waiting = Some((self.world.request(next.clone()), next));
@@ -329,14 +329,14 @@ impl Client {
         let has_owned = std::mem::take(&mut self.has_to_report) || joins;
         // What the client is about to take counts as owned.
         let owned = self.reading.iter().chain(self.received.iter().flatten());
-        Request::ConsumerHeartbeat(Box::new(ConsumerHeartbeat {
-            group_id,
-            member_id,
-            epoch: Epoch(self.epoch),
+        let member = MemberHeartbeat {
             rebalance_timeout_ms: joins.then_some(40_000),
-            topics: has_topics.then(|| self.topics.chars().map(String::from).collect()),
             owned: has_owned.then(|| owned.copied().collect()),
-            ..ConsumerHeartbeat::default()
+            ..MemberHeartbeat::new(&group_id, &member_id, Epoch(self.epoch))
+        };
+        Request::ConsumerHeartbeat(Box::new(ConsumerHeartbeat {
+            topics: has_topics.then(|| self.topics.chars().map(String::from).collect()),
+            ..unchanged(member)
         }))
     }
 
@@ -368,13 +368,10 @@ impl Client {
             }];
             return Request::Leave(Leave { group_id, members });
         }
-        Request::ConsumerHeartbeat(Box::new(ConsumerHeartbeat {
-            group_id,
-            member_id,
-            epoch: Epoch::LEAVE,
+        Request::ConsumerHeartbeat(Box::new(unchanged(MemberHeartbeat {
             connection: ConnectionId(self.connection),
-            ..ConsumerHeartbeat::default()
-        }))
+            ..MemberHeartbeat::new(&group_id, &member_id, Epoch::LEAVE)
+        })))
     }
 
     fn apply(&mut self) {
@@ -386,7 +383,7 @@ impl Client {
 
     fn take(&mut self, reply: Reply, sent: Request, topics: &BTreeMap<String, i32>) {
         let error = match reply {
-            Reply::ConsumerHeartbeat(Ok(membership)) => return self.accept(membership),
+            Reply::MemberHeartbeat(Ok(membership)) => return self.accept(membership),
             Reply::Join(Ok(joined)) => return self.sync(&joined, topics),
             Reply::Sync(Ok(synced)) => {
                 let named = Assignment::decode(&synced.assignment).map(|one| one.partitions);
@@ -397,7 +394,7 @@ impl Client {
                 return self.reading = named.flat_map(each).collect();
             }
             Reply::Heartbeat(Ok(())) => return,
-            Reply::ConsumerHeartbeat(Err(refusal)) => refusal.error,
+            Reply::MemberHeartbeat(Err(refusal)) => refusal.error,
             Reply::Join(Err(refused)) if refused.error == GroupError::MemberIdRequired => {
                 (self.id, self.is_expired) = (refused.member_id, false);
                 GroupError::RebalanceInProgress
@@ -422,7 +419,7 @@ impl Client {
         }
     }
 
-    fn accept(&mut self, membership: Membership) {
+    fn accept(&mut self, membership: Membership<Partition>) {
         assert!(membership.epoch.0 >= self.epoch, "epochs never decrease");
         self.epoch = membership.epoch.0;
         if let Some(assigned) = membership.assignment

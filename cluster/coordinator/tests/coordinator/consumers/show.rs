@@ -1,13 +1,13 @@
 //! Formats replies and records of consumer groups as short texts.
 
-use klamm_coordinator::GroupType;
-use klamm_coordinator::record::consumer::{MemberProfile, Part, PartValue};
-use klamm_coordinator::reply::{DescribedConsumerGroup, Membership, Refusal};
+use klamm_coordinator::record::modern::{MemberProfile, Part, PartValue, Partition};
+use klamm_coordinator::reply::{DescribedModernGroup, Membership, Refusal};
+use klamm_coordinator::{Assignor, GroupType};
 use klamm_model::TopicId;
 
 use crate::catalog::name_of;
 
-pub(crate) fn reply(result: &Result<Membership, Refusal>) -> String {
+pub(crate) fn reply(result: &Result<Membership<Partition>, Refusal>) -> String {
     match result {
         Ok(member) => {
             let assignment = member.assignment.as_ref();
@@ -24,7 +24,9 @@ pub(crate) fn reply(result: &Result<Membership, Refusal>) -> String {
     }
 }
 
-pub(crate) fn described(group: Result<DescribedConsumerGroup, Option<GroupType>>) -> String {
+pub(crate) fn described(
+    group: Result<DescribedModernGroup<Partition, Assignor>, Option<GroupType>>,
+) -> String {
     let group = match group {
         Ok(group) => group,
         Err(found) => return format!("no consumer group, but {found:?}"),
@@ -34,7 +36,7 @@ pub(crate) fn described(group: Result<DescribedConsumerGroup, Option<GroupType>>
         group.state,
         group.epoch,
         group.target_epoch,
-        group.assignor.name()
+        group.details.name()
     );
     for member in &group.members {
         text += &format!(
@@ -42,7 +44,7 @@ pub(crate) fn described(group: Result<DescribedConsumerGroup, Option<GroupType>>
             member.member_id,
             profile(&member.profile),
             member.epoch,
-            partitions(member.owned.iter()),
+            partitions(member.assigned.union(&member.revoking)),
             partitions(member.target.iter())
         );
     }
@@ -58,6 +60,10 @@ pub(crate) fn part(part: &Part, value: Option<&PartValue>) -> String {
         Some(PartValue::PartitionCounts) => String::new(),
         Some(PartValue::Pattern { topics, .. }) => format!("{topics:?}"),
         Some(PartValue::Member(member)) => profile(member),
+        Some(PartValue::Topology(topology)) => topology.epoch.to_string(),
+        Some(PartValue::Delivery(state)) => crate::sharers::show_state(state),
+        Some(PartValue::TaskTarget(target)) => crate::streams::show_tasks(target.iter()),
+        Some(PartValue::TaskAssignment(own)) => crate::streams::show_tasks(own.assigned.keys()),
         Some(PartValue::Target(target)) => partitions(target.iter()),
         Some(PartValue::Assignment(own)) => format!(
             "epoch={} {} revoking={}{}",

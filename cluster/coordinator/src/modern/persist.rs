@@ -1,14 +1,12 @@
-//! Converts a consumer group to and from its records.
+//! Converts a modern group to and from its records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_model::Timestamp;
 
-use super::ConsumerGroup;
-use super::patterns::Resolution;
-use super::roster::Member;
+use super::{Kind, Member, ModernGroup, Unit};
 use crate::context::GroupContext;
-use crate::record::consumer::{Part, PartValue, Partitions, part_record};
+use crate::record::modern::{Part, PartValue, part_record};
 use crate::{Epoch, GroupId, LogRecord, MemberId};
 
 /// The last value of each part of a group in the log.
@@ -42,23 +40,25 @@ impl StoredParts {
     }
 
     /// Builds the group. Parts whose member is missing are left out.
-    pub(crate) fn restore(self, group_id: GroupId) -> ConsumerGroup {
-        let mut group = ConsumerGroup::new(group_id);
+    pub(crate) fn restore<K: Kind>(self, group_id: GroupId) -> ModernGroup<K> {
+        let mut group = ModernGroup::new(group_id);
         group.epoch_since = self.epoch_since;
         // Each member comes before its target and its assignment.
-        for (part, value) in self.values {
-            group.set_value(part, value);
+        let values = self.values.into_iter();
+        let others: Vec<_> = values
+            .filter_map(|(part, value)| group.set_value(part, value))
+            .collect();
+        for (part, value) in others {
+            K::restore(&mut group, part, value);
         }
-        let members = &group.members;
-        group.patterns.retain(|one, _| members.uses_pattern(one));
         group.epoch = group.epoch.max(group.target_epoch);
         group
     }
 }
 
-impl ConsumerGroup {
-    fn set_value(&mut self, part: Part, value: PartValue) {
-        let is_member = |id: &MemberId| self.members.id_of(id.as_str()).is_some();
+impl<K: Kind> ModernGroup<K> {
+    /// Restores a part that all types have, and returns any other.
+    fn set_value(&mut self, part: Part, value: PartValue) -> Option<(Part, PartValue)> {
         match (part, value) {
             (
                 _,
@@ -70,32 +70,22 @@ impl ConsumerGroup {
             (_, PartValue::TargetEpoch { epoch, assigned_at }) => {
                 (self.target_epoch, self.assigned_at) = (epoch.max(Epoch::FIRST), assigned_at);
             }
-            (
-                Part::Pattern(pattern),
-                PartValue::Pattern {
-                    topics,
-                    resolved_at,
-                },
-            ) => {
-                let resolution = Resolution {
-                    topics,
-                    resolved_at,
-                    catalog_version: None,
-                };
-                self.patterns.insert(pattern, resolution);
-            }
             (Part::Member(id), PartValue::Member(profile)) => {
-                let member = Member::new(profile, Default::default(), Default::default());
+                let member = Member::new(*profile, Default::default(), Default::default());
                 self.members.insert(id, member);
             }
-            (Part::Target(id), PartValue::Target(target)) if is_member(&id) => {
-                self.members[&id].target = target.into();
+            (Part::Target(id), value) => {
+                self.members.id_of(id.as_str())?;
+                self.members[&id].target = K::Unit::of_target(value)?.into();
             }
-            (Part::Assignment(id), PartValue::Assignment(assignment)) if is_member(&id) => {
-                self.members.set_assignment(&id, assignment);
+            (Part::Assignment(id), value) => {
+                self.members.id_of(id.as_str())?;
+                self.members
+                    .set_assignment(&id, K::Unit::of_assignment(value)?);
             }
-            _ => {}
+            other => return Some(other),
         }
+        None
     }
 
     /// The current value of a part; `None` if the group has no such part.
@@ -106,21 +96,14 @@ impl ConsumerGroup {
                 epoch: self.epoch,
                 metadata_hash: self.metadata_hash,
             },
-            Part::PartitionCounts => return None,
-            Part::Pattern(pattern) => {
-                let resolution = self.patterns.get(pattern)?;
-                PartValue::Pattern {
-                    topics: resolution.topics.clone(),
-                    resolved_at: resolution.resolved_at,
-                }
-            }
-            Part::Member(id) => PartValue::Member(member(id)?.profile().clone()),
+            Part::Member(id) => PartValue::Member(Box::new(member(id)?.profile().clone())),
             Part::TargetEpoch => PartValue::TargetEpoch {
                 epoch: self.target_epoch,
                 assigned_at: self.assigned_at,
             },
-            Part::Target(id) => PartValue::Target(Partitions::clone(&member(id)?.target)),
-            Part::Assignment(id) => PartValue::Assignment(member(id)?.assignment().clone()),
+            Part::Target(id) => Unit::target(BTreeSet::clone(&member(id)?.target)),
+            Part::Assignment(id) => Unit::assignment(member(id)?.assignment().clone()),
+            other => self.kind.value_of(other)?,
         })
     }
 
@@ -134,13 +117,13 @@ impl ConsumerGroup {
     /// The records that delete the group.
     pub(crate) fn tombstones(&self) -> Vec<LogRecord> {
         let parts = self.parts().into_iter().rev();
-        let tombstones = parts.map(|part| part_record(self.id.as_str(), &part, None));
+        let tombstones = parts.map(|part| part_record((K::TYPE, self.id.as_str()), &part, None));
         tombstones.collect()
     }
 
     fn parts(&self) -> Vec<Part> {
         let mut parts = vec![Part::Epoch, Part::TargetEpoch];
-        parts.extend(self.patterns.keys().cloned().map(Part::Pattern));
+        parts.extend(self.kind.parts());
         parts.extend(self.members.iter().flat_map(|(id, _)| parts_of(id)));
         parts
     }

@@ -1,33 +1,44 @@
-//! The members of a consumer group, and the sums over them that requests need.
+//! The members of a modern group, and the sums over them that requests need.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
-use klamm_model::TopicId;
-
-use crate::contact::Contact;
-use crate::counts::{Counts, Step};
-use crate::record::consumer::{MemberAssignment, MemberProfile, Partitions};
+use super::Unit;
+use super::contact::Contact;
+use super::counts::{Counts, Step};
+use crate::record::modern::{MemberAssignment, MemberProfile};
 use crate::{Epoch, MemberId, MissingRequest};
 
 /// A member. Its profile and assignment are counted, so only the [`Roster`] changes them.
-#[derive(Debug, Default)]
-pub(super) struct Member {
+#[derive(Debug)]
+pub(crate) struct Member<U> {
     profile: MemberProfile,
-    assignment: MemberAssignment,
-    /// The partitions that the member should have. Shared with the job that computes the next ones.
-    pub(super) target: Arc<Partitions>,
+    assignment: MemberAssignment<U>,
+    /// What the member should have. Shared with the job that computes the next target.
+    pub(crate) target: Arc<BTreeSet<U>>,
     pub(super) contact: Contact,
     /// The step for which the member's rebalance timeout runs.
     pub(super) expected: Option<MissingRequest>,
 }
 
-impl Member {
-    pub(super) fn new(
+impl<U> Default for Member<U> {
+    fn default() -> Self {
+        Self {
+            profile: MemberProfile::default(),
+            assignment: MemberAssignment::default(),
+            target: Arc::default(),
+            contact: Contact::default(),
+            expected: None,
+        }
+    }
+}
+
+impl<U: Unit> Member<U> {
+    pub(crate) fn new(
         profile: MemberProfile,
-        assignment: MemberAssignment,
-        target: Partitions,
+        assignment: MemberAssignment<U>,
+        target: BTreeSet<U>,
     ) -> Self {
         Self {
             profile,
@@ -38,7 +49,7 @@ impl Member {
     }
 
     /// The member that takes the place of this static one, and has no epoch yet.
-    pub(super) fn successor(self) -> Self {
+    pub(crate) fn successor(self) -> Self {
         let assignment = MemberAssignment {
             epoch: Epoch::JOIN,
             previous_epoch: Epoch::JOIN,
@@ -52,133 +63,157 @@ impl Member {
         }
     }
 
-    pub(super) fn profile(&self) -> &MemberProfile {
+    pub(crate) fn profile(&self) -> &MemberProfile {
         &self.profile
     }
 
-    pub(super) fn assignment(&self) -> &MemberAssignment {
+    pub(crate) fn assignment(&self) -> &MemberAssignment<U> {
         &self.assignment
     }
 
-    pub(super) fn epoch(&self) -> Epoch {
+    pub(crate) fn epoch(&self) -> Epoch {
         self.assignment.epoch
     }
 
-    pub(super) fn is_classic(&self) -> bool {
+    pub(crate) fn is_classic(&self) -> bool {
         self.profile.classic.is_some()
     }
 
-    pub(super) fn is_revoking(&self) -> bool {
+    pub(crate) fn is_revoking(&self) -> bool {
         !self.assignment.revoking.is_empty()
     }
 
     /// Whether the member has exactly the target of its epoch.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         !self.is_revoking() && !self.assignment.is_waiting
     }
 
-    /// The epoch in which the member received a partition; `None` if it does not own it.
-    pub(super) fn owns_since(&self, partition: &(TopicId, i32)) -> Option<Epoch> {
+    /// The epoch in which the member received a unit; `None` if it does not own it.
+    pub(crate) fn owns_since(&self, unit: &U) -> Option<Epoch> {
         let MemberAssignment {
             assigned, revoking, ..
         } = &self.assignment;
-        assigned.get(partition).or(revoking.get(partition)).copied()
+        assigned.get(unit).or(revoking.get(unit)).copied()
     }
 }
 
 /// The members of a group. Indexing with the id of a stranger panics.
-#[derive(Debug, Default)]
-pub(super) struct Roster {
-    members: BTreeMap<MemberId, Member>,
-    sums: Sums,
+#[derive(Debug)]
+pub(crate) struct Roster<U> {
+    members: BTreeMap<MemberId, Member<U>>,
+    sums: Sums<U>,
 }
 
-#[derive(Debug, Default)]
-struct Sums {
+#[derive(Debug)]
+struct Sums<U> {
     holders: BTreeMap<String, MemberId>,
     topics: Counts<String>,
     patterns: Counts<String>,
     assignors: Counts<String>,
     classic_members: usize,
     classic_protocols: Counts<String>,
-    /// A partition has several owners only if a loaded log or a classic assignor said so.
-    owners: Counts<(TopicId, i32)>,
+    /// The number of members that have each unit.
+    owners: Counts<U>,
     settled: Counts<Epoch>,
+    /// The members of each process of Kafka Streams.
+    processes: BTreeMap<String, BTreeSet<MemberId>>,
 }
 
-impl Roster {
-    pub(super) fn len(&self) -> usize {
+impl<U> Default for Roster<U> {
+    fn default() -> Self {
+        let sums = Sums {
+            holders: BTreeMap::new(),
+            topics: Counts::default(),
+            patterns: Counts::default(),
+            assignors: Counts::default(),
+            classic_members: 0,
+            classic_protocols: Counts::default(),
+            owners: Counts::default(),
+            settled: Counts::default(),
+            processes: BTreeMap::new(),
+        };
+        let members = BTreeMap::new();
+        Self { members, sums }
+    }
+}
+
+impl<U: Unit> Roster<U> {
+    pub(crate) fn len(&self) -> usize {
         self.members.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&MemberId, &Member)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&MemberId, &Member<U>)> {
         self.members.iter()
     }
 
-    pub(super) fn ids(&self) -> Vec<MemberId> {
+    pub(crate) fn ids(&self) -> Vec<MemberId> {
         self.members.keys().cloned().collect()
     }
 
-    pub(super) fn get(&self, member_id: &str) -> Option<&Member> {
+    pub(crate) fn get(&self, member_id: &str) -> Option<&Member<U>> {
         self.members.get(member_id)
     }
 
-    pub(super) fn id_of(&self, member_id: &str) -> Option<&MemberId> {
+    pub(crate) fn id_of(&self, member_id: &str) -> Option<&MemberId> {
         self.members.get_key_value(member_id).map(|(id, _)| id)
     }
 
     /// The member with this instance id.
-    pub(super) fn holder_of(&self, instance_id: &str) -> Option<&MemberId> {
+    pub(crate) fn holder_of(&self, instance_id: &str) -> Option<&MemberId> {
         self.sums.holders.get(instance_id)
     }
 
     /// The topics that members subscribe to by name.
-    pub(super) fn named_topics(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn named_topics(&self) -> impl Iterator<Item = &String> {
         self.sums.topics.keys()
     }
 
-    pub(super) fn names_topic(&self, topic: &str) -> bool {
+    pub(crate) fn names_topic(&self, topic: &str) -> bool {
         self.sums.topics.of(topic) > 0
     }
 
-    pub(super) fn uses_pattern(&self, pattern: &str) -> bool {
+    pub(crate) fn uses_pattern(&self, pattern: &str) -> bool {
         self.sums.patterns.of(pattern) > 0
     }
 
-    pub(super) fn votes_for(&self, assignor: &str) -> usize {
+    pub(crate) fn votes_for(&self, assignor: &str) -> usize {
         self.sums.assignors.of(assignor)
     }
 
-    pub(super) fn are_all_classic(&self) -> bool {
+    pub(crate) fn are_all_classic(&self) -> bool {
         self.sums.classic_members == self.len()
     }
 
     /// Whether all classic members support a protocol.
-    pub(super) fn share_protocol(&self, name: &str) -> bool {
+    pub(crate) fn share_protocol(&self, name: &str) -> bool {
         self.sums.classic_protocols.of(name) == self.sums.classic_members
     }
 
-    pub(super) fn is_owned(&self, partition: &(TopicId, i32)) -> bool {
-        self.sums.owners.of(partition) > 0
+    pub(crate) fn of_process(&self, process_id: &str) -> impl Iterator<Item = &MemberId> {
+        self.sums.processes.get(process_id).into_iter().flatten()
+    }
+
+    pub(crate) fn is_owned(&self, unit: &U) -> bool {
+        self.sums.owners.of(unit) > 0
     }
 
     /// The number of members that have exactly the target of this epoch.
-    pub(super) fn settled_at(&self, epoch: Epoch) -> usize {
+    pub(crate) fn settled_at(&self, epoch: Epoch) -> usize {
         self.sums.settled.of(&epoch)
     }
 
-    pub(super) fn insert(&mut self, member_id: MemberId, member: Member) {
+    pub(crate) fn insert(&mut self, member_id: MemberId, member: Member<U>) {
         self.sums.profile(&member_id, &member.profile, Step::Add);
         self.sums.assignment(&member, Step::Add);
         let replaced = self.members.insert(member_id, member);
         assert!(replaced.is_none(), "a member is added once");
     }
 
-    pub(super) fn remove(&mut self, member_id: &MemberId) -> Member {
+    pub(crate) fn remove(&mut self, member_id: &MemberId) -> Member<U> {
         let member = self.members.remove(member_id).expect("it is a member");
         self.sums.profile(member_id, &member.profile, Step::Remove);
         self.sums.assignment(&member, Step::Remove);
@@ -186,14 +221,14 @@ impl Roster {
     }
 
     /// Returns the old profile.
-    pub(super) fn set_profile(&mut self, id: &MemberId, profile: MemberProfile) -> MemberProfile {
+    pub(crate) fn set_profile(&mut self, id: &MemberId, profile: MemberProfile) -> MemberProfile {
         let member = self.members.get_mut(id).expect("it is a member");
         self.sums.profile(id, &member.profile, Step::Remove);
         self.sums.profile(id, &profile, Step::Add);
         std::mem::replace(&mut member.profile, profile)
     }
 
-    pub(super) fn set_assignment(&mut self, id: &MemberId, assignment: MemberAssignment) {
+    pub(crate) fn set_assignment(&mut self, id: &MemberId, assignment: MemberAssignment<U>) {
         let member = self.members.get_mut(id).expect("it is a member");
         self.sums.assignment(member, Step::Remove);
         member.assignment = assignment;
@@ -201,21 +236,21 @@ impl Roster {
     }
 }
 
-impl Index<&MemberId> for Roster {
-    type Output = Member;
+impl<U> Index<&MemberId> for Roster<U> {
+    type Output = Member<U>;
 
-    fn index(&self, member_id: &MemberId) -> &Member {
+    fn index(&self, member_id: &MemberId) -> &Member<U> {
         &self.members[member_id]
     }
 }
 
-impl IndexMut<&MemberId> for Roster {
-    fn index_mut(&mut self, member_id: &MemberId) -> &mut Member {
+impl<U> IndexMut<&MemberId> for Roster<U> {
+    fn index_mut(&mut self, member_id: &MemberId) -> &mut Member<U> {
         self.members.get_mut(member_id).expect("it is a member")
     }
 }
 
-impl Sums {
+impl<U: Unit> Sums<U> {
     fn profile(&mut self, member_id: &MemberId, profile: &MemberProfile, step: Step) {
         if let Some(instance_id) = &profile.instance_id {
             if step == Step::Add {
@@ -231,6 +266,19 @@ impl Sums {
         if let Some(assignor) = &profile.assignor {
             self.assignors.step(assignor, step);
         }
+        if let Some(instance) = &profile.streams {
+            let members = self
+                .processes
+                .entry(instance.process_id.clone())
+                .or_default();
+            match step {
+                Step::Add => members.insert(member_id.clone()),
+                Step::Remove => members.remove(member_id),
+            };
+            if members.is_empty() {
+                self.processes.remove(&instance.process_id);
+            }
+        }
         if let Some(classic) = &profile.classic {
             match step {
                 Step::Add => self.classic_members += 1,
@@ -242,12 +290,12 @@ impl Sums {
         }
     }
 
-    fn assignment(&mut self, member: &Member, step: Step) {
+    fn assignment(&mut self, member: &Member<U>, step: Step) {
         let MemberAssignment {
             assigned, revoking, ..
         } = &member.assignment;
-        for partition in assigned.keys().chain(revoking.keys()) {
-            self.owners.step(partition, step);
+        for unit in assigned.keys().chain(revoking.keys()) {
+            self.owners.step(unit, step);
         }
         if member.is_settled() {
             self.settled.step(&member.epoch(), step);

@@ -1,14 +1,13 @@
-//! Decides who may commit and fetch the offsets of a consumer group, and when they expire.
+//! Decides who may commit and fetch the offsets of a consumer or streams group, and when they expire.
 
 use klamm_model::TopicId;
 
-use super::ConsumerGroup;
-use super::roster::Member;
+use super::{Kind, Member, ModernGroup, Unit};
 use crate::group::RetainedSince;
 use crate::request::{OffsetCommit, OffsetFetch};
 use crate::{Catalog, Epoch, GroupError};
 
-impl ConsumerGroup {
+impl<K: Kind> ModernGroup<K> {
     /// Checks whether the offsets may be committed.
     pub(crate) fn check_commit(
         &self,
@@ -27,7 +26,10 @@ impl ConsumerGroup {
         }
         let partitions = commit.topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
-            partitions.map(|partition| (topic.topic_id, partition.partition))
+            partitions.map(|one| {
+                self.kind
+                    .unit_of(&topic.name, (topic.topic_id, one.partition))
+            })
         });
         match is_entitled(member, Epoch(commit.generation), partitions) {
             true => Ok(()),
@@ -58,7 +60,10 @@ impl ConsumerGroup {
                     let id = catalog
                         .topic(&topic.name)
                         .map_or(TopicId::ZERO, |(id, _)| id);
-                    topic.partitions.iter().map(move |number| (id, *number))
+                    topic
+                        .partitions
+                        .iter()
+                        .map(move |number| self.kind.unit_of(&topic.name, (id, *number)))
                 });
                 is_entitled(member, *epoch, partitions)
             });
@@ -81,11 +86,14 @@ impl ConsumerGroup {
 
 /// Whether a request with this epoch may concern these partitions. An older epoch is enough if the
 /// member has owned all of them since then (KIP-1251).
-fn is_entitled(
-    member: &Member,
+fn is_entitled<U: Unit>(
+    member: &Member<U>,
     epoch: Epoch,
-    mut partitions: impl Iterator<Item = (TopicId, i32)>,
+    mut partitions: impl Iterator<Item = Option<U>>,
 ) -> bool {
-    let has_kept = |partition| member.owns_since(&partition).is_some_and(|at| at <= epoch);
+    let has_kept = |unit: Option<U>| {
+        unit.and_then(|one| member.owns_since(&one))
+            .is_some_and(|at| at <= epoch)
+    };
     epoch == member.epoch() || (epoch < member.epoch() && partitions.all(has_kept))
 }

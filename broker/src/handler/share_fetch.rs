@@ -1,0 +1,296 @@
+//! ShareFetch: takes the acknowledgements of a share group's member, and gives it the next records
+//! (KIP-932). The request waits until it has any record, whatever its `min_bytes` is: records that
+//! it held back would be locked for nobody's benefit.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_coordinator::delivery::Demand;
+use klamm_coordinator::record::modern::Partition as PartitionKey;
+use klamm_data_plane::counters::RequestKind;
+use klamm_data_plane::tasks;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::share::{
+    AcquiredRecords, FetchedPartition, FetchedTopic, Records, ShareFetchRequest, ShareFetchResponse,
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::groups;
+use super::share_acknowledge::{
+    Acknowledgements, Leaders, Outcomes, identify, invalid, is_misled, led_partition, told,
+};
+use crate::handler::call::Call;
+use crate::sharing::{
+    CLOSING_EPOCH, Delivery, Failure, OPENING_EPOCH, Queue, Session, Terms, Wait,
+};
+
+/// The mode in which a member gets no more records than it has asked for (KIP-1206).
+const RECORD_LIMIT: i8 = 1;
+
+pub(crate) fn handle(call: Call, request: ShareFetchRequest) {
+    let patience = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
+    let deadline = Instant::now() + patience.min(call.broker.shard.config().fetch.max_wait);
+    let session = match session_of(&call, &request) {
+        Ok(session) => session,
+        Err(failure) => return refuse(call, failure, deadline),
+    };
+    let terms = call.broker.sharing.terms(&session.group);
+    let applied = Acknowledgements::apply(
+        &call,
+        (&session, &terms),
+        &request.topics,
+        request.is_renew_ack,
+    );
+    let mut fetch = ShareFetch {
+        wait: session.begin_wait(),
+        session,
+        terms,
+        queues: Vec::new(),
+        found: BTreeMap::new(),
+        records: request.max_records.into(),
+        is_strict: request.share_acquire_mode == RECORD_LIMIT,
+        bytes: usize::try_from(request.max_bytes).unwrap_or(0),
+    };
+    match request.share_session_epoch {
+        CLOSING_EPOCH => fetch.session.close(),
+        _ => fetch.plan(&call, &request),
+    }
+    tasks::spawn(async move {
+        let mut call = call;
+        let outcomes = applied.stored().await;
+        fetch.read_until(&mut call, deadline).await;
+        fetch.answer(call, outcomes).await;
+    });
+}
+
+fn session_of(call: &Call, request: &ShareFetchRequest) -> Result<Rc<Session>, Failure> {
+    let key = identify(call, request.group_id.clone(), request.member_id.clone())?;
+    let limits = [
+        request.max_wait_ms,
+        request.min_bytes,
+        request.max_bytes,
+        request.max_records,
+    ];
+    if request.is_renew_ack && limits != [0; 4] {
+        return Err(invalid(
+            "a request that renews locks must not ask for records",
+        ));
+    }
+    let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    let session = match request.share_session_epoch {
+        OPENING_EPOCH if partitions.any(|one| !one.acknowledgement_batches.is_empty()) => {
+            return Err(invalid(
+                "the request that opens a session cannot acknowledge records",
+            ));
+        }
+        OPENING_EPOCH => call
+            .broker
+            .sharing
+            .open_session(key, call.slot.connection()),
+        epoch => call.broker.sharing.continue_session(&key, epoch),
+    };
+    session.map_err(|error| (error, None))
+}
+
+fn refuse(call: Call, failure: Failure, deadline: Instant) {
+    let is_full = failure.0 == ErrorCode::ShareSessionLimitReached;
+    let (error_code, error_message) = told(&Err(failure));
+    call.reply_later(async move {
+        // The client would repeat its request at once.
+        if is_full {
+            tokio::time::sleep_until(deadline).await;
+        }
+        ShareFetchResponse {
+            error_code,
+            error_message,
+            ..Default::default()
+        }
+    });
+}
+
+/// A request on its way to its response.
+struct ShareFetch {
+    session: Rc<Session>,
+    terms: Terms,
+    wait: Rc<Wait>,
+    queues: Vec<(PartitionKey, Rc<Queue>)>,
+    /// The partitions of the response: those with news, and those that are new to the session.
+    found: BTreeMap<PartitionKey, Result<Delivery, ErrorCode>>,
+    /// What the member still takes.
+    records: i64,
+    is_strict: bool,
+    bytes: usize,
+}
+
+impl ShareFetch {
+    /// Updates the session, and finds its queues. Permissions are checked in every request.
+    fn plan(&mut self, call: &Call, request: &ShareFetchRequest) {
+        let named = request.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|one| (topic.topic_id, one.partition_index))
+        });
+        let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|index| (topic.topic_id, *index))
+        });
+        let added = self.session.update(named, forgotten);
+        if request.is_renew_ack {
+            return;
+        }
+        self.found
+            .extend(added.into_iter().map(|key| (key, Ok(Delivery::default()))));
+        let quota_max = call.fetch_bytes_max().unwrap_or(usize::MAX);
+        self.bytes = self
+            .bytes
+            .min(call.broker.shard.config().fetch.max_bytes)
+            .min(quota_max);
+        for key in self.session.partitions() {
+            match led_partition(call, key) {
+                Ok(partition) => self.queues.push((key, self.session.queue(partition))),
+                Err(error) => drop(self.found.insert(key, Err(error))),
+            }
+        }
+    }
+
+    async fn read_until(&mut self, call: &mut Call, deadline: Instant) {
+        while self.records > 0 {
+            // From here on no news is missed, even if a read waits for a disk.
+            self.queues
+                .iter()
+                .for_each(|(_, queue)| queue.wait(&self.wait));
+            self.read().await;
+            if self.is_satisfied()
+                || self.wait.is_over()
+                || timeout_at(deadline, self.wait.woken()).await.is_err()
+            {
+                break;
+            }
+            call.slot.set_kind(RequestKind::DelayedFetch);
+        }
+        for (_, queue) in &self.queues {
+            queue.stop_waiting(&self.wait, &self.terms);
+        }
+    }
+
+    /// Takes what the queues have.
+    async fn read(&mut self) {
+        let bytes_before = self.bytes;
+        for (key, queue) in &self.queues {
+            if self.records <= 0 || self.bytes == 0 && bytes_before > 0 {
+                break;
+            }
+            if queue.check().is_ok() && !self.session.is_ready(*key, &self.wait) {
+                continue;
+            }
+            let demand = Demand {
+                member: &self.session.member,
+                records: self.records,
+                is_strict: self.is_strict,
+            };
+            let delivered = queue
+                .deliver((demand, self.bytes), &self.terms, || self.session.is_open())
+                .await;
+            match &delivered {
+                Ok(delivery) if delivery.acquired.is_empty() => continue,
+                Ok(delivery) => {
+                    let (records, bytes) = (delivery.records(), delivery.bytes());
+                    (self.records, self.bytes) =
+                        (self.records - records, self.bytes.saturating_sub(bytes));
+                    queue
+                        .partition
+                        .traffic()
+                        .fetched
+                        .add(records.unsigned_abs(), bytes as u64);
+                    queue.partition.load().add_out(bytes as u64);
+                }
+                Err(_) => {}
+            }
+            self.found.insert(*key, delivered);
+        }
+    }
+
+    /// A partition that is unknown or forbidden does not end the wait for the others: a client that
+    /// keeps asking for it would never pause.
+    fn is_satisfied(&self) -> bool {
+        let is_urgent = |found: &Result<Delivery, ErrorCode>| match found {
+            Ok(delivery) => !delivery.acquired.is_empty(),
+            Err(
+                ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::UnknownTopicId
+                | ErrorCode::TopicAuthorizationFailed,
+            ) => false,
+            Err(_) => true,
+        };
+        self.found.values().any(is_urgent)
+            || self.queues.iter().all(|(_, queue)| queue.check().is_err())
+    }
+
+    async fn answer(mut self, mut call: Call, outcomes: Outcomes) {
+        let deliveries = self.found.values().flatten();
+        let (records, bytes) = (
+            deliveries.clone().map(Delivery::records),
+            deliveries.clone().map(Delivery::bytes),
+        );
+        let bytes: usize = bytes.sum();
+        call.broker
+            .shard
+            .counters()
+            .fetched
+            .add(records.sum::<i64>().unsigned_abs(), bytes as u64);
+        call.note_archived(
+            deliveries
+                .filter(|one| one.is_archived)
+                .map(Delivery::bytes)
+                .sum(),
+        );
+        call.note_acquired(bytes);
+        for key in outcomes.keys() {
+            self.found.entry(*key).or_insert(Ok(Delivery::default()));
+        }
+        let misled = self.found.iter().filter(|(key, found)| {
+            matches!(found, Err(ErrorCode::NotLeaderOrFollower))
+                || outcomes.get(key).is_some_and(is_misled)
+        });
+        let mut leaders = Leaders::of(&call, misled.map(|(key, _)| *key).collect()).await;
+        let partitions = self.found.into_iter().map(|(key, found)| {
+            let (error_code, error_message) =
+                told(&found.as_ref().map(drop).map_err(|error| (*error, None)));
+            let (acknowledge_error_code, acknowledge_error_message) =
+                told(outcomes.get(&key).unwrap_or(&Ok(())));
+            let delivery = found.unwrap_or_default();
+            let acquired = delivery.acquired.iter().map(|one| AcquiredRecords {
+                first_offset: one.offsets.start.get(),
+                last_offset: one.offsets.end.get() - 1,
+                delivery_count: one.deliveries,
+            });
+            let partition = FetchedPartition {
+                partition_index: key.1,
+                error_code,
+                error_message,
+                acknowledge_error_code,
+                acknowledge_error_message,
+                current_leader: leaders.take(key),
+                acquired_records: acquired.collect(),
+                records: Records(delivery.pieces),
+            };
+            (key.0, partition)
+        });
+        let topics = groups::gather(partitions).into_iter();
+        call.reply(ShareFetchResponse {
+            acquisition_lock_timeout_ms: groups::millis(self.terms.rules.lock),
+            responses: topics
+                .map(|(topic_id, partitions)| FetchedTopic {
+                    topic_id,
+                    partitions,
+                })
+                .collect(),
+            node_endpoints: leaders.endpoints,
+            ..Default::default()
+        });
+    }
+}

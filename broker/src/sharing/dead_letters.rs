@@ -1,0 +1,232 @@
+//! Writes a dead letter for each record that a share group has given up (KIP-1191).
+//!
+//! A record is finished only after its letter is written, so a failover may repeat a letter. Kafka
+//! drops the record after five failed attempts. Klamm keeps trying: the topic is there to prevent loss.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use klamm_coordinator::delivery::{DeadRecords, Fate};
+use klamm_data_plane::opening::topic_config;
+use klamm_data_plane::peer::{Answer, Group, Request};
+use klamm_data_plane::shard::Shard;
+use klamm_metadata::NewTopic;
+use klamm_model::record_batch::{BatchBuilder, Record};
+use klamm_model::{Offset, PartitionIndex, RecordBatch};
+use klamm_partition::AppendOrigin;
+use klamm_protocol::ErrorCode;
+
+use super::{Queue, WRITE_TIME, read};
+use crate::backoff::Backoff;
+use crate::controller::requests;
+
+/// Limits for the letters of one batch.
+const LETTERS_MAX: i64 = 500;
+const BYTES_MAX: usize = 256 << 10;
+/// Limit for a decompressed batch whose records are copied.
+const INFLATED_BYTES_MAX: usize = 64 << 20;
+
+const ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+/// Returns when no record waits for its letter, or the queue has ended.
+pub(super) async fn write_all(queue: &Queue) {
+    let (sharing, mut backoff) = (&queue.sharing, Backoff::default());
+    while queue.check().is_ok()
+        && let Some(dead) = queue.change(|records| records.next_dead()).flatten()
+    {
+        let written = write(queue, dead).await;
+        match &written {
+            Ok(offsets) => drop(queue.change(|records| records.buried(offsets.clone()))),
+            Err(reason) => {
+                sharing.shard.counters().dead_letter_failures.add(1);
+                if let Some(times) = sharing.unwritten.count(sharing.shard.clock.now()) {
+                    tracing::error!(group = %queue.group, partition = %queue.partition.id(), reason, times, "dead letters cannot be written; their records wait");
+                }
+                sharing
+                    .shard
+                    .peers
+                    .wait_for_change(backoff.wait().min(WRITE_TIME))
+                    .await;
+            }
+        }
+        backoff.tried(written.is_ok());
+    }
+}
+
+/// Writes the first letters, and returns the offsets of their records.
+async fn write(queue: &Queue, mut dead: DeadRecords) -> Result<Range<Offset>, String> {
+    let sharing = &queue.sharing;
+    let (topic, copies) = sharing.with_settings(&queue.group, |settings| {
+        (
+            settings.dead_letter_topic().to_owned(),
+            settings.flag("errors.deadletterqueue.copy.record.enable"),
+        )
+    });
+    if topic.is_empty() {
+        return Ok(dead.offsets);
+    }
+    let target = target(queue, &topic).await?;
+    dead.offsets.end = dead.offsets.end.min(dead.offsets.start.plus(LETTERS_MAX));
+    let originals = match copies {
+        true => originals(queue, &mut dead.offsets).await?,
+        false => Vec::new(),
+    };
+    let batch = letters(queue, &dead, &originals);
+    let appending = async {
+        let Some(leader) = sharing.other_leader(target) else {
+            return append_here(&sharing.shard, target, batch).await;
+        };
+        match sharing
+            .shard
+            .peers
+            .ask(leader, &Request::Append(target, batch))
+            .await
+        {
+            Some(Answer::Done) => Ok(()),
+            Some(Answer::Refused { code, .. }) => {
+                Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
+            }
+            _ => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    };
+    let appended = tokio::time::timeout(WRITE_TIME, appending).await;
+    let appended = appended.unwrap_or(Err(ErrorCode::RequestTimedOut));
+    appended.map_err(|error| format!("topic {topic} does not accept them: {}", error.name()))?;
+    let count = dead.offsets.end.since(dead.offsets.start);
+    sharing
+        .shard
+        .counters()
+        .dead_letters
+        .add(count.unsigned_abs());
+    Ok(dead.offsets)
+}
+
+/// Appends letters to a partition that this broker leads.
+pub(crate) async fn append_here(
+    shard: &Shard,
+    target: Group,
+    mut batch: Bytes,
+) -> Result<(), ErrorCode> {
+    let partition = shard.hosted(target).ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let batch = RecordBatch::parse(&mut batch).map_err(|_| ErrorCode::CorruptMessage)?;
+    shard
+        .append_and_wait(&partition, batch, AppendOrigin::Client)
+        .await
+        .map(drop)
+}
+
+/// The partition for the letters.
+async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
+    let (shard, config) = (&queue.sharing.shard, queue.sharing.shard.config());
+    let prefix = &config.groups.share.dead_letter_prefix;
+    if !name.starts_with(prefix) {
+        return Err(format!(
+            "the name of topic {name} must begin with {prefix}: change the group's errors.deadletterqueue.topic.name"
+        ));
+    }
+    if shard.image().topic(name).is_none() && config.groups.share.creates_dead_letter_topics {
+        let topic = NewTopic {
+            configs: vec![(ENABLE.to_owned(), Some("true".to_owned()))],
+            ..NewTopic::with_defaults(name)
+        };
+        requests::create_topic(&queue.sharing.controller, topic)
+            .await
+            .map_err(|refusal| refusal.reason)?;
+    }
+    let image = shard.image();
+    let topic = image
+        .topic(name)
+        .ok_or_else(|| format!("topic {name} does not exist: create it with {ENABLE}=true"))?;
+    if !topic_config(&config, &image, name).takes_dead_letters {
+        return Err(format!(
+            "topic {name} is not meant for them: set its {ENABLE}=true"
+        ));
+    }
+    let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+    Ok(Group {
+        topic_id: topic.id,
+        partition: PartitionIndex(queue.partition.id().partition.0 % count),
+    })
+}
+
+/// The first of these records that still exist. Shortens `offsets` to those that were searched.
+async fn originals(queue: &Queue, offsets: &mut Range<Offset>) -> Result<Vec<Record>, String> {
+    let earliest = queue.partition.driver().earliest_offset();
+    if offsets.start < earliest && !queue.partition.driver().may_be_archived(offsets.start) {
+        offsets.end = offsets.end.min(earliest);
+        return Ok(Vec::new());
+    }
+    let found = read::batches(queue, (offsets.clone(), BYTES_MAX), false).await;
+    let found = found.map_err(|error| format!("the records cannot be read: {}", error.name()))?;
+    if found.end <= offsets.start {
+        return Err("the records cannot be read at the moment".to_owned());
+    }
+    let wanted = offsets.start..offsets.end.min(found.end);
+    let (end, records) = queue
+        .sharing
+        .shard
+        .background
+        .run(move || decode(found.batches, wanted))
+        .await;
+    offsets.end = end;
+    Ok(records)
+}
+
+/// The wanted records, as far as they fit into one batch, and the offset at which the rest begins. A
+/// batch that cannot be decoded may be the very reason for the letters, which then have no contents.
+fn decode(batches: Vec<read::Batch>, wanted: Range<Offset>) -> (Offset, Vec<Record>) {
+    let batches = batches
+        .into_iter()
+        .filter_map(|mut batch| RecordBatch::parse_trusted(&mut batch.bytes).ok());
+    let records = batches
+        .filter_map(|batch| batch.records(INFLATED_BYTES_MAX).ok())
+        .flatten()
+        .flatten();
+    let (mut taken, mut bytes) = (Vec::new(), 0);
+    for record in records.filter(|record| wanted.contains(&record.offset)) {
+        bytes += record
+            .key
+            .iter()
+            .chain(&record.value)
+            .map(Bytes::len)
+            .sum::<usize>();
+        if bytes > BYTES_MAX && !taken.is_empty() {
+            return (record.offset, taken);
+        }
+        taken.push(record);
+    }
+    (wanted.end, taken)
+}
+
+fn letters(queue: &Queue, dead: &DeadRecords, originals: &[Record]) -> Bytes {
+    let (source, now) = (queue.partition.id(), queue.sharing.shard.clock.wall());
+    let (partition, deliveries) = (source.partition.0.to_string(), dead.deliveries.to_string());
+    let message = match dead.fate {
+        Fate::Rejected => "Offset rejected by client.",
+        _ => "Offset delivery count exceeded the threshold.",
+    };
+    let (mut builder, mut originals) = (BatchBuilder::new(), originals.iter().peekable());
+    for offset in dead.offsets.start.get()..dead.offsets.end.get() {
+        let (original, offset) = (
+            originals.next_if(|one| one.offset.get() == offset),
+            offset.to_string(),
+        );
+        let headers = [
+            ("__dlq.errors.topic", source.topic.as_str()),
+            ("__dlq.errors.partition", &partition),
+            ("__dlq.errors.offset", &offset),
+            ("__dlq.errors.group", queue.group.as_str()),
+            ("__dlq.errors.delivery.count", &deliveries),
+            ("__dlq.errors.message", message),
+        ];
+        let headers = headers.map(|(name, value)| (name, Some(value.as_bytes())));
+        let key = original.and_then(|one| one.key.as_deref());
+        builder.append(
+            now,
+            key,
+            original.and_then(|one| one.value.as_deref()),
+            &headers,
+        );
+    }
+    builder.build().to_bytes()
+}

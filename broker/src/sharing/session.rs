@@ -1,0 +1,229 @@
+//! The partitions that one member reads from this broker. Its requests name only the changes.
+//!
+//! A session ends with its connection, and the member's records are available again at once.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::{Rc, Weak};
+
+use klamm_coordinator::record::modern::Partition as PartitionKey;
+use klamm_coordinator::{GroupId, MemberId};
+use klamm_data_plane::net::connection::{Connection, ParkedRequest};
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::wakeup::Wakeup;
+use klamm_protocol::ErrorCode;
+
+use super::{Queue, Sharing};
+
+/// The epoch of the request that opens a session.
+pub(crate) const OPENING_EPOCH: i32 = 0;
+/// The epoch of the request that closes it.
+pub(crate) const CLOSING_EPOCH: i32 = -1;
+
+/// Limit for the partitions of a session. A client may name ones that do not exist.
+const PARTITIONS_MAX: usize = 100_000;
+
+/// The session of one member.
+pub(crate) struct Session {
+    sharing: Rc<Sharing>,
+    pub(crate) group: GroupId,
+    pub(crate) member: MemberId,
+    connection: Weak<Connection>,
+    /// The epoch of the next request; `None` once the session is closed.
+    epoch: Cell<Option<i32>>,
+    partitions: RefCell<BTreeMap<PartitionKey, Option<QueueUse>>>,
+    /// The wait of the last fetch.
+    wait: RefCell<Rc<Wait>>,
+}
+
+/// Keeps a queue open for a session.
+struct QueueUse {
+    queue: Rc<Queue>,
+    /// The store after which the session may take records.
+    first_store: u64,
+}
+
+impl Drop for QueueUse {
+    fn drop(&mut self) {
+        self.queue.leave();
+    }
+}
+
+/// A fetch that may wait for records.
+#[derive(Default)]
+pub(crate) struct Wait {
+    wakeup: Wakeup,
+    is_over: Cell<bool>,
+    is_early: Cell<bool>,
+}
+
+impl Wait {
+    pub(crate) async fn woken(&self) {
+        self.wakeup.wait().await;
+    }
+
+    /// Whether the member has sent another request, or is gone.
+    pub(crate) fn is_over(&self) -> bool {
+        self.is_over.get()
+    }
+
+    pub(super) fn wake(&self) {
+        self.wakeup.set();
+    }
+
+    /// Whether the fetch has met a queue that was not ready for it.
+    pub(super) fn is_early(&self) -> bool {
+        self.is_early.get()
+    }
+}
+
+impl Sharing {
+    /// Opens a session, in place of the member's old one.
+    pub(crate) fn open_session(
+        self: &Rc<Self>,
+        (group, member): (GroupId, MemberId),
+        connection: &Rc<Connection>,
+    ) -> Result<Rc<Session>, ErrorCode> {
+        let key = (group.clone(), member.clone());
+        let old = self.sessions.borrow().get(&key).cloned();
+        if let Some(old) = old {
+            old.close();
+        }
+        if self.sessions.borrow().len() >= self.shard.config().groups.share.max_sessions {
+            return Err(ErrorCode::ShareSessionLimitReached);
+        }
+        let session = Rc::new(Session {
+            sharing: self.clone(),
+            group,
+            member,
+            connection: Rc::downgrade(connection),
+            epoch: Cell::new(Some(OPENING_EPOCH + 1)),
+            partitions: RefCell::default(),
+            wait: RefCell::default(),
+        });
+        connection.park(session.clone());
+        self.sessions.borrow_mut().insert(key, session.clone());
+        Ok(session)
+    }
+
+    /// Finds the session of a later request, and ends the wait of its earlier one: responses leave in order.
+    pub(crate) fn continue_session(
+        &self,
+        key: &(GroupId, MemberId),
+        epoch: i32,
+    ) -> Result<Rc<Session>, ErrorCode> {
+        let session = self.sessions.borrow().get(key).cloned();
+        let session = session.ok_or(ErrorCode::ShareSessionNotFound)?;
+        if epoch != CLOSING_EPOCH && session.epoch.get() != Some(epoch) {
+            return Err(ErrorCode::InvalidShareSessionEpoch);
+        }
+        session
+            .epoch
+            .set(Some(epoch.checked_add(1).unwrap_or(OPENING_EPOCH + 1)));
+        session.end_wait();
+        Ok(session)
+    }
+}
+
+impl Session {
+    /// Adds and removes partitions. Returns those that are new.
+    pub(crate) fn update(
+        &self,
+        named: impl Iterator<Item = PartitionKey>,
+        forgotten: impl Iterator<Item = PartitionKey>,
+    ) -> Vec<PartitionKey> {
+        let (mut partitions, mut added) = (self.partitions.borrow_mut(), Vec::new());
+        for key in named {
+            if partitions.len() < PARTITIONS_MAX && !partitions.contains_key(&key) {
+                partitions.insert(key, None);
+                added.push(key);
+            }
+        }
+        forgotten.for_each(|key| drop(partitions.remove(&key)));
+        added
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.epoch.get().is_some()
+    }
+
+    /// The partitions. Another one comes first each time, so that none starves.
+    pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
+        let mut keys = Vec::from_iter(self.partitions.borrow().keys().copied());
+        let turn = self.epoch.get().unwrap_or(0).unsigned_abs() as usize;
+        let first = turn.checked_rem(keys.len()).unwrap_or(0);
+        keys.rotate_left(first);
+        keys
+    }
+
+    /// The queue of one of the session's partitions, which this broker leads.
+    pub(crate) fn queue(&self, partition: Rc<Partition>) -> Rc<Queue> {
+        let key = (partition.topic_id(), partition.id().partition.0);
+        let mut partitions = self.partitions.borrow_mut();
+        let used = partitions.entry(key).or_default();
+        used.take_if(|used| used.queue.check().is_err());
+        let used = used.get_or_insert_with(|| {
+            let queue = self.sharing.open_queue(&self.group, partition);
+            QueueUse {
+                first_store: queue.enter(),
+                queue,
+            }
+        });
+        used.queue.clone()
+    }
+
+    /// Begins the wait of a fetch.
+    pub(crate) fn begin_wait(&self) -> Rc<Wait> {
+        self.wait.replace(Rc::default());
+        self.wait.borrow().clone()
+    }
+
+    /// Whether the session may take records of a partition. If not, its queue wakes `wait` later.
+    pub(crate) fn is_ready(&self, key: PartitionKey, wait: &Wait) -> bool {
+        let partitions = self.partitions.borrow();
+        let used = partitions.get(&key).and_then(Option::as_ref);
+        let is_ready = used.is_some_and(|used| used.queue.has_stored(used.first_store));
+        wait.is_early.set(wait.is_early() || !is_ready);
+        is_ready
+    }
+
+    /// Ends the session, and releases the member's records.
+    pub(crate) fn close(self: &Rc<Self>) {
+        if self.epoch.take().is_none() {
+            return;
+        }
+        let sharing = &self.sharing;
+        sharing
+            .sessions
+            .borrow_mut()
+            .remove(&(self.group.clone(), self.member.clone()));
+        if let Some(connection) = self.connection.upgrade() {
+            connection.unpark(&(self.clone() as Rc<dyn ParkedRequest>));
+        }
+        self.end_wait();
+        let rules = sharing.terms(&self.group).rules;
+        for queue in sharing.queues_of(&self.group) {
+            queue.change(|records| records.release_member(&self.member, &rules));
+        }
+        self.partitions.take();
+    }
+
+    fn end_wait(&self) {
+        let wait = self.wait.borrow();
+        wait.is_over.set(true);
+        wait.wake();
+    }
+}
+
+impl ParkedRequest for Session {
+    fn abandoned(self: Rc<Self>) {
+        self.close();
+    }
+}
+
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "share session of {}", self.member)
+    }
+}

@@ -1,0 +1,182 @@
+//! Chooses the records for a member among those that were read from the log.
+
+use std::ops::Range;
+
+use klamm_model::{Instant, Offset};
+
+use super::{DeliveryRules, Fate, Run, SharePartition};
+use crate::MemberId;
+
+/// How many runs a partition may have for each record that may be unfinished. Beyond that, only
+/// records that were delivered before are handed out.
+const RUNS_PER_RECORD_MAX: i64 = 4;
+
+/// What a member asks for.
+#[derive(Clone, Copy, Debug)]
+pub struct Demand<'a> {
+    /// The member.
+    pub member: &'a MemberId,
+    /// The number of records.
+    pub records: i64,
+    /// Whether that number is exact (KIP-1206). Otherwise the last batch is completed.
+    pub is_strict: bool,
+}
+
+/// A batch of the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BatchSpan {
+    /// Its offsets.
+    pub offsets: Range<Offset>,
+    /// Whether members should get it. Markers, aborted records and empty batches are skipped.
+    pub is_wanted: bool,
+}
+
+/// Records that a member has received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AcquiredRange {
+    /// Their offsets.
+    pub offsets: Range<Offset>,
+    /// How often they have been delivered, including this time.
+    pub deliveries: i16,
+}
+
+impl SharePartition {
+    /// The offset from which to read for the next member; `None` if too many records are unfinished.
+    ///
+    /// Kafka counts all records from the first unfinished one, so one slow record stops the partition.
+    pub fn next_offset(&self, rules: &DeliveryRules) -> Option<Offset> {
+        let available = self.runs.iter().find(|run| run.is_available());
+        let fresh = || (self.room(rules) > 0).then(|| self.end());
+        available
+            .map(|run| run.offsets.start)
+            .or_else(fresh)
+            .map(Offset::new)
+    }
+
+    /// Locks records for a member. `batches` are all that the log has in `read`, in order.
+    pub fn acquire(
+        &mut self,
+        mut demand: Demand<'_>,
+        (read, batches): (Range<Offset>, &[BatchSpan]),
+        (rules, now): (&DeliveryRules, Instant),
+    ) -> Vec<AcquiredRange> {
+        let mut taking = Taking {
+            acquired: Vec::new(),
+            room: self.room(rules),
+            rules,
+            now,
+        };
+        let mut next = read.start.get().min(self.end());
+        let wanted = batches.iter().filter(|batch| batch.is_wanted);
+        let wanted = wanted.map(|batch| batch.offsets.start.get()..batch.offsets.end.get());
+        // The empty batch at the end finishes the records before it that are not wanted.
+        for batch in wanted.chain(std::iter::once(read.end.get()..read.end.get())) {
+            if read.start.get() > next {
+                break;
+            }
+            if batch.start > next {
+                self.extend_to(batch.start);
+                self.finish_if(next..batch.start, Run::is_available);
+            }
+            let rest = batch.start.max(next)..batch.end.max(next);
+            next = rest.end;
+            if !self.take(&mut demand, rest, &mut taking) {
+                break;
+            }
+        }
+        self.tidy();
+        taking.acquired
+    }
+
+    /// Locks the available records of one batch. Returns whether the member takes more.
+    fn take(
+        &mut self,
+        demand: &mut Demand<'_>,
+        batch: Range<i64>,
+        taking: &mut Taking<'_>,
+    ) -> bool {
+        let fresh = batch.end - self.end().max(batch.start);
+        if fresh > 0 && taking.room > 0 {
+            let count = if demand.is_strict {
+                fresh.min(taking.room).min(demand.records)
+            } else {
+                fresh
+            };
+            self.extend_to(self.end() + count);
+            taking.room -= count;
+        }
+        let runs = self
+            .isolate(batch.clone())
+            .iter()
+            .filter(|run| run.is_available());
+        let runs: Vec<_> = runs
+            .map(|run| (run.offsets.clone(), run.deliveries))
+            .collect();
+        for (offsets, deliveries) in runs {
+            let suspects = suspects(offsets.end - offsets.start, deliveries, taking.rules);
+            if suspects.is_some() && !taking.acquired.is_empty() {
+                return false;
+            }
+            let limit = suspects
+                .into_iter()
+                .chain(demand.is_strict.then_some(demand.records))
+                .min();
+            let end = limit.map_or(offsets.end, |limit| offsets.end.min(offsets.start + limit));
+            for run in self.isolate(offsets.start..end) {
+                run.deliveries = run.deliveries.saturating_add(1);
+                run.lock = Some((demand.member.clone(), taking.now + taking.rules.lock));
+                demand.records -= run.len();
+                taking.add(run);
+            }
+            if suspects.is_some() || (demand.is_strict && demand.records <= 0) {
+                return false;
+            }
+        }
+        demand.records > 0 && self.end() >= batch.end
+    }
+
+    /// How many records that were never delivered may be handed out.
+    fn room(&self, rules: &DeliveryRules) -> i64 {
+        let unfinished = self.runs.iter().filter(|run| run.fate != Fate::Finished);
+        match self.runs.len() as i64 >= rules.unfinished_max * RUNS_PER_RECORD_MAX {
+            true => 0,
+            false => rules.unfinished_max - unfinished.map(Run::len).sum::<i64>(),
+        }
+    }
+}
+
+/// The progress of one acquisition.
+struct Taking<'a> {
+    acquired: Vec<AcquiredRange>,
+    room: i64,
+    rules: &'a DeliveryRules,
+    now: Instant,
+}
+
+impl Taking<'_> {
+    fn add(&mut self, run: &Run) {
+        let offsets = Offset::new(run.offsets.start)..Offset::new(run.offsets.end);
+        match self.acquired.last_mut() {
+            Some(last)
+                if (last.offsets.end, last.deliveries) == (offsets.start, run.deliveries) =>
+            {
+                last.offsets.end = offsets.end;
+            }
+            _ => self.acquired.push(AcquiredRange {
+                offsets,
+                deliveries: run.deliveries,
+            }),
+        }
+    }
+}
+
+/// How many of these records a member gets, and no others, if they have failed often: one of them may
+/// crash its reader. The last attempt is for each record alone, so that the good ones get through.
+fn suspects(count: i64, deliveries: i16, rules: &DeliveryRules) -> Option<i64> {
+    let limit = rules.deliveries_max;
+    let halvings = deliveries - (limit / 2 + limit % 2).max(2) + 1;
+    (limit > 2 && halvings > 0).then(|| match deliveries >= limit - 1 {
+        true => 1,
+        false => (count >> halvings.min(32)).max(1),
+    })
+}

@@ -1,0 +1,143 @@
+//! A share group (KIP-932): a [modern](crate::modern) group whose members read the same partitions.
+//! Nobody owns a partition, so a member gets its whole target at once.
+//!
+//! The group also stores the [state of each partition](crate::delivery) for the partition's leader.
+
+mod offsets;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use crate::assign::{PartitionCounts, simple};
+use crate::consumer::partition_work;
+use crate::context::GroupContext;
+use crate::delivery::DeliveryState;
+use crate::modern::{Kind, Member, ModernGroup, Work, check_names, hash};
+use crate::record::modern::{MemberAssignment, Part, PartValue, Partition, Partitions};
+use crate::reply::{Membership, Refusal};
+use crate::request::ShareHeartbeat;
+use crate::{Catalog, Config, Epoch, GroupState, GroupType, MemberId};
+
+/// The name of the only assignor.
+pub const ASSIGNOR: &str = "simple";
+
+pub(crate) type ShareGroup = ModernGroup<Sharers>;
+
+/// What only share groups have.
+#[derive(Debug, Default)]
+pub(crate) struct Sharers {
+    deliveries: BTreeMap<Partition, DeliveryState>,
+}
+
+impl Kind for Sharers {
+    const TYPE: GroupType = GroupType::Share;
+    type Unit = Partition;
+
+    fn max_size(config: &Config) -> usize {
+        config.share_max_size
+    }
+
+    fn survey(group: &mut ShareGroup, context: &mut GroupContext<'_>) -> (i64, Option<usize>) {
+        let topics = group.existing_topics(&**context.catalog);
+        group.add_partitions(context, &topics);
+        (hash(topics), None)
+    }
+
+    fn work(group: &ShareGroup, context: &GroupContext<'_>) -> Work {
+        let counts = group.existing_topics(&**context.catalog);
+        partition_work(group, (context, counts), |_| None, simple::assign)
+    }
+
+    fn next_assignment(
+        group: &ShareGroup,
+        catalog: &dyn Catalog,
+        (_, member): (&MemberId, &Member<Partition>),
+        _owned: Option<&Partitions>,
+    ) -> MemberAssignment<Partition> {
+        let (topics, epoch) = (&member.profile().topics, group.target_epoch());
+        let is_read = |topic| {
+            catalog
+                .topic_name(topic)
+                .is_some_and(|name| topics.contains(name))
+        };
+        let assigned = member.target.iter().filter(|(topic, _)| is_read(*topic));
+        MemberAssignment {
+            epoch,
+            assigned: assigned.map(|partition| (*partition, epoch)).collect(),
+            ..MemberAssignment::default()
+        }
+    }
+
+    fn unit_of(&self, _topic: &str, _partition: Partition) -> Option<Partition> {
+        None
+    }
+
+    fn state(&self) -> Option<GroupState> {
+        Some(GroupState::Stable)
+    }
+
+    fn parts(&self) -> Vec<Part> {
+        self.deliveries
+            .keys()
+            .copied()
+            .map(Part::Delivery)
+            .collect()
+    }
+
+    fn value_of(&self, part: &Part) -> Option<PartValue> {
+        match part {
+            Part::Delivery(one) => self.deliveries.get(one).cloned().map(PartValue::Delivery),
+            _ => None,
+        }
+    }
+
+    fn restore(group: &mut ShareGroup, part: Part, value: PartValue) {
+        if let (Part::Delivery(partition), PartValue::Delivery(state)) = (part, value) {
+            group.kind.deliveries.insert(partition, state);
+        }
+    }
+}
+
+impl ShareHeartbeat {
+    /// Checks what does not depend on the group.
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        self.member.check(false)?;
+        check_names(self.topics.as_ref())?;
+        match self.member.epoch == Epoch::JOIN
+            && self.topics.as_ref().is_none_or(BTreeSet::is_empty)
+        {
+            true => Err(Refusal::invalid(
+                "a member that joins must send topic names",
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+impl ShareGroup {
+    /// Handles a heartbeat that has passed its [check](ShareHeartbeat::check).
+    pub(crate) fn heartbeat(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        mut request: ShareHeartbeat,
+    ) -> Result<Membership<Partition>, Refusal> {
+        let visit = match self.receive(context, &request.member)? {
+            ControlFlow::Continue(visit) => visit,
+            ControlFlow::Break(left) => return Ok(left),
+        };
+        let is_complete = request.topics.is_some();
+        let mut profile = (request.member).applied_to(self.members[&visit.member_id].profile());
+        profile.topics = request.topics.map_or(profile.topics, Arc::new);
+        let topics = profile.topics.clone();
+        let old = self.set_profile(context, &visit.member_id, profile);
+        self.update_epoch(context, old.is_some_and(|old| old.topics != topics));
+        self.update_target(context);
+        Ok(self.answer(context, visit, Some(&Partitions::new()), is_complete))
+    }
+
+    fn existing_topics(&self, catalog: &dyn Catalog) -> PartitionCounts {
+        let names = self.members.named_topics();
+        names.filter_map(|name| catalog.topic(name)).collect()
+    }
+}

@@ -1,0 +1,118 @@
+//! Stores how far a share group has come in each partition.
+//!
+//! The leader of a partition loads its state, and then replaces it after each change. Each load, and
+//! each change by an administrator, begins a new generation. States of older ones are refused.
+
+use std::collections::BTreeMap;
+
+use klamm_model::{Offset, TopicId};
+
+use super::ShareGroup;
+use crate::GroupError;
+use crate::assign::PartitionCounts;
+use crate::context::GroupContext;
+use crate::delivery::DeliveryState;
+use crate::record::modern::{Part, Partition};
+use crate::request::ShareAction;
+
+impl ShareGroup {
+    pub(crate) fn deliveries(&self) -> &BTreeMap<Partition, DeliveryState> {
+        &self.kind.deliveries
+    }
+
+    /// Performs an action. A load returns the state.
+    pub(crate) fn act(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        action: ShareAction,
+    ) -> Result<Option<DeliveryState>, GroupError> {
+        match action {
+            ShareAction::Load(partition, leader_epoch) => {
+                let state = self.state_mut(partition)?;
+                if state.leader_epoch > Some(leader_epoch) {
+                    return Err(GroupError::FencedLeaderEpoch);
+                }
+                (state.generation, state.sequence) = (state.generation + 1, 0);
+                state.leader_epoch = Some(leader_epoch);
+                let loaded = state.clone();
+                self.note(context, Part::Delivery(partition));
+                return Ok(Some(loaded));
+            }
+            ShareAction::Store(partition, new) => {
+                let state = self.state_mut(partition)?;
+                if state.generation != new.generation {
+                    return Err(GroupError::FencedStateEpoch);
+                }
+                // The leader has given up on an earlier state that arrives now.
+                if state.sequence < new.sequence {
+                    *state = new;
+                    self.note(context, Part::Delivery(partition));
+                }
+            }
+            _ if !self.members.is_empty() => return Err(GroupError::NonEmptyGroup),
+            ShareAction::SetStarts(starts) => {
+                for (partition, start) in starts {
+                    self.start_at(context, partition, start);
+                }
+            }
+            ShareAction::DeleteTopics(topics) => self.forget(context, |one| topics.contains(&one)),
+        }
+        Ok(None)
+    }
+
+    /// Gives each subscribed partition a state. A partition that is added to a known topic is read
+    /// from its beginning: its first records may be there before any member asks for them.
+    pub(super) fn add_partitions(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        counts: &PartitionCounts,
+    ) {
+        for (&topic, &count) in counts {
+            let mut known = self.kind.deliveries.range((topic, 0)..=(topic, i32::MAX));
+            let last_loaded = known.rfind(|(_, state)| state.leader_epoch.is_some());
+            let last_loaded = last_loaded.map(|((_, number), _)| *number);
+            for number in 0..count {
+                if !self.kind.deliveries.contains_key(&(topic, number)) {
+                    let is_added = last_loaded.is_some_and(|last| last < number);
+                    self.start_at(context, (topic, number), is_added.then_some(Offset::ZERO));
+                }
+            }
+        }
+    }
+
+    /// Deletes the states of the topics that `is_gone` names.
+    pub(crate) fn forget(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        is_gone: impl Fn(TopicId) -> bool,
+    ) {
+        let partitions = self.kind.deliveries.keys().copied();
+        for partition in Vec::from_iter(partitions.filter(|(topic, _)| is_gone(*topic))) {
+            self.kind.deliveries.remove(&partition);
+            self.note(context, Part::Delivery(partition));
+        }
+    }
+
+    fn start_at(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        partition: Partition,
+        start: Option<Offset>,
+    ) {
+        let old = self.kind.deliveries.get(&partition);
+        let state = DeliveryState {
+            // A leader may still have the state of a deleted group with the same id.
+            generation: old.map_or(context.now.wall.millis(), |old| old.generation + 1),
+            leader_epoch: old.and_then(|old| old.leader_epoch),
+            start,
+            ..DeliveryState::default()
+        };
+        self.kind.deliveries.insert(partition, state);
+        self.note(context, Part::Delivery(partition));
+    }
+
+    fn state_mut(&mut self, partition: Partition) -> Result<&mut DeliveryState, GroupError> {
+        let state = self.kind.deliveries.get_mut(&partition);
+        state.ok_or(GroupError::UnknownTopicOrPartition)
+    }
+}

@@ -1,0 +1,81 @@
+//! Moves one member towards its target tasks.
+//!
+//! A task that stays with its member changes its role in place, so the member keeps its state. A copy
+//! is kept until the task can become active.
+
+use std::collections::BTreeMap;
+
+use super::{Role, StreamsGroup, Task, Tasks, process_of};
+use crate::MemberId;
+use crate::modern::Member;
+use crate::record::modern::MemberAssignment;
+
+impl StreamsGroup {
+    pub(super) fn next_assignment(
+        &self,
+        (member_id, member): (&MemberId, &Member<Task>),
+        owned: Option<&Tasks>,
+    ) -> MemberAssignment<Task> {
+        let (old, epoch) = (member.assignment(), self.target_epoch());
+        let may_own = |tasks: &BTreeMap<Task, _>| {
+            let mut tasks = tasks.keys();
+            tasks.any(|one| owned.is_none_or(|owned| owned.contains(one)))
+        };
+        if may_own(&old.revoking) {
+            return old.clone();
+        }
+        let mut new = MemberAssignment {
+            epoch: old.epoch,
+            ..MemberAssignment::default()
+        };
+        for (task, since) in &old.assigned {
+            let wanted = task
+                .in_all_roles()
+                .into_iter()
+                .find(|one| member.target.contains(one));
+            if wanted
+                .as_ref()
+                .is_none_or(|one| task.role == Role::Active && one != task)
+            {
+                new.revoking.insert(task.clone(), *since);
+            }
+            match wanted {
+                Some(wanted) if wanted.role != Role::Active => new.assigned.insert(wanted, *since),
+                Some(_) => new.assigned.insert(task.clone(), *since),
+                None => None,
+            };
+        }
+        if may_own(&new.revoking) {
+            return new;
+        }
+        (new.epoch, new.revoking) = (epoch, BTreeMap::new());
+        for task in member.target.iter() {
+            if new.assigned.contains_key(task) {
+                continue;
+            }
+            if self.is_taken(member_id, member, task) {
+                new.is_waiting = true;
+                continue;
+            }
+            for copy in task.in_all_roles() {
+                new.assigned.remove(&copy);
+            }
+            new.assigned.insert(task.clone(), epoch);
+        }
+        new
+    }
+
+    /// Whether another member has to give up a task before this one can have it.
+    fn is_taken(&self, member_id: &MemberId, member: &Member<Task>, task: &Task) -> bool {
+        let is_active_elsewhere = task.role == Role::Active
+            && self.members.is_owned(task)
+            && member.owns_since(task).is_none();
+        let roles = task.in_all_roles();
+        let neighbours = self.members.of_process(process_of(member.profile()));
+        let mut neighbours = neighbours
+            .filter(|id| *id != member_id)
+            .map(|id| &self.members[id]);
+        is_active_elsewhere
+            || neighbours.any(|other| roles.iter().any(|one| other.owns_since(one).is_some()))
+    }
+}

@@ -57,12 +57,17 @@ const WORKERS: usize = 6;
 const ATTEMPTS_MAX: usize = 8;
 
 /// Settings for all clusters.
-const SETTINGS: [&str; 10] = [
+const SETTINGS: [&str; 15] = [
     "auto.create.topics.enable=false",
     "transaction.state.log.num.partitions=6",
     // Assignments and heartbeat intervals would depend on the time, and on other groups.
     "group.consumer.assignment.interval.ms=0",
     "group.consumer.heartbeat.interval.ms=5000",
+    "group.share.assignment.interval.ms=0",
+    "group.streams.assignment.interval.ms=0",
+    "group.streams.heartbeat.interval.ms=5000",
+    "group.streams.initial.rebalance.delay.ms=0",
+    "share.coordinator.state.topic.num.partitions=1",
     // Kafka's cleaner would otherwise take a quarter of its heap.
     "log.cleaner.dedupe.buffer.size=4194304",
     // Kafka deletes the segments below the log start with its next check, at an arbitrary step.

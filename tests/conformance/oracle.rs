@@ -5,18 +5,23 @@
 //! | question | answer |
 //! |---|---|
 //! | `ASSIGNOR COUNTS MEMBER…`, where a member is `INSTANCE/TOPICS/TARGET` | the new target of each member |
+//! | the same with `simple` | the number of partitions of each member, sorted |
+//! | `sticky STANDBYS COUNTS MEMBER…`, where a member is `PROCESS/ACTIVE/STANDBY` | the numbers of active and of standby tasks, and the most active ones of a member |
 //! | `regex EXPRESSION NAMES` | the names that match, or `invalid` |
 //!
-//! Lists have commas. Topics are numbered from 0, and a partition is `TOPIC-NUMBER`.
+//! Lists have commas. Topics are numbered from 0, and a partition is `TOPIC-NUMBER`. The last two
+//! assignors break ties in the order of maps that cannot be replaced, so only numbers are compared.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use klamm_coordinator::Assignor;
-use klamm_coordinator::assign::{PartitionCounts, Subscriber};
+use klamm_coordinator::assign::sticky::{self, TaskCount, Thread};
+use klamm_coordinator::assign::{PartitionCounts, Subscriber, simple};
 use klamm_coordinator::pattern::TopicPattern;
-use klamm_coordinator::record::consumer::Partitions;
+use klamm_coordinator::record::modern::Partitions;
+use klamm_coordinator::streams::{Role, Task, Tasks};
 use klamm_model::TopicId;
 use klamm_simulation::Random;
 
@@ -43,8 +48,12 @@ type Exchange = (String, String);
 type Generator = fn(&mut Random) -> Vec<Exchange>;
 
 const CHECKS: &[(&str, Generator)] = &[
-    ("uniform", |random| assignments(Assignor::Uniform, random)),
-    ("range", |random| assignments(Assignor::Range, random)),
+    ("uniform", |random| {
+        assignments(Some(Assignor::Uniform), random)
+    }),
+    ("range", |random| assignments(Some(Assignor::Range), random)),
+    ("simple", |random| assignments(None, random)),
+    ("sticky", tasks),
     ("regex", expressions),
 ];
 
@@ -78,7 +87,9 @@ fn compare(places: &RunnerPaths, dir: &Path, exchanges: &[Exchange]) -> Result<(
         return Err("not all questions were answered".to_owned());
     }
     let pairs = exchanges.iter().zip(answers.lines());
-    let mut different: Vec<_> = pairs.filter(|((_, ours), theirs)| ours != theirs).collect();
+    let mut different: Vec<_> = pairs
+        .filter(|((question, ours), theirs)| !agree(question, ours, theirs))
+        .collect();
     different.sort_by_key(|((question, _), _)| question.len());
     let shown = different.iter().take(10).map(|((question, ours), theirs)| {
         format!("\n{question}\n  Kafka: {theirs}\n  Klamm: {ours}")
@@ -89,6 +100,17 @@ fn compare(places: &RunnerPaths, dir: &Path, exchanges: &[Exchange]) -> Result<(
     }
 }
 
+/// Kafka's `simple` rounds with floating point numbers, and sometimes leaves a member one partition short.
+fn agree(question: &str, ours: &str, theirs: &str) -> bool {
+    let loads =
+        |list: &str| Vec::from_iter(list.split(',').filter_map(|one| one.parse::<u32>().ok()));
+    let gaps = loads(ours)
+        .into_iter()
+        .zip(loads(theirs))
+        .map(|(a, b)| a.abs_diff(b));
+    ours == theirs || question.starts_with("simple") && gaps.sum::<u32>() <= 2
+}
+
 #[derive(Default)]
 struct Member {
     instance_id: Option<String>,
@@ -96,13 +118,13 @@ struct Member {
     target: Partitions,
 }
 
-/// Members come, go and change their topics, and topics grow.
-fn assignments(assignor: Assignor, random: &mut Random) -> Vec<Exchange> {
+/// Members come, go and change their topics, and topics grow. `None` is the assignor of share groups.
+fn assignments(assignor: Option<Assignor>, random: &mut Random) -> Vec<Exchange> {
     let topics = (0..=random.below(5)).map(|number| u128::from(number).to_be_bytes());
     let topics: Vec<_> = topics.map(TopicId::from_bytes).collect();
     let counts = topics.iter().map(|id| (*id, 1 + random.below(20) as i32));
     let mut counts: PartitionCounts = counts.collect();
-    let is_mixed = random.one_in(2);
+    let is_mixed = assignor.is_some() && random.one_in(2);
     let subscription = |random: &mut Random| {
         let chosen = topics.iter().filter(|_| !is_mixed || !random.one_in(3));
         chosen.copied().collect()
@@ -135,7 +157,11 @@ fn assignments(assignor: Assignor, random: &mut Random) -> Vec<Exchange> {
     changes.collect()
 }
 
-fn assign(assignor: Assignor, counts: &PartitionCounts, members: &mut [Member]) -> Exchange {
+fn assign(
+    assignor: Option<Assignor>,
+    counts: &PartitionCounts,
+    members: &mut [Member],
+) -> Exchange {
     let number = |id: &TopicId| u128::from_be_bytes(*id.as_bytes());
     let show = |target: &Partitions| {
         list(
@@ -144,7 +170,11 @@ fn assign(assignor: Assignor, counts: &PartitionCounts, members: &mut [Member]) 
                 .map(|(id, one)| format!("{}-{one}", number(id))),
         )
     };
-    let mut question = format!("{} {}", assignor.name(), list(counts.values()));
+    let mut question = format!(
+        "{} {}",
+        assignor.map_or("simple", Assignor::name),
+        list(counts.values())
+    );
     for member in members.iter() {
         let instance_id = member.instance_id.as_deref().unwrap_or_default();
         let topics = list(member.topics.iter().map(number));
@@ -157,12 +187,78 @@ fn assign(assignor: Assignor, counts: &PartitionCounts, members: &mut [Member]) 
     });
     let mut subscribed = counts.clone();
     subscribed.retain(|id, _| members.iter().any(|member| member.topics.contains(id)));
-    let targets = assignor.assign(&subscribed, &Vec::from_iter(subscribers));
-    let answer = Vec::from_iter(targets.iter().map(show)).join(" ");
+    let subscribers = Vec::from_iter(subscribers);
+    let (answer, targets) = match assignor {
+        Some(assignor) => {
+            let targets = assignor.assign(&subscribed, &subscribers);
+            (Vec::from_iter(targets.iter().map(show)).join(" "), targets)
+        }
+        None => {
+            let targets = simple::assign(&subscribed, &subscribers);
+            let mut loads = Vec::from_iter(targets.iter().map(Partitions::len));
+            loads.sort_unstable();
+            (list(loads.into_iter()), targets)
+        }
+    };
     for (member, target) in members.iter_mut().zip(targets) {
         member.target = target;
     }
     (question, answer)
+}
+
+/// Threads of a few processes come and go. Each second subtopology has state.
+fn tasks(random: &mut Random) -> Vec<Exchange> {
+    let counts = (0..=random.below(3)).map(|number| TaskCount {
+        subtopology: number.to_string().into(),
+        count: 1 + random.below(12) as i32,
+        is_stateful: number % 2 == 0,
+    });
+    let (counts, standbys) = (Vec::from_iter(counts), random.below(3) as usize);
+    let of_role = |tasks: &Tasks, role| {
+        Vec::from_iter(tasks.iter().filter(|task| task.role == role).cloned())
+    };
+    let show = |tasks: Vec<Task>| {
+        list(
+            tasks
+                .iter()
+                .map(|task| format!("{}-{}", task.subtopology, task.partition)),
+        )
+    };
+    let mut threads: Vec<Thread> = Vec::new();
+    let changes = (0..CHANGES).map(|_| {
+        match threads.len() > 1 && random.one_in(3) {
+            true => drop(threads.remove(random.place(&threads))),
+            false => threads.push(Thread {
+                process_id: random.below(4).to_string(),
+                target: Default::default(),
+                offsets: Default::default(),
+            }),
+        }
+        let mut question = format!(
+            "sticky {standbys} {}",
+            list(counts.iter().map(|one| one.count))
+        );
+        for thread in &threads {
+            let [active, standby] =
+                [Role::Active, Role::Standby].map(|role| show(of_role(&thread.target, role)));
+            question += &format!(" {}/{active}/{standby}", thread.process_id);
+        }
+        let targets = sticky::assign(&counts, standbys, &threads);
+        let [active, standby] = [Role::Active, Role::Standby]
+            .map(|role| Vec::from_iter(targets.iter().map(|tasks| of_role(tasks, role).len())));
+        for (thread, target) in threads.iter_mut().zip(targets) {
+            thread.target = target.into();
+        }
+        let (sum, most) = (
+            |all: &[usize]| all.iter().sum::<usize>(),
+            active.iter().max().unwrap_or(&0),
+        );
+        (
+            question,
+            format!("{} {} {most}", sum(&active), sum(&standby)),
+        )
+    });
+    changes.collect()
 }
 
 /// Short sequences of the pieces in which the two syntaxes may differ.

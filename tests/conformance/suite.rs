@@ -88,6 +88,12 @@ const GROUPS: &[Group] = &[
         &[Part::Maven, Part::Java("streams", "streams")],
         java_program,
     ),
+    group(
+        "streams-groups",
+        "the same with group.protocol=streams",
+        &[Part::Maven, Part::Java("streams", "streams")],
+        |places, _| java_program(places, "streams").arg("streams"),
+    ),
     library(
         "confluent-kafka",
         "librdkafka from Python",

@@ -154,6 +154,7 @@ pub(crate) const STEPS: &[Step] = &[
         .download("node tests/console/run.js --list"),
     conformance("conformance", ONE_BROKER).what("real clients and Kafka's tools against one broker"),
     conformance("conformance-3", THREE_BROKERS).what("real clients against three brokers"),
+    conformance("conformance-groups", GROUPS).what("consumer, share and streams groups; their assignors beside Kafka's"),
     conformance("conformance-busy", BUSY).what("the other clients at full speed against three brokers"),
     conformance("conformance-tls", OVER_TLS).what("real clients with certificates, over TLS"),
     conformance("conformance-logins", WITH_LOGINS)
@@ -221,6 +222,8 @@ const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new conflu
 /// those in Go and JavaScript.
 const THREE_BROKERS: &str =
     "--brokers 3 java-new kafka-tools confluent-kafka kafkajs franz-go sarama kafka-go";
+
+const GROUPS: &str = "--brokers 3 --security sasl_ssl java-groups streams-groups oracle";
 
 /// All other clients, so that each runs once.
 const ONE_BROKER: &str = "java-old connect streams kafka-python aiokafka kcat command-line";

@@ -11,7 +11,7 @@ import tarfile
 import urllib.request
 
 import fastavro
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicCollection, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, ShareConsumer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, OffsetSpec
 
 from runner.programs import ROOT, eventually
@@ -92,6 +92,7 @@ def write(world, name):
     one = world.cluster(store, klamm_schema_registry_url=schemas.url, **settings, **WITH_PERMISSIONS)
     fill(one)
     fill_typed_tables(one, schemas)
+    fill_groups(one)
     three = world.cluster(world.no_store(), size=3, **WITH_PERMISSIONS)
     create = ["topic", "create", "three", "--partitions", 3, "--replication", 3]
     eventually("there are three brokers", lambda: three.try_klamm(*create).returncode == 0)
@@ -142,6 +143,26 @@ def fill(cluster):
     admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions("readers", offsets)])["readers"].result()
 
 
+def fill_groups(cluster):
+    """Creates a consumer group and a share group that have read a part of a topic."""
+    cluster.klamm("topic", "create", "jobs")
+    connection = {"bootstrap.servers": cluster.addresses, "log_level": records.QUIET}
+    with ShareConsumer({**connection, "group.id": "workers"}) as worker:
+        worker.subscribe(["jobs"])
+
+        def work():
+            records.produce(cluster, "jobs", range(10))
+            return len(worker.poll(1)) > 0
+
+        eventually("the share group has records", work)
+        worker.commit_sync()
+    reader = Consumer({**connection, "group.id": "modern", "group.protocol": "consumer", "auto.offset.reset": "earliest"})
+    reader.subscribe(["jobs"])
+    reader.commit(reader.poll(60), asynchronous=False)
+    reader.close()
+    records.produce(cluster, "jobs", range(5))
+
+
 def fill_typed_tables(cluster, schemas):
     """Creates a table with an Avro schema from the registry, and one with a JSON schema in its settings."""
     table = {"klamm_table_enable": "true", "klamm_table_flush_ms": 1000}
@@ -183,6 +204,7 @@ def survey(world, cluster, store=None):
         offsets = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group.group_id)])
         offsets = offsets[group.group_id].result().topic_partitions
         found["groups"][group.group_id] = {f"{one.topic}-{one.partition}": one.offset for one in offsets}
+    found["lags"] = {group["group"]: [group["type"], group["lag"]] for group in listed(cluster, "group")}
     found["acls"] = {" ".join(acl.values()): "exists" for acl in listed(cluster, "acl")}
     brokers = json.loads(cluster.klamm("cluster", "status", "--output", "json"))["brokers"]
     found["duties"] = {str(one["broker"]): [one["duty"], one["duty_reason"]] for one in brokers}

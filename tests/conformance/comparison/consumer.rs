@@ -94,6 +94,11 @@ impl CoordinatedId {
         self.request(ApiKey::OffsetFetch, body).since(2)
     }
 
+    /// A request for the coordinator that has no field for the group id.
+    pub(super) fn without_id(&self, api: ApiKey, body: Value) -> Request {
+        Request::new(api, self.port, body)
+    }
+
     pub(super) fn describe_group(&self) -> Request {
         Request::new(
             ApiKey::DescribeGroups,

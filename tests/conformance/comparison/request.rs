@@ -94,7 +94,7 @@ pub(super) fn elements<'a>(value: &'a Value, name: &str) -> &'a [Value] {
 }
 
 pub(super) fn is_error_field(name: &str) -> bool {
-    name == "errorCode" || name == "partitionErrorCode"
+    ["errorCode", "partitionErrorCode", "acknowledgeErrorCode"].contains(&name)
 }
 
 pub(super) fn error_of(code: &Value) -> Option<ErrorCode> {

@@ -8,6 +8,8 @@ mod fetching;
 mod groups;
 mod logs;
 mod producing;
+mod share_groups;
+mod streams_groups;
 mod topics;
 mod transactions;
 
@@ -46,6 +48,11 @@ pub(super) const SEQUENCES: &[Sequence] = &[
     sequence("consumer-group-refusals", consumer_groups::refusals),
     sequence("consumer-group-lost-response", consumer_groups::lost_response),
     sequence("consumer-group-migration", consumer_groups::migration),
+    sequence("share-group-acknowledgements", share_groups::acknowledgements),
+    sequence("share-group-refusals", share_groups::refusals),
+    sequence("share-group-offsets", share_groups::offsets),
+    sequence("streams-group-member", streams_groups::member),
+    sequence("streams-group-refusals", streams_groups::refusals),
     sequence("recreated-topic", topics::recreated),
 ];
 

@@ -88,10 +88,17 @@ impl Aliases {
                         // Shown with the batches. Kafka also lists some that begin after them.
                         "abortedTransactions" => {}
                         // Explanations for people, and settings, which `permissions` compares.
-                        "errorMessage" | "batchIndexErrorMessage" => {}
+                        "errorMessage"
+                        | "batchIndexErrorMessage"
+                        | "acknowledgeErrorMessage"
+                        | "statusDetail" => {}
                         "configs" if fields.contains_key("errorCode") => {}
                         // The partition follows from the group's name.
                         "partitions" if value["topic"] == OFFSETS_TOPIC => {}
+                        // Kafka describes an internal topic with its partitions only some time later.
+                        "partitions" if fields.contains_key("topicConfigs") => {}
+                        // Without an error, share groups get zeros.
+                        "currentLeader" if field["leaderId"] == 0 && field["leaderEpoch"] == 0 => {}
                         _ => drop(shown.insert(name.clone(), self.field(request, name, field))),
                     }
                 }

@@ -17,7 +17,7 @@ pub(super) struct Broker {
 }
 
 /// Settings for both. Those about groups and the controller only make Kafka answer sooner.
-const SETTINGS: [(&str, &str); 14] = [
+const SETTINGS: [(&str, &str); 18] = [
     ("node.id", "1"),
     ("listener.security.protocol.map", LISTENER_PROTOCOLS),
     ("sasl.enabled.mechanisms", "PLAIN"),
@@ -28,8 +28,12 @@ const SETTINGS: [(&str, &str); 14] = [
     ("auto.create.topics.enable", "true"),
     ("offsets.topic.num.partitions", "1"),
     ("offsets.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.num.partitions", "1"),
+    ("share.coordinator.state.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.min.isr", "1"),
     ("transaction.state.log.num.partitions", "1"),
     ("log.retention.ms", "-1"),
+    ("group.consumer.heartbeat.interval.ms", "5000"),
     ("group.initial.rebalance.delay.ms", "0"),
     ("group.coordinator.append.linger.ms", "0"),
     ("controller.quorum.append.linger.ms", "0"),

@@ -7,7 +7,9 @@ use klamm_coordinator::transactions::TransactionVersion;
 use tokio::time::sleep;
 
 use super::clients::reading::Isolation;
-use super::clients::{admin, consumer, member, permissions, producer, reader, transactional};
+use super::clients::{
+    admin, consumer, member, permissions, producer, reader, sharer, transactional,
+};
 use super::old_id::OLD_ID;
 use super::rules::data;
 use super::world::World;
@@ -30,6 +32,7 @@ impl World {
         }
         for nth in 1..=2 {
             self.start_client(&format!("consumer {nth}"), consumer::run);
+            self.start_client(&format!("sharer {nth}"), sharer::run);
         }
         self.spawn(self.clone().cause_faults());
         self.spawn(self.clone().watch_disks());

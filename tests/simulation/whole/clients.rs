@@ -10,6 +10,7 @@ pub(super) mod permissions;
 pub(super) mod producer;
 pub(super) mod reader;
 pub(super) mod reading;
+pub(super) mod sharer;
 pub(super) mod transactional;
 mod writing;
 
@@ -45,6 +46,7 @@ pub(super) struct Clients {
     /// Whether no client reassigns partitions.
     pub(super) keeps_replicas: Cell<bool>,
     pub(super) acls: RefCell<ExpectedAcls>,
+    accepted: RefCell<sharer::Acceptances>,
 }
 
 impl Clients {

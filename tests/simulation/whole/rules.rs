@@ -69,6 +69,10 @@ const FIXED: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "0"),
     ("group.consumer.session.timeout.ms", "3000"),
     ("group.consumer.heartbeat.interval.ms", "500"),
+    ("group.share.session.timeout.ms", "3000"),
+    ("group.share.heartbeat.interval.ms", "500"),
+    ("group.share.assignment.interval.ms", "0"),
+    ("group.share.record.lock.duration.ms", "2000"),
     // Wall clocks are wrong by hours.
     ("log.message.timestamp.after.max.ms", "86400000"),
     // Followers of a compacted log may need a copy of it, which threads of their own make.

@@ -266,6 +266,8 @@ fn add_kafka_settings(settings: &mut Settings, index: usize, founders: &[String]
             ("offsets.topic.replication.factor", 1),
             ("transaction.state.log.replication.factor", 1),
             ("transaction.state.log.min.isr", 1),
+            ("share.coordinator.state.topic.replication.factor", 1),
+            ("share.coordinator.state.topic.min.isr", 1),
         ]);
     }
 }

@@ -200,6 +200,8 @@ final class ConsumerGroupChecks {
             Report.same(null, faults.peek(), "first fault");
             var committed = Kit.get(Kit.ADMIN.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata());
             Report.same(records, committed.values().stream().mapToLong(OffsetAndMetadata::offset).sum(), "commits");
+            // Kafka's tool would take minutes to check its files.
+            Kit.get(Kit.ADMIN.deleteTopics(List.of(topic)).all());
         }
 
         private final class Member implements ConsumerRebalanceListener {

@@ -5,6 +5,7 @@ public final class NewGroupChecks {
 
     public static void main(String[] args) {
         ConsumerGroupChecks.run();
+        ShareGroupChecks.run();
         Report.done();
     }
 }

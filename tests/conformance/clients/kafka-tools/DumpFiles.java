@@ -13,9 +13,10 @@ import org.apache.kafka.tools.DumpLogSegments;
  * Runs DumpLogSegments on every file of a data directory, whose names are listed in another file.
  */
 public final class DumpFiles {
+    /** Only Klamm knows the records of type 1000, which have the states of share groups. */
     private static final Pattern WRONG = Pattern.compile(
-        "[Mm]ismatch|is followed by|invalid bytes|out of order|isvalid: false|^Error|skipping|Exception"
-            + "|Could not|^Snapshot |Index offset: ");
+        "[Mm]ismatch|is followed by|invalid bytes|out of order|isvalid: false|^Error|^(?!.*type 1000 ).*skipping"
+            + "|Exception|Could not|^Snapshot |Index offset: ");
 
     private DumpFiles() {
     }

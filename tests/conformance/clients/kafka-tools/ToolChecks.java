@@ -35,7 +35,9 @@ import org.apache.kafka.tools.TransactionsCommand;
 import org.apache.kafka.tools.VerifiableConsumer;
 import org.apache.kafka.tools.VerifiableProducer;
 import org.apache.kafka.tools.consumer.ConsoleConsumer;
+import org.apache.kafka.tools.consumer.ConsoleShareConsumer;
 import org.apache.kafka.tools.consumer.group.ConsumerGroupCommand;
+import org.apache.kafka.tools.consumer.group.ShareGroupCommand;
 import org.apache.kafka.tools.reassign.ReassignPartitionsCommand;
 
 /** Runs Kafka's command line tools through their main methods, many of them in one JVM. */
@@ -65,6 +67,7 @@ public final class ToolChecks {
         Report.check("consumer-groups/reset-offsets", ToolChecks::resetOffsets);
         Report.check("consumer-groups/delete", ToolChecks::deleteGroups);
         Report.check("groups", ToolChecks::groups);
+        Report.check("share-groups", ToolChecks::shareGroups);
         Report.check("cluster", ToolChecks::cluster);
         Report.check("quorum", ToolChecks::quorum);
         Report.check("leader-election", ToolChecks::leaderElection);
@@ -371,6 +374,19 @@ public final class ToolChecks {
         fill("typed", 10);
         consume("typed", "typed-group", 10);
         tool(GroupsCommand::main, "--list").ok().has("typed-group", "Classic", "consumer");
+    }
+
+    private static void shareGroups() throws Exception {
+        fill("jobs", 10);
+        tool(ShareGroupCommand::main, "--reset-offsets", "--group", "workers", "--topic", "jobs", "--to-earliest",
+            "--execute").ok();
+        tool(ConsoleShareConsumer::main, "--topic", "jobs", "--group", "workers", "--max-messages", "10").ok()
+            .has("value-0", "value-9");
+        tool(GroupsCommand::main, "--list").ok().has("workers", "Share");
+        tool(ShareGroupCommand::main, "--describe", "--group", "workers").ok().has("jobs", " 10 ");
+        tool(ShareGroupCommand::main, "--describe", "--group", "workers", "--state").ok().has("Empty");
+        tool(ShareGroupCommand::main, "--delete-offsets", "--group", "workers", "--topic", "jobs").ok().has("Successful");
+        tool(ShareGroupCommand::main, "--delete", "--group", "workers").ok().has("successful");
     }
 
     private static void cluster() throws Exception {

@@ -21,6 +21,7 @@ import org.apache.kafka.coordinator.group.api.assignor.PartitionAssignor;
 import org.apache.kafka.coordinator.group.api.assignor.SubscribedTopicDescriber;
 import org.apache.kafka.coordinator.group.api.assignor.SubscriptionType;
 import org.apache.kafka.coordinator.group.assignor.RangeAssignor;
+import org.apache.kafka.coordinator.group.assignor.SimpleAssignor;
 import org.apache.kafka.coordinator.group.assignor.UniformAssignor;
 import org.apache.kafka.coordinator.group.modern.Assignment;
 import org.apache.kafka.coordinator.group.modern.GroupSpecImpl;
@@ -43,12 +44,20 @@ public final class Oracle {
                 String[] fields = line.split(" ", -1);
                 out.println(switch (fields[0]) {
                     case "uniform" -> assign(new UniformAssignor(), fields);
+                    case "simple" -> loads(assign(new SimpleAssignor(), fields));
+                    case "sticky" -> Tasks.assign(fields);
                     case "range" -> assign(new RangeAssignor(), fields);
                     case "regex" -> match(fields);
                     default -> throw new IllegalArgumentException(line);
                 });
             }
         }
+    }
+
+    /** The number of partitions of each member, in ascending order. */
+    private static String loads(String targets) {
+        var sizes = java.util.Arrays.stream(targets.split(" ", -1)).map(target -> list(target).size());
+        return String.join(",", sizes.sorted().map(String::valueOf).toList());
     }
 
     private static String match(String[] fields) {

@@ -7,6 +7,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 import busy
 import consumer_groups
+import share_groups
 from connection import of_librdkafka
 from kit import Record, Refused, send_all
 from matrix import Matrix
@@ -326,6 +327,7 @@ def quota_consumer():
 check("quotas/producer", quota_producer)
 check("quotas/consumer", quota_consumer)
 consumer_groups.run(Librdkafka())
+share_groups.run(Librdkafka())
 matrix = Matrix(Librdkafka())
 # At full speed, the library has one batch in flight for a partition. It has more only if they are tiny.
 check("busy/transactional-tiny-batches", busy.transactional, matrix, {"batch.num.messages": 2}, 60)

@@ -56,6 +56,8 @@ class Application:
         for member in list(self.members):
             member.stop()
         same([], self.faults[:1], "first fault")
+        # Kafka's tool would take minutes to check its files.
+        self.client.delete_topic(self.topic)
 
 
 class Member:

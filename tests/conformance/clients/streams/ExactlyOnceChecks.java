@@ -102,9 +102,8 @@ final class ExactlyOnceChecks {
         config.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
         config.put(StreamsConfig.STATE_DIR_CONFIG,
             Path.of(System.getenv("KLAMM_SCRATCH"), "exactly-" + name).toString());
-        config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, 1);
-        config.put("session.timeout.ms", "6000");
-        config.put("heartbeat.interval.ms", "300");
+        config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, (int) Report.REPLICAS);
+        StreamsChecks.chooseProtocol(config);
         config.put("auto.offset.reset", "earliest");
         config.put("reconnect.backoff.max.ms", "200");
         KafkaStreams streams = new KafkaStreams(builder.build(), config);

@@ -29,6 +29,8 @@ import org.apache.kafka.streams.kstream.Produced;
 public final class StreamsChecks {
     private static final Map<String, Long> COUNTS = new HashMap<>();
     private static final List<KafkaStreams> RUNNING = new ArrayList<>();
+    /** The group.protocol of all instances. */
+    static String protocol;
     private static KafkaConsumer<String, Long> output;
     private static KafkaProducer<String, String> input;
 
@@ -36,6 +38,7 @@ public final class StreamsChecks {
     }
 
     public static void main(String[] args) throws Exception {
+        protocol = args.length > 0 ? args[0] : "classic";
         try (Admin admin = Admin.create(Connection.properties())) {
             admin.createTopics(List.of(new NewTopic("lines", 2, Report.REPLICAS),
                 new NewTopic("counts", 1, Report.REPLICAS))).all().get();
@@ -74,6 +77,8 @@ public final class StreamsChecks {
             java.util.Collections.sort(names);
             Report.same(List.of("word-count-store-changelog", "word-count-store-repartition"), names,
                 "internal topics");
+            var group = admin.listGroups().all().get().stream().filter(one -> one.groupId().equals("word-count"));
+            Report.same(protocol, group.findFirst().orElseThrow().type().orElseThrow().name().toLowerCase(), "type");
         }
     }
 
@@ -124,14 +129,21 @@ public final class StreamsChecks {
         config.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 100);
         config.put(StreamsConfig.STATE_DIR_CONFIG,
             Path.of(System.getenv("KLAMM_SCRATCH"), name).toString());
-        config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, 1);
-        config.put("session.timeout.ms", "6000");
-        config.put("heartbeat.interval.ms", "300");
+        config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, (int) Report.REPLICAS);
+        chooseProtocol(config);
         config.put("auto.offset.reset", "earliest");
         config.put("reconnect.backoff.max.ms", "200");
         KafkaStreams streams = new KafkaStreams(builder.build(), config);
         streams.start();
         return streams;
+    }
+
+    static void chooseProtocol(Properties config) {
+        config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
+        if (protocol.equals("classic")) {
+            config.put("session.timeout.ms", "6000");
+            config.put("heartbeat.interval.ms", "300");
+        }
     }
 
     private static void send(String... lines) throws Exception {

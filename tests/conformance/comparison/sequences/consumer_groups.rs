@@ -88,7 +88,7 @@ pub(super) fn refusals(s: &mut Session) -> Result {
         beat.clone().with("instanceId", "unknown"),
         beat.with("memberId", "other"),
         group.coordinated.describe_group(),
-        (group.coordinated).request(ApiKey::DeleteGroups, json!({"groupsNames": [id]})),
+        (group.coordinated).without_id(ApiKey::DeleteGroups, json!({"groupsNames": [id]})),
         (group.coordinated).request(ApiKey::OffsetDelete, json!({"topics": offsets})),
         group.describe(),
     ];
@@ -128,37 +128,49 @@ pub(super) fn migration(s: &mut Session) -> Result {
     ] {
         s.aliases.add(bytes.as_str().unwrap_or_default(), alias);
     }
-    let mut classic = json!({
-        "memberId": "", "groupInstanceId": "classic", "protocolType": "consumer",
-        "sessionTimeoutMs": TIMEOUT_MS, "rebalanceTimeoutMs": TIMEOUT_MS,
+    let join = json!({
+        "protocolType": "consumer", "sessionTimeoutMs": TIMEOUT_MS, "rebalanceTimeoutMs": TIMEOUT_MS,
         "protocols": [{"name": "range", "metadata": subscription}],
     });
     let coordinated = group.coordinated.clone();
-    let ask = |s: &mut Session, api, body: &Value| {
-        let since = if api == ApiKey::JoinGroup { 5 } else { 3 };
-        let request = coordinated.request(api, body.clone()).since(since);
-        Result::Ok(s.send_as("classic", vec![request])?.remove(0))
+    // `joined` is the last response to JoinGroup.
+    let request = |api, joined: &Value, body: Value| {
+        let request = coordinated
+            .request(api, body)
+            .with("groupInstanceId", "classic");
+        request.with("memberId", joined["memberId"].clone())
     };
-    let rebalance = |s: &mut Session, classic: &mut Value| {
-        let joined = ask(s, ApiKey::JoinGroup, classic)?;
-        classic["memberId"] = joined["memberId"].clone();
-        classic["generationId"] = joined["generationId"].clone();
+    let ask = |s: &mut Session, request| Result::Ok(s.send_as("classic", vec![request])?.remove(0));
+    let heartbeat = |joined: &Value| {
+        request(
+            ApiKey::Heartbeat,
+            joined,
+            json!({"generationId": joined["generationId"]}),
+        )
+        .since(3)
+    };
+    let rebalance = |s: &mut Session, joined: &mut Value| {
+        *joined = ask(s, request(ApiKey::JoinGroup, joined, join.clone()).since(5))?;
         let both = json!({"memberId": joined["memberId"], "assignment": assignment(&[0, 1])});
-        classic["assignments"] = json!([both]);
-        ask(s, ApiKey::SyncGroup, classic)?;
-        ask(s, ApiKey::Heartbeat, classic)
+        let sync = json!({"generationId": joined["generationId"], "assignments": [both]});
+        ask(s, request(ApiKey::SyncGroup, joined, sync).since(3))?;
+        ask(s, heartbeat(joined))
     };
+    let mut classic = json!({"memberId": ""});
     rebalance(s, &mut classic)?;
     group.add_member(s, None)?;
     for leaves in [false, true] {
         if leaves {
             group.remove_member(s, 0)?;
         }
-        ask(s, ApiKey::Heartbeat, &classic)?;
+        ask(s, heartbeat(&classic))?;
         let topics = group.topics[0].offset_to_commit(0, s.between(0..=99), "");
-        let commit = coordinated.request(ApiKey::OffsetCommit, classic.clone());
-        let commit = commit.with("generationIdOrMemberEpoch", classic["generationId"].clone());
-        s.send(vec![commit.with("topics", topics), group.describe()])?;
+        let commit =
+            json!({"generationIdOrMemberEpoch": classic["generationId"], "topics": topics});
+        s.send(vec![
+            request(ApiKey::OffsetCommit, &classic, commit).since(7),
+            group.describe(),
+        ])?;
         rebalance(s, &mut classic)?;
         if !leaves {
             group.beat(s, 0, json!({}))?;
@@ -261,6 +273,6 @@ impl Group {
 
     fn describe(&self) -> Request {
         let body = json!({"groupIds": [self.coordinated.id]});
-        (self.coordinated).request(ApiKey::ConsumerGroupDescribe, body)
+        (self.coordinated).without_id(ApiKey::ConsumerGroupDescribe, body)
     }
 }

@@ -63,7 +63,51 @@ pub(super) fn all() -> Vec<RequestCase> {
         ));
     }
     all.extend(consumer_membership("shop-eu"));
+    all.extend(
+        ["shop-queue", "open-queue"]
+            .into_iter()
+            .flat_map(without_members),
+    );
     all.push(ask("DeleteGroups", json!({"groupsNames": names})));
+    all
+}
+
+/// Requests about share groups and streams groups that do not exist. Permissions are checked first.
+fn without_members(group: &str) -> Vec<RequestCase> {
+    let describe = json!({"groupIds": [group, "audit"]});
+    let mut all = vec![
+        ask("ShareGroupDescribe", describe.clone()),
+        ask("StreamsGroupDescribe", describe),
+        ask(
+            "DeleteShareGroupOffsets",
+            json!({"groupId": group, "topics": [{"topicName": "orders"}]}),
+        ),
+        ask(
+            "AlterShareGroupOffsets",
+            json!({"groupId": "audit", "topics": []}),
+        ),
+        ask(
+            "DescribeShareGroupOffsets",
+            json!({"groups": [{"groupId": group, "topics": []}]}),
+        ),
+    ];
+    let session = json!({"groupId": group, "memberId": "member", "shareSessionEpoch": 7});
+    all.extend([
+        ask("ShareFetch", session.clone()),
+        ask("ShareAcknowledge", session),
+    ]);
+    for topic in TOPICS {
+        let topology = json!({"subtopologies": [{"subtopologyId": "0", "sourceTopics": [topic]}]});
+        // Neither of these creates a group.
+        all.push(ask(
+            "ShareGroupHeartbeat",
+            json!({"groupId": group, "memberId": "member", "memberEpoch": -1, "subscribedTopicNames": [topic]}),
+        ));
+        all.push(ask(
+            "StreamsGroupHeartbeat",
+            json!({"groupId": group, "topology": topology}),
+        ));
+    }
     all
 }
 

@@ -5,8 +5,6 @@ import "regexp"
 // excluded lists all tests that do not run, as regular expressions for whole names. A subtest can be
 // listed only if it skips itself.
 var excluded = []struct{ suite, tests, reason string }{
-	{"franz-go", `TestShareGroup.*|TestConsumeRegexShareSkipsInternal`,
-		"Klamm does not have share groups yet"},
 	{"franz-go", `TestIssueProduceBrokerTooOldFailsRecords`,
 		"skips itself if ApiVersions lists Produce v2, as Klamm and Apache Kafka 4 do for old librdkafka"},
 	{"sarama", `TestJava.*|TestFuncJavaInterop.*`,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"klamm.example/conformance/checks"
 )
 
@@ -111,4 +112,39 @@ func (c *client) consumerGroupSurvivesKills() {
 	l.finish()
 	checks.Same(int64(0), changes.Load(), "partitions that were assigned or revoked")
 	checks.Same(int64(0), disorders.Load(), "records that were skipped or read again")
+	checks.Must(c.DeleteTopic(topic))
+}
+
+// shareGroupSurvivesKills checks that the members of a share group get every record.
+func (c *client) shareGroupSurvivesKills() {
+	const name, members = "shared", 8
+	checks.Must(c.CreateTopic(name, loadPartitions, nil))
+	earliest := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")}
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{earliest},
+	}}
+	requester := openWithDefaults()
+	defer requester.Close()
+	checks.Same(int16(0), checks.Get(request.RequestWith(ctx, requester)).Resources[0].ErrorCode, "error of the setting")
+	l := startLoad(name)
+	var seen sync.Map
+	for range members {
+		consumer := openWithDefaults(kgo.ShareGroup(name), kgo.ConsumeTopics(name))
+		defer consumer.Close()
+		go func() {
+			for fetches := consumer.PollFetches(ctx); !fetches.IsClientClosed(); fetches = consumer.PollFetches(ctx) {
+				fetches.EachRecord(func(record *kgo.Record) {
+					if _, isRepeated := seen.Swap(binary.BigEndian.Uint64(record.Value), true); !isRepeated {
+						l.read.Add(1)
+					}
+					record.Ack(kgo.AckAccept)
+				})
+			}
+		}()
+	}
+	l.killEachBroker()
+	l.finish()
+	checks.Must(c.DeleteTopic(name))
 }

@@ -26,6 +26,7 @@ var ctx = context.Background()
 func main() {
 	c := &client{admin: kadm.NewClient(open())}
 	checks.Check("consumer/brokers-are-killed", c.consumerGroupSurvivesKills)
+	checks.Check("share/brokers-are-killed", c.shareGroupSurvivesKills)
 	checks.Run(c)
 }
 

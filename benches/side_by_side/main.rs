@@ -10,6 +10,7 @@
 //! - memory: idle, with many partitions, and with many connections;
 //! - a large log, a compaction, and a reader that catches up;
 //! - transactions, also with three brokers;
+//! - consumer groups and share groups;
 //! - growth of costs with the number of partitions and groups, and with the history of the metadata.
 //!
 //! Measurements with three brokers:
@@ -51,6 +52,7 @@ mod draining;
 mod failover;
 mod filling;
 mod floor;
+mod groups;
 mod growth;
 mod handshakes;
 mod highest_rate;

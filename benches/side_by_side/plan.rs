@@ -12,8 +12,9 @@ use crate::latency::{self, Client, Load};
 use crate::machine;
 use crate::report::{Measurement, Report};
 use crate::{
-    bulk, compaction, console, draining, failover, growth, handshakes, highest_rate, history, idle,
-    large_log, moving, permissions, replicated, scale, start, throughput, transactions,
+    bulk, compaction, console, draining, failover, groups, growth, handshakes, highest_rate,
+    history, idle, large_log, moving, permissions, replicated, scale, start, throughput,
+    transactions,
 };
 
 /// The options of a comparison.
@@ -78,6 +79,8 @@ pub(crate) enum Part {
     Console,
     /// Commits of transactions with one and three brokers, and reading committed records.
     Transactions,
+    /// Consumer groups and share groups.
+    Groups,
     /// Latency with three brokers.
     Replicated,
     /// Outages after killing leaders.
@@ -125,6 +128,7 @@ impl Part {
             Self::Permissions,
             Self::Console,
             Self::Transactions,
+            Self::Groups,
         ]);
         of_one.chain(Self::OF_THREE).chain([Self::Draining])
     }
@@ -146,6 +150,7 @@ impl Part {
             Self::Permissions => "permissions",
             Self::Console => "console",
             Self::Transactions => "transactions",
+            Self::Groups => "groups",
             Self::Replicated => "replicated",
             Self::Failover => "failover",
             Self::Idle => "idle",
@@ -320,6 +325,7 @@ impl Plan {
                 Part::Permissions => permissions::run(contestant, setting)?,
                 Part::Console => console::run(contestant, setting)?,
                 Part::Transactions => transactions::run(contestant, setting)?,
+                Part::Groups => groups::run(contestant, setting)?,
                 Part::Replicated => self.measure_replicated(contestant, setting)?,
                 Part::Failover => failover::run(contestant, setting, self.kills)?,
                 Part::Idle => idle::run(contestant, setting)?,

@@ -10,9 +10,12 @@ use crate::support::eventually;
 
 const COUNT: usize = 1500;
 
-/// Returns a broker's description of the only replay.
+/// Returns a broker's description of the only replay; null while there is no controller.
 fn known(cluster: &Cluster, at: usize) -> Value {
     let answer = ask(cluster.admin_port(at), "GET", "/replays", "").expect("it answers");
+    if answer.status != 200 {
+        return Value::Null;
+    }
     let mut replays: Value = serde_json::from_str(&answer.body).expect("JSON");
     replays[0].take()
 }

@@ -235,10 +235,9 @@ fn fetch(call: &Call, fetch: &OffsetFetch) -> Result<Vec<FetchedTopic>, GroupErr
     let id_of = topic_ids(&call.broker.shard);
     let coordinators = &call.broker.coordinators;
     let mut fetched = coordinators.read(&fetch.group_id, |coordinator| {
-        match coordinator.check_fetch(fetch) {
-            Ok(()) => Ok(coordinator.fetch_offsets(fetch, id_of)),
-            Err(error) => own_tools::offsets(call, coordinator, fetch).ok_or(error),
-        }
+        let shared = own_tools::offsets(call, coordinator, fetch);
+        let checked = coordinator.check_fetch(fetch);
+        checked.map(|()| shared.unwrap_or_else(|| coordinator.fetch_offsets(fetch, id_of)))
     })??;
     if fetch.topics.is_none() {
         let rights = &call.rights;

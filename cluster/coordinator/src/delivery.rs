@@ -115,9 +115,9 @@ pub enum AcknowledgeError {
         "the member does not have the record at offset {0}: its lock has expired, or it was acknowledged before; if records take longer, renew their locks or raise share.record.lock.duration.ms"
     )]
     NotAcquired(Offset),
-    /// The first offsets were delivered, but the last ones never were.
+    /// This leader has not delivered the last of the records.
     #[error(
-        "the records from offset {0} on were never delivered: acknowledge only fetched records"
+        "the records from offset {0} on were not delivered by this leader: acknowledge only fetched records"
     )]
     BeyondEnd(Offset),
 }
@@ -287,7 +287,7 @@ impl SharePartition {
         let mut runs = runs.take_while(|run| run.offsets.start < offsets.end);
         let is_foreign = |run: &&Run| run.lock.as_ref().is_none_or(|(holder, _)| holder != member);
         let missing = runs.find(is_foreign).map(|run| run.offsets.start);
-        match missing.or((offsets.start >= self.end()).then_some(offsets.start)) {
+        match missing.or(self.runs.is_empty().then_some(offsets.start)) {
             Some(at) => Err(AcknowledgeError::NotAcquired(Offset::new(
                 at.max(offsets.start),
             ))),

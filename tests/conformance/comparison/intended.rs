@@ -134,6 +134,20 @@ const INTENDED: &[IntendedDifference] = &[
     },
     // Topics and groups.
     IntendedDifference {
+        title: "ShareFetch has only batches with acquired records",
+        reason: "clients discard the others",
+        diverges: false,
+        applies: |case| {
+            let [theirs, ours] = [&case.difference.kafka, &case.difference.klamm]
+                .map(|it| it.as_str().unwrap_or_default());
+            case.is("ShareFetch", "records")
+                && !ours.is_empty()
+                && ours
+                    .split_inclusive('>')
+                    .all(|batch| theirs.contains(batch))
+        },
+    },
+    IntendedDifference {
         title: "A repeated heartbeat with an older epoch is accepted",
         reason: "librdkafka repeats the same bytes after a timeout, and would lose its partitions",
         diverges: true,

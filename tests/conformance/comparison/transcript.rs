@@ -9,7 +9,7 @@ use klamm_protocol::ApiKey;
 use serde_json::{Map, Value};
 
 use super::records;
-use super::request::{Request, error_of, is_error_field};
+use super::request::{Request, error_of, is_error_field, number};
 
 const HOUR_MS: i64 = 3_600_000;
 /// How far after [`Aliases::base_time`] a timestamp is that brokers refuse.
@@ -50,6 +50,22 @@ impl fmt::Display for Step {
 /// JSON without quotes.
 pub(super) fn brief(value: &Value) -> String {
     value.to_string().replace('"', "")
+}
+
+/// The ranges of a share group's records, without the divisions that a broker is free to make.
+pub(super) fn merged(ranges: &Value) -> Vec<Value> {
+    let mut all: Vec<Value> = Vec::new();
+    for range in ranges.as_array().into_iter().flatten() {
+        let continues = |last: &&mut Value| {
+            number(last, "lastOffset") + 1 == number(range, "firstOffset")
+                && last["deliveryCount"] == range["deliveryCount"]
+        };
+        match all.last_mut().filter(continues) {
+            Some(last) => last["lastOffset"] = range["lastOffset"].clone(),
+            None => all.push(range.clone()),
+        }
+    }
+    all
 }
 
 /// Replaces the values that a cluster or the clock chooses.
@@ -127,6 +143,7 @@ impl Aliases {
             ("memberId" | "leader", _, Some(id)) if id.len() > MEMBER_SUFFIX => {
                 id[..id.len() - MEMBER_SUFFIX].into()
             }
+            ("acquiredRecords", ..) => merged(value).into(),
             // Kafka has them in hash maps.
             ("members" | "activeProducers", ..) if request.api != ApiKey::LeaveGroup => {
                 let mut shown = self.show(request, value);

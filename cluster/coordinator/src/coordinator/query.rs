@@ -24,8 +24,7 @@ impl GroupCoordinator {
         match self.groups.get(fetch.group_id.as_str()) {
             Some(Group::Consumer(group)) => group.check_fetch(fetch, &*self.shared.catalog),
             Some(Group::Streams(group)) => group.check_fetch(fetch, &*self.shared.catalog),
-            Some(Group::Share(_)) => Err(GroupError::GroupIdNotFound),
-            Some(Group::Classic(_)) | None => Ok(()),
+            Some(Group::Classic(_) | Group::Share(_)) | None => Ok(()),
         }
     }
 

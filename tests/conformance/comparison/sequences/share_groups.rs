@@ -7,8 +7,9 @@ use klamm_protocol::ApiKey;
 use serde_json::{Value, json};
 
 use crate::comparison::cluster::{CoordinatedId, Topic};
-use crate::comparison::request::{Request, elements, number};
+use crate::comparison::request::{Request, elements, first, is_ok, number};
 use crate::comparison::session::{Result, Session};
+use crate::comparison::transcript::merged;
 
 const GROUP_RESOURCE: i8 = 32;
 const MEMBERS: [&str; 2] = ["first", "second"];
@@ -35,7 +36,7 @@ pub(super) fn acknowledgements(s: &mut Session) -> Result {
         let Some(range) = held[owner].last().cloned().filter(|_| !s.one_in(3)) else {
             let fetch = group.fetch(member, json!([]));
             let response = s.send_as(MEMBERS[member], vec![fetch])?.remove(0);
-            held[member].extend_from_slice(elements(&response, "acquiredRecords"));
+            held[member].extend(merged(first(&response, "acquiredRecords")));
             continue;
         };
         // From the third delivery on, records are handed out in smaller parts, which differ.
@@ -147,7 +148,7 @@ pub(super) fn offsets(s: &mut Session) -> Result {
         delete.clone(),
     ])?;
     // The first such request makes Kafka create the topic for the states.
-    s.poll(&alter, crate::comparison::request::is_ok)?;
+    s.poll(&alter, is_ok)?;
     s.send(vec![
         alter.clone(),
         describe,

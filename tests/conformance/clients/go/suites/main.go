@@ -5,7 +5,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"strings"
 
 	"klamm.example/conformance/checks"
 )
@@ -24,23 +23,4 @@ func main() {
 		run("sarama", saramaVariables())
 	}
 	checks.Done()
-}
-
-func installFranzGo() {
-	source := filepath.Join(download("github.com/twmb/franz-go"), "pkg/kgo")
-	compile("franz-go", ".", "github.com/twmb/franz-go/pkg/kgo")
-	// The other tests are unit tests. They never reach a broker, and some dial made-up addresses.
-	listTests("franz-go", filepath.Join(source, "*_test.go"), func(test string) bool {
-		return strings.Contains(test, "newTestClient(") || strings.Contains(test, "scramSeeds")
-	})
-}
-
-func franzGoVariables() []string {
-	return []string{
-		"KGO_SEEDS=" + os.Getenv("KLAMM_PLAINTEXT"),
-		"KGO_TEST_SCRAM_SEEDS=" + strings.Join(checks.Brokers, ","),
-		"KGO_TEST_SCRAM=" + checks.Login.User + ":" + checks.Login.Password + ":512",
-		// A tenth of the default. The producer of TestTxnEtl commits after every 10,000.
-		"KGO_TEST_RECORDS=50000",
-	}
 }

@@ -36,7 +36,7 @@ use crate::operations::Operations;
 use crate::recovery::Recovery;
 use crate::relay::Relay;
 use crate::replays::Replays;
-use crate::sharing::Sharing;
+use crate::sharing::ShareQueues;
 
 /// The shard together with all features, for entry points.
 pub(crate) struct Broker {
@@ -45,7 +45,7 @@ pub(crate) struct Broker {
     pub(crate) audit_log: Rc<AuditLog>,
     pub(crate) controller: Rc<Controller>,
     pub(crate) coordinators: Rc<Coordinators>,
-    pub(crate) sharing: Rc<Sharing>,
+    pub(crate) sharing: Rc<ShareQueues>,
     pub(crate) archiver: Rc<Archiver>,
     pub(crate) recovery: Rc<Recovery>,
     pub(crate) cleaner: Rc<Cleaner>,
@@ -114,7 +114,7 @@ impl Broker {
                 health,
             )),
             copies,
-            sharing: Rc::new(Sharing::new(
+            sharing: Rc::new(ShareQueues::new(
                 controller.clone(),
                 coordinators.clone(),
                 archiver.clone(),

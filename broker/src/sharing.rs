@@ -36,7 +36,7 @@ use crate::coordinator::Coordinators;
 pub(crate) type Failure = (ErrorCode, Option<String>);
 
 /// The sessions and queues of this broker.
-pub(crate) struct Sharing {
+pub(crate) struct ShareQueues {
     shard: Rc<Shard>,
     controller: Rc<Controller>,
     coordinators: Rc<Coordinators>,
@@ -55,7 +55,7 @@ pub(crate) struct Terms {
     pub(crate) allows_renewal: bool,
 }
 
-impl Sharing {
+impl ShareQueues {
     pub(crate) fn new(
         controller: Rc<Controller>,
         coordinators: Rc<Coordinators>,

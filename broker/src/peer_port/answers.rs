@@ -7,9 +7,10 @@ use klamm_data_plane::shard::{clocks, log_starts};
 use klamm_protocol::ErrorCode;
 
 use crate::broker::Broker;
+use crate::controller;
 use crate::operations::{commands, reports};
 use crate::recovery::old_replicas;
-use crate::{controller, sharing};
+use crate::sharing;
 
 /// Answers a request. This can take a while, since some wait for the cluster.
 pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {

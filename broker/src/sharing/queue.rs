@@ -19,11 +19,11 @@ use klamm_protocol::ErrorCode;
 use tokio::sync::Notify;
 
 use super::read::{self, Batch};
-use super::{Failure, Sharing, Terms, WRITE_TIME, Wait, dead_letters, store};
+use super::{Failure, ShareQueues, Terms, WRITE_TIME, Wait, dead_letters, store};
 
 /// The records of a partition that this broker leads, for one group.
 pub(crate) struct Queue {
-    pub(super) sharing: Rc<Sharing>,
+    pub(super) sharing: Rc<ShareQueues>,
     pub(super) group: GroupId,
     pub(crate) partition: Rc<Partition>,
     pub(super) leader_epoch: LeaderEpoch,
@@ -68,7 +68,11 @@ impl Delivery {
 }
 
 impl Queue {
-    pub(super) fn open(sharing: Rc<Sharing>, group: GroupId, partition: Rc<Partition>) -> Rc<Self> {
+    pub(super) fn open(
+        sharing: Rc<ShareQueues>,
+        group: GroupId,
+        partition: Rc<Partition>,
+    ) -> Rc<Self> {
         let leader_epoch = partition.driver().leader_epoch();
         let queue = Rc::new(Self {
             sharing,

@@ -14,7 +14,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_protocol::ErrorCode;
 
-use super::{Queue, Sharing};
+use super::{Queue, ShareQueues};
 
 /// The epoch of the request that opens a session.
 pub(crate) const OPENING_EPOCH: i32 = 0;
@@ -26,7 +26,7 @@ const PARTITIONS_MAX: usize = 100_000;
 
 /// The session of one member.
 pub(crate) struct Session {
-    sharing: Rc<Sharing>,
+    sharing: Rc<ShareQueues>,
     pub(crate) group: GroupId,
     pub(crate) member: MemberId,
     connection: Weak<Connection>,
@@ -78,7 +78,7 @@ impl Wait {
     }
 }
 
-impl Sharing {
+impl ShareQueues {
     /// Opens a session, in place of the member's old one.
     pub(crate) fn open_session(
         self: &Rc<Self>,

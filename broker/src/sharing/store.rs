@@ -9,7 +9,7 @@ use klamm_data_plane::peer::{self, Answer, Group, ShareState};
 use klamm_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
-use super::{Queue, Sharing, WRITE_TIME, refusal};
+use super::{Queue, ShareQueues, WRITE_TIME, refusal};
 use crate::coordinator::place_of;
 
 /// The pause before the next attempt, unless a leader becomes known earlier.
@@ -84,7 +84,7 @@ async fn attempt(
 }
 
 /// Answers the leader of a partition on another broker.
-pub(crate) async fn answer(sharing: &Sharing, request: ShareState) -> Answer {
+pub(crate) async fn answer(sharing: &ShareQueues, request: ShareState) -> Answer {
     let state = (!request.state.is_empty()).then(|| DeliveryState::decode(&request.state));
     let Ok(state) = state.transpose() else {
         return refusal(ErrorCode::CorruptMessage.code());
@@ -97,7 +97,7 @@ pub(crate) async fn answer(sharing: &Sharing, request: ShareState) -> Answer {
 }
 
 async fn act(
-    sharing: &Sharing,
+    sharing: &ShareQueues,
     request: ShareState,
     state: Option<DeliveryState>,
 ) -> Result<Option<DeliveryState>, GroupError> {

@@ -156,7 +156,9 @@ def fill_groups(cluster):
 
         eventually("the share group has records", work)
         worker.commit_sync()
-    reader = Consumer({**connection, "group.id": "modern", "group.protocol": "consumer", "auto.offset.reset": "earliest"})
+    reader = Consumer(
+        {**connection, "group.id": "modern", "group.protocol": "consumer", "auto.offset.reset": "earliest"}
+    )
     reader.subscribe(["jobs"])
     reader.commit(reader.poll(60), asynchronous=False)
     reader.close()

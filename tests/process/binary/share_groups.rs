@@ -25,7 +25,7 @@ const INVALID_RECORD_STATE: i16 = 121;
 const SHARE_SESSION_LIMIT_REACHED: i16 = 133;
 
 /// First offset, last offset, and delivery count.
-type Acquired = (i64, i64, i16);
+type AcquiredRange = (i64, i64, i16);
 
 /// A member that reads the topic `orders`.
 struct Member {
@@ -61,7 +61,7 @@ impl Member {
     }
 
     /// Waits for records.
-    fn take(&mut self) -> Vec<Acquired> {
+    fn take(&mut self) -> Vec<AcquiredRange> {
         let response = self
             .client
             .call(1, &self.fetch.clone().with_max_records(100));

@@ -60,7 +60,7 @@ impl SharePartition {
         (read, batches): (Range<Offset>, &[BatchSpan]),
         (rules, now): (&DeliveryRules, Instant),
     ) -> Vec<AcquiredRange> {
-        let mut taking = Taking {
+        let mut acquisition = Acquisition {
             acquired: Vec::new(),
             room: self.room(rules),
             rules,
@@ -80,12 +80,12 @@ impl SharePartition {
             }
             let rest = batch.start.max(next)..batch.end.max(next);
             next = rest.end;
-            if !self.take(&mut demand, rest, &mut taking) {
+            if !self.take(&mut demand, rest, &mut acquisition) {
                 break;
             }
         }
         self.tidy();
-        taking.acquired
+        acquisition.acquired
     }
 
     /// Locks the available records of one batch. Returns whether the member takes more.
@@ -93,17 +93,17 @@ impl SharePartition {
         &mut self,
         demand: &mut Demand<'_>,
         batch: Range<i64>,
-        taking: &mut Taking<'_>,
+        acquisition: &mut Acquisition<'_>,
     ) -> bool {
         let fresh = batch.end - self.end().max(batch.start);
-        if fresh > 0 && taking.room > 0 {
+        if fresh > 0 && acquisition.room > 0 {
             let count = if demand.is_strict {
-                fresh.min(taking.room).min(demand.records)
+                fresh.min(acquisition.room).min(demand.records)
             } else {
                 fresh
             };
             self.extend_to(self.end() + count);
-            taking.room -= count;
+            acquisition.room -= count;
         }
         let runs = self
             .isolate(batch.clone())
@@ -113,8 +113,8 @@ impl SharePartition {
             .map(|run| (run.offsets.clone(), run.deliveries))
             .collect();
         for (offsets, deliveries) in runs {
-            let suspects = suspects(offsets.end - offsets.start, deliveries, taking.rules);
-            if suspects.is_some() && !taking.acquired.is_empty() {
+            let suspects = suspects(offsets.end - offsets.start, deliveries, acquisition.rules);
+            if suspects.is_some() && !acquisition.acquired.is_empty() {
                 return false;
             }
             let limit = suspects
@@ -124,9 +124,12 @@ impl SharePartition {
             let end = limit.map_or(offsets.end, |limit| offsets.end.min(offsets.start + limit));
             for run in self.isolate(offsets.start..end) {
                 run.deliveries = run.deliveries.saturating_add(1);
-                run.lock = Some((demand.member.clone(), taking.now + taking.rules.lock));
+                run.lock = Some((
+                    demand.member.clone(),
+                    acquisition.now + acquisition.rules.lock,
+                ));
                 demand.records -= run.len();
-                taking.add(run);
+                acquisition.add(run);
             }
             if suspects.is_some() || (demand.is_strict && demand.records <= 0) {
                 return false;
@@ -146,14 +149,14 @@ impl SharePartition {
 }
 
 /// The progress of one acquisition.
-struct Taking<'a> {
+struct Acquisition<'a> {
     acquired: Vec<AcquiredRange>,
     room: i64,
     rules: &'a DeliveryRules,
     now: Instant,
 }
 
-impl Taking<'_> {
+impl Acquisition<'_> {
     fn add(&mut self, run: &Run) {
         let offsets = Offset::new(run.offsets.start)..Offset::new(run.offsets.end);
         match self.acquired.last_mut() {

@@ -337,14 +337,14 @@ impl<U> MemberAssignment<U> {
 }
 
 /// A number within its topic or subtopology.
-type Numbered<K> = (K, i32);
+type KeyAndNumber<K> = (K, i32);
 
 /// Reads numbers by topic or subtopology. Those without an epoch of their own get `received`.
 pub(super) fn decode_numbers<K: Clone>(
     reader: &mut Reader<'_>,
     decode_key: impl Fn(&mut Reader<'_>) -> Result<K, RecordError>,
     received: Epoch,
-) -> Result<Vec<(Numbered<K>, Epoch)>, RecordError> {
+) -> Result<Vec<(KeyAndNumber<K>, Epoch)>, RecordError> {
     let mut all = Vec::new();
     reader.compact_array::<(), ()>(|reader| {
         let key = decode_key(reader)?;

@@ -13,9 +13,7 @@ use crate::streams::{
     CopartitionGroup, Endpoint, Instance, InternalTopic, Role, Subtopology, Task, Topology,
 };
 
-type Decoded<T> = Result<T, RecordError>;
-
-pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Decoded<PartValue> {
+pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, RecordError> {
     Ok(match part {
         Part::Member(_) => PartValue::Member(Box::new(MemberProfile {
             instance_id: reader.compact_nullable_string()?,
@@ -84,7 +82,10 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
 }
 
 /// Reads one list for each role.
-fn decode_tasks(reader: &mut Reader<'_>, received: Epoch) -> Decoded<BTreeMap<Task, Epoch>> {
+fn decode_tasks(
+    reader: &mut Reader<'_>,
+    received: Epoch,
+) -> Result<BTreeMap<Task, Epoch>, RecordError> {
     let mut tasks = BTreeMap::new();
     for role in Role::ALL {
         let name = |reader: &mut Reader<'_>| reader.compact_string().map(Arc::<str>::from);
@@ -106,7 +107,7 @@ fn encode_tasks<'a>(
     }
 }
 
-fn decode_subtopology(reader: &mut Reader<'_>) -> Decoded<Subtopology> {
+fn decode_subtopology(reader: &mut Reader<'_>) -> Result<Subtopology, RecordError> {
     let id = reader.compact_string()?.into();
     let sources = reader.compact_array(Reader::compact_string)?;
     let _patterns: Vec<_> = reader.compact_array(Reader::compact_string)?;
@@ -142,7 +143,7 @@ fn encode_subtopology(writer: &mut Writer, subtopology: &Subtopology) {
     });
 }
 
-fn decode_topic(reader: &mut Reader<'_>) -> Decoded<InternalTopic> {
+fn decode_topic(reader: &mut Reader<'_>) -> Result<InternalTopic, RecordError> {
     Ok(InternalTopic {
         name: reader.compact_string()?,
         partitions: reader.i32()?,
@@ -158,7 +159,7 @@ fn encode_topic(writer: &mut Writer, topic: &InternalTopic) {
     encode_pairs(writer, &topic.configs);
 }
 
-fn decode_pairs(reader: &mut Reader<'_>) -> Decoded<BTreeMap<String, String>> {
+fn decode_pairs(reader: &mut Reader<'_>) -> Result<BTreeMap<String, String>, RecordError> {
     reader.structures(|reader| Ok((reader.compact_string()?, reader.compact_string()?)))
 }
 

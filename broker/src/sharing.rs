@@ -18,7 +18,7 @@ use klamm_archive::Archiver;
 use klamm_coordinator::delivery::DeliveryRules;
 use klamm_coordinator::record::modern::Partition as PartitionKey;
 use klamm_coordinator::{GroupId, MemberId};
-use klamm_data_plane::log_limit::LogLimit;
+use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group};
 use klamm_data_plane::shard::Shard;
@@ -43,8 +43,8 @@ pub(crate) struct ShareQueues {
     archiver: Rc<Archiver>,
     sessions: RefCell<BTreeMap<(GroupId, MemberId), Rc<Session>>>,
     queues: RefCell<BTreeMap<(GroupId, PartitionKey), Rc<Queue>>>,
-    /// Limits the log lines about dead letters that cannot be written.
-    unwritten: LogLimit,
+    /// Limits the log lines about dead letters that cannot be written, for each group and reason.
+    unwritten: LogLimits,
 }
 
 /// The settings of a group that each request needs.
@@ -68,7 +68,7 @@ impl ShareQueues {
             archiver,
             sessions: RefCell::default(),
             queues: RefCell::default(),
-            unwritten: LogLimit::once_per(Duration::from_secs(60)),
+            unwritten: LogLimits::once_per(Duration::from_secs(60)),
         }
     }
 

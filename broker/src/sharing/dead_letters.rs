@@ -39,7 +39,8 @@ pub(super) async fn write_all(queue: &Queue) {
             Ok(offsets) => drop(queue.change(|records| records.buried(offsets.clone()))),
             Err(reason) => {
                 sharing.shard.counters().dead_letter_failures.add(1);
-                if let Some(times) = sharing.unwritten.count(sharing.shard.clock.now()) {
+                let subject = format!("{} {reason}", queue.group);
+                if let Some(times) = sharing.unwritten.count(&subject, sharing.shard.clock.now()) {
                     tracing::error!(group = %queue.group, partition = %queue.partition.id(), reason, times, "dead letters cannot be written; their records wait");
                 }
                 sharing
@@ -124,6 +125,11 @@ async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
             "the name of topic {name} must begin with {prefix}: change the group's errors.deadletterqueue.topic.name"
         ));
     }
+    if name == queue.partition.id().topic.as_str() {
+        return Err(format!(
+            "topic {name} would get letters about its own records, without end: change the group's errors.deadletterqueue.topic.name"
+        ));
+    }
     if shard.image().topic(name).is_none() && config.groups.share.creates_dead_letter_topics {
         let topic = NewTopic {
             configs: vec![(ENABLE.to_owned(), Some("true".to_owned()))],
@@ -137,9 +143,16 @@ async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
     let topic = image
         .topic(name)
         .ok_or_else(|| format!("topic {name} does not exist: create it with {ENABLE}=true"))?;
-    if !topic_config(&config, &image, name).takes_dead_letters {
+    let settings = topic_config(&config, &image, name);
+    if !settings.takes_dead_letters {
         return Err(format!(
             "topic {name} is not meant for them: set its {ENABLE}=true"
+        ));
+    }
+    // Letters have no key, or one that other letters may have, too.
+    if settings.cleanup_policy.compact {
+        return Err(format!(
+            "topic {name} would lose them to compaction: set its cleanup.policy=delete"
         ));
     }
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);

@@ -177,7 +177,7 @@ impl<'a> GroupConfig<'a> {
         } else if topic.starts_with("__") || !topic.is_empty() && TopicName::new(topic).is_err() {
             (
                 DEAD_LETTER_TOPIC,
-                "the name of a topic that does not begin with __",
+                "a valid name of a topic (letters, digits, ., _ and -) that does not begin with __",
             )
         } else {
             return Ok(());

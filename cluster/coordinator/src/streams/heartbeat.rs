@@ -208,6 +208,9 @@ impl StreamsGroup {
         }
         if self.is_assigning() {
             status.push(Code::AssignmentDelayed.with("the next assignment is not due yet"));
+            // Kafka Streams logs a warning for each response with this status.
+            reply.membership.heartbeat_interval =
+                (reply.membership.heartbeat_interval).max(self.timing().next_heartbeat(0, false));
         }
         if let Some(layout) = &streams.layout
             && let Some(problem) = &layout.problem

@@ -328,10 +328,10 @@ fn lags(
     group: &str,
     owners: &BTreeMap<Partition, String>,
 ) -> Result<Lags, CliError> {
-    let committed = offsets::committed(cluster, group)?;
+    let offsets::GroupOffsets { committed, oldest } = offsets::read(cluster, group)?;
     let shown = partitions(cluster, &committed, owners);
     let bounds = cluster.known_bounds(&shown);
-    let ages = age::lag_seconds(cluster, group, &committed, &bounds);
+    let ages = age::lag_seconds(cluster, group, &oldest, &bounds);
     let rows = shown.iter().map(|partition| {
         let committed = committed.get(partition).copied();
         let (begin, end) = bounds.get(partition).copied().unzip();

@@ -110,7 +110,7 @@ fn classic<U, D>(
 }
 
 /// The [progress](klamm_coordinator::delivery::DeliveryState::progress) of a share group, as committed
-/// offsets; `None` for other groups and other clients.
+/// offsets whose metadata names the oldest unfinished record; `None` for other groups and other clients.
 pub(super) fn offsets(
     call: &Call,
     coordinator: &GroupCoordinator,
@@ -131,13 +131,13 @@ pub(super) fn offsets(
         groups::named(&image, begun.map(|(key, _)| *key)).filter(|(_, name, _)| is_asked(name));
     let topics = topics.map(|(id, name, numbers)| {
         let partitions = numbers.into_iter().map(|number| {
-            let offset = states[&(id, number)]
-                .progress()
-                .map(|progress| FetchedOffset {
-                    offset: progress.get(),
-                    leader_epoch: -1,
-                    metadata: String::new(),
-                });
+            let state = &states[&(id, number)];
+            let offset = state.progress().zip(state.start);
+            let offset = offset.map(|(progress, start)| FetchedOffset {
+                offset: progress.get(),
+                leader_epoch: -1,
+                metadata: format!("klamm:oldest={}", start.get()),
+            });
             (number, Ok(offset))
         });
         FetchedTopic {

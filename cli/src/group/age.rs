@@ -22,13 +22,13 @@ const PATIENCE: Duration = Duration::from_secs(3);
 pub(super) fn lag_seconds(
     cluster: &Cluster,
     group: &str,
-    committed: &BTreeMap<Partition, i64>,
+    oldest: &BTreeMap<Partition, i64>,
     bounds: &BTreeMap<Partition, Bounds>,
 ) -> BTreeMap<Partition, i64> {
     let mut ages = BTreeMap::new();
     let mut behind: BTreeMap<&str, Vec<(i32, i64)>> = BTreeMap::new();
     for (partition, (begin, end)) in bounds {
-        match committed.get(partition).map(|offset| *offset.max(begin)) {
+        match oldest.get(partition).map(|offset| *offset.max(begin)) {
             Some(next) if next < *end => behind
                 .entry(&partition.0)
                 .or_default()

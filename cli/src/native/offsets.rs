@@ -5,8 +5,9 @@
 #![expect(unsafe_code, reason = "see the parent module")]
 
 use std::collections::BTreeMap;
-use std::ptr;
+use std::{ptr, slice};
 
+use klamm_view::lag::oldest_unconsumed;
 use rdkafka::bindings as native;
 
 use super::{ask, explained, failure, refused, text, words};
@@ -21,6 +22,19 @@ pub(crate) fn committed(
     cluster: &Cluster,
     group: &str,
 ) -> Result<BTreeMap<Partition, i64>, CliError> {
+    read(cluster, group).map(|offsets| offsets.committed)
+}
+
+/// The offsets of a group in each partition.
+#[derive(Default)]
+pub(crate) struct GroupOffsets {
+    pub(crate) committed: BTreeMap<Partition, i64>,
+    /// The offset of the oldest record that is not consumed.
+    pub(crate) oldest: BTreeMap<Partition, i64>,
+}
+
+/// Like [`committed`], with the oldest records.
+pub(crate) fn read(cluster: &Cluster, group: &str) -> Result<GroupOffsets, CliError> {
     let (what, name) = (format!("offsets of group {group}"), text(group)?);
     let api = native::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPOFFSETS;
     let event = ask(cluster, &what, api, None, |client, options, queue| {
@@ -37,7 +51,7 @@ pub(crate) fn committed(
         &what,
         native::rd_kafka_event_ListConsumerGroupOffsets_result,
     )?;
-    let mut offsets = BTreeMap::new();
+    let mut offsets = GroupOffsets::default();
     // SAFETY: the arrays have as many valid elements as their counts say, and live as long as the
     // event.
     unsafe {
@@ -53,8 +67,16 @@ pub(crate) fn committed(
             };
             let all =
                 (0..usize::try_from(list.cnt).unwrap_or(0)).map(|index| &*list.elems.add(index));
-            let known = all.filter(|one| one.offset >= 0);
-            offsets.extend(known.map(|one| ((words(one.topic), one.partition), one.offset)));
+            for one in all.filter(|one| one.offset >= 0) {
+                let metadata = match one.metadata.is_null() {
+                    true => &[][..],
+                    false => slice::from_raw_parts(one.metadata.cast(), one.metadata_size),
+                };
+                let oldest = oldest_unconsumed(one.offset, &String::from_utf8_lossy(metadata));
+                let partition = (words(one.topic), one.partition);
+                offsets.oldest.insert(partition.clone(), oldest);
+                offsets.committed.insert(partition, one.offset);
+            }
         }
     }
     Ok(offsets)

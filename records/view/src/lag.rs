@@ -1,5 +1,14 @@
 //! The lag of a whole group, of which only a part may be known.
 
+/// The offset of the oldest record that a group has not consumed, from a committed offset and its
+/// metadata. A share group finishes records in any order, so its brokers name that offset.
+pub fn oldest_unconsumed(committed: i64, metadata: &str) -> i64 {
+    let named = metadata.strip_prefix("klamm:oldest=");
+    named
+        .and_then(|offset| offset.parse().ok())
+        .unwrap_or(committed)
+}
+
 /// A figure over all partitions of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Total {

@@ -7,12 +7,14 @@ use kafka_protocol::messages::share_fetch_request::{
 use kafka_protocol::messages::{
     DescribeConfigsRequest, GroupId, ShareFetchRequest, ShareGroupHeartbeatRequest,
 };
+use klamm_model::Timestamp;
+use klamm_model::record_batch::BatchBuilder;
 use serde_json::{Value, json};
 
 use super::lost_cluster::{archive_orders, klamm, start};
 use crate::broker::Broker;
 use crate::client::{Client, frame};
-use crate::requests::{batch, text};
+use crate::requests::{batch, now, text};
 use crate::support::{TempDir, eventually};
 use crate::wire::ask::topic_name;
 
@@ -203,6 +205,48 @@ fn a_rejected_record_waits_for_its_dead_letter_topic_through_a_crash() {
         (described(&broker)["lag"] == 1).then_some(())
     });
     assert_eq!(broker.client().values("dlq.orders", 0), ["b"]);
+}
+
+#[test]
+fn dead_letters_wait_for_a_topic_that_would_lose_or_repeat_them() {
+    let dir = TempDir::new();
+    let broker = with_records(&dir, &[("errors.deadletterqueue.topic.name.prefix", "or")]);
+    let enable = ("errors.deadletterqueue.group.enable", "true");
+    let mut client = broker.client();
+    client.create_topic("or-compact", &[enable, ("cleanup.policy", "compact")]);
+    client.create_topic("or-plain", &[enable]);
+    set(&broker, "errors.deadletterqueue.topic.name", "or-compact");
+    set(&broker, "errors.deadletterqueue.copy.record.enable", "true");
+    let mut member = Member::join(&broker, "member");
+    member.take();
+    assert_eq!(member.acknowledge((0, 2), REJECT), 0);
+    broker.says("topic or-compact would lose them to compaction");
+    set(&broker, "errors.deadletterqueue.topic.name", "orders");
+    broker.says("topic orders would get letters about its own records");
+    assert_eq!(described(&broker)["lag"], 3);
+    set(&broker, "errors.deadletterqueue.topic.name", "or-plain");
+    eventually("the letters are written", || {
+        (described(&broker)["lag"] == 0).then_some(())
+    });
+    assert_eq!(client.values("or-plain", 0), ["a", "b", "c"]);
+}
+
+#[test]
+fn the_lag_in_seconds_is_the_age_of_the_oldest_unfinished_record() {
+    let dir = TempDir::new();
+    let broker = with_records(&dir, &[]);
+    let (mut old, mut client) = (BatchBuilder::new(), broker.client());
+    old.append(Timestamp(now().millis() - 3_600_000), None, None, &[]);
+    assert_eq!(client.produce("orders", &old.build()), Ok(3));
+    assert_eq!(client.produce("orders", &batch(&[b"d", b"e"])), Ok(4));
+    let mut member = Member::join(&broker, "member");
+    assert_eq!(member.take(), [(0, 5, 1)]);
+    for finished in [(0, 2), (4, 5)] {
+        assert_eq!(member.acknowledge(finished, ACCEPT), 0);
+    }
+    let group = described(&broker);
+    let hours = group["lag_seconds"].as_i64().map(|seconds| seconds / 3_600);
+    assert_eq!((&group["lag"], hours), (&json!(1), Some(1)));
 }
 
 #[test]

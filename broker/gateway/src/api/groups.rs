@@ -18,6 +18,7 @@ use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use klamm_protocol::messages::{GroupId, text_of};
 use klamm_view::assignment;
 use klamm_view::group::{Description, Member};
+use klamm_view::lag::oldest_unconsumed;
 use serde_json::{Value, json};
 
 pub(super) use self::changes::{delete, reset};
@@ -31,6 +32,8 @@ use crate::transactions;
 struct Group {
     described: Description,
     committed: BTreeMap<PartitionId, i64>,
+    /// The offset of the oldest record that is not consumed, for the same partitions.
+    oldest: BTreeMap<PartitionId, i64>,
     /// The member that consumes each partition.
     owners: BTreeMap<PartitionId, String>,
 }
@@ -168,7 +171,7 @@ impl Group {
     }
 
     fn new(described: Description, offsets: OffsetFetchResponseGroup) -> Self {
-        let mut committed = BTreeMap::new();
+        let (mut committed, mut oldest) = (BTreeMap::new(), BTreeMap::new());
         for topic in offsets.topics {
             let name: Rc<str> = topic.name.as_str().into();
             for one in topic
@@ -176,7 +179,10 @@ impl Group {
                 .iter()
                 .filter(|one| one.committed_offset >= 0)
             {
-                committed.insert((name.clone(), one.partition_index), one.committed_offset);
+                let (id, offset) = ((name.clone(), one.partition_index), one.committed_offset);
+                let metadata = one.metadata.as_deref().unwrap_or_default();
+                oldest.insert(id.clone(), oldest_unconsumed(offset, metadata));
+                committed.insert(id, offset);
             }
         }
         let owners = described.owners().into_iter();
@@ -185,6 +191,7 @@ impl Group {
         Self {
             described,
             committed,
+            oldest,
             owners,
         }
     }

@@ -27,7 +27,7 @@ const READS_MAX: usize = 4;
 pub(super) struct Lags {
     topics: BTreeMap<Rc<str>, Topic>,
     bounds: BTreeMap<PartitionId, Bounds>,
-    /// The age in seconds of the first record from each committed offset on.
+    /// The age in seconds of the first record from each of these offsets on.
     ages: BTreeMap<(PartitionId, i64), i64>,
 }
 
@@ -51,9 +51,9 @@ impl Lags {
             topics,
             ages: BTreeMap::new(),
         };
-        let committed = groups.iter().flat_map(|group| &group.committed);
+        let oldest = groups.iter().flat_map(|group| &group.oldest);
         let deadline = Instant::now() + READING_TIME;
-        let ages = stream::iter(committed.collect::<BTreeSet<_>>())
+        let ages = stream::iter(oldest.collect::<BTreeSet<_>>())
             .map(async |(id, offset)| {
                 let age = lags.age(caller, id, *offset, deadline).await;
                 Some(((id.clone(), *offset), age?))
@@ -68,11 +68,11 @@ impl Lags {
         &self,
         caller: &Caller,
         id: &PartitionId,
-        committed: i64,
+        oldest: i64,
         deadline: Instant,
     ) -> Option<i64> {
         let Bounds { begin, end } = *self.bounds.get(id)?;
-        let next = committed.max(begin);
+        let next = oldest.max(begin);
         if next >= end {
             return Some(0);
         }
@@ -140,7 +140,8 @@ impl Lags {
         let lags = topics.flat_map(|topic| &topic.partitions).map(|partition| {
             let id = &partition.id;
             let committed = group.committed.get(id).copied();
-            let age = committed.and_then(|offset| self.ages.get(&(id.clone(), offset)));
+            let oldest = group.oldest.get(id);
+            let age = oldest.and_then(|offset| self.ages.get(&(id.clone(), *offset)));
             Lag {
                 id,
                 committed,

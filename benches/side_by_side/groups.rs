@@ -45,8 +45,9 @@ pub(crate) fn run(
     broker.run(0)?;
     admin::create_topic(&broker, TOPIC, PARTITIONS, &[])?;
     let mut figures = share::run(contestant, &broker).map_err(|error| error.to_string())?;
-    figures.extend(crowd(&broker).map_err(|error| error.to_string())?);
     figures.push(joins(&broker).map_err(|error| error.to_string())?);
+    // Last, because its members stay until their sessions expire.
+    figures.extend(crowd(&broker).map_err(|error| error.to_string())?);
     Ok(figures)
 }
 

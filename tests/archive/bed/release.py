@@ -206,7 +206,9 @@ def survey(world, cluster, store=None):
         offsets = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group.group_id)])
         offsets = offsets[group.group_id].result().topic_partitions
         found["groups"][group.group_id] = {f"{one.topic}-{one.partition}": one.offset for one in offsets}
-    found["lags"] = {group["group"]: [group["type"], group["lag"]] for group in listed(cluster, "group")}
+    # The lag of the classic group that uses transactions depends on whether the open one has timed out.
+    modern = [group for group in listed(cluster, "group") if group["type"] != "classic"]
+    found["lags"] = {group["group"]: [group["type"], group["lag"]] for group in modern}
     found["acls"] = {" ".join(acl.values()): "exists" for acl in listed(cluster, "acl")}
     brokers = json.loads(cluster.klamm("cluster", "status", "--output", "json"))["brokers"]
     found["duties"] = {str(one["broker"]): [one["duty"], one["duty_reason"]] for one in brokers}

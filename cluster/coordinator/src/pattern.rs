@@ -60,8 +60,11 @@ impl Translator<'_> {
             output: String::new(),
         };
         let (mut depth, mut was_repetition) = (0_usize, false);
+        // In RE2, a repetition after `(?i)` applies to what comes before the flags.
+        let mut flags = String::new();
         while let Some(next) = translator.rest.next() {
             let is_repetition = translator.repetition(next)?;
+            let start = translator.output.len();
             match next {
                 _ if is_repetition && was_repetition => return Err("a repetition is repeated"),
                 _ if is_repetition => {}
@@ -79,8 +82,19 @@ impl Translator<'_> {
                 '.' | '|' | '^' | '$' => translator.output.push(next),
                 _ => translator.literal(next),
             }
+            let written = &translator.output[start..];
+            if written.starts_with("(?") && !written.ends_with(':') {
+                flags.extend(translator.output.drain(start..).chain([')']));
+                translator.skip(")");
+                depth -= 1;
+            } else if !is_repetition && !flags.is_empty() {
+                translator
+                    .output
+                    .insert_str(start, &std::mem::take(&mut flags));
+            }
             was_repetition = is_repetition;
         }
+        translator.output.push_str(&flags);
         Ok(translator.output)
     }
 
@@ -102,7 +116,11 @@ impl Translator<'_> {
         self.skip(&counts);
         // Whether a repetition is greedy does not matter for a match of the whole name.
         self.skip("?");
-        self.output.push(first);
+        match first {
+            // After another repetition, `?` would only make that one lazy.
+            '?' => self.output.push_str("{0,1}"),
+            _ => self.output.push(first),
+        }
         self.output.push_str(&counts);
         Ok(true)
     }
@@ -291,6 +309,8 @@ mod tests {
             ("a|b.*", "b.c", "ab"),
             (r"(?i)^ORDERS-\d{1,2}$", "orders-12", "orders-123"),
             (r"\Qa.b\E.+", "a.bc", "axbc"),
+            ("a(?i)+b", "aaB", "AB"),
+            ("a+(?i)?b", "B", "AB"),
             (r"[a&&b]+", "ab", "c"),
             (r"[+--]", "-", "."),
             (r"[[a]b", "ab", "b"),

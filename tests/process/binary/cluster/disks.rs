@@ -89,8 +89,10 @@ fn a_broker_with_a_full_disk_leads_nothing_until_it_has_free_space() {
     assert_eq!(status, 503);
     assert!(reason.contains("full"), "{reason}");
     assert_eq!(ready(&cluster, 1).expect("an answer").0, 200);
-    let free = of_one(&cluster, 0, "klamm_log_dir_usable_bytes");
-    assert!(free < 1 << 20, "{free}");
+    // The broker may have reacted to a measurement from the middle of the filling.
+    eventually("the full disk is measured", || {
+        (of_one(&cluster, 0, "klamm_log_dir_usable_bytes") < 1 << 20).then_some(())
+    });
     let lines = cluster.broker(0).process.lines();
     let errors = lines.iter().filter(|line| line.contains("ERROR"));
     let errors: Vec<_> = errors.collect();

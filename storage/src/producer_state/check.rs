@@ -52,7 +52,7 @@ pub enum ProducerRefusal {
         epoch: i16,
         /// First sequence number of the batch.
         sequence: i32,
-        /// The producer's last known sequence number, or -1.
+        /// The last known sequence number of this epoch, or -1.
         last_sequence: i32,
     },
     /// A newer coordinator has ended a transaction of the producer: `TRANSACTION_COORDINATOR_FENCED`.
@@ -134,7 +134,11 @@ pub(super) fn check(
             producer_id: producer_id.0,
             epoch: epoch.0,
             sequence: header.base_sequence(),
-            last_sequence: known.last_sequence(),
+            last_sequence: if epoch == known.epoch() {
+                known.last_sequence()
+            } else {
+                -1
+            },
         });
     }
     if known.transaction_start().is_none() {

@@ -26,6 +26,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("protocol/admin", ""),
     ("protocol/model", ""),
     ("protocol/properties", ""),
+    ("protocol/mqtt", "model"),
     ("identity", "model properties"),
     ("storage", "model properties"),
     ("cluster/coordinator", "model"),

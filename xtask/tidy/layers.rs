@@ -31,6 +31,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("storage", "model properties"),
     ("cluster/coordinator", "model"),
     ("cluster/metadata", "model"),
+    ("cluster/delivery", "model"),
     ("cluster/operations", "admin-api metadata model"),
     ("cluster/partition", "metadata model replication storage"),
     ("cluster/replication", "model"),

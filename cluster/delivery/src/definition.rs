@@ -1,0 +1,250 @@
+//! A subscription as the metadata stores it, and as a broker passes it to its delivering process.
+//!
+//! [`Definition`] is a stored format, in JSON: no field is renamed or removed, and a new one has a
+//! default.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_model::TopicName;
+use serde::{Deserialize, Serialize};
+
+use crate::Destination;
+
+/// The beginning of the group of each subscription. Its name follows.
+pub const GROUP_PREFIX: &str = "klamm.push.";
+
+/// What a user chooses. `klamm push create --help` explains the fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[expect(missing_docs, reason = "they are the options of the command")]
+pub struct Options {
+    pub topic: String,
+    pub to: String,
+    pub format: Option<Format>,
+    pub batch: Option<u32>,
+    pub wait_ms: u32,
+    pub concurrency: u32,
+    pub rate: Option<u32>,
+    pub timeout_ms: u32,
+    pub attempts: u32,
+    pub patience_ms: u64,
+    pub dead_letters: Option<String>,
+}
+
+/// The body of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Format {
+    /// The value of one record, as a CloudEvent in binary mode.
+    Value,
+    /// A list of records, as `klamm consume --output json` prints them.
+    Json,
+    /// A batch of CloudEvents.
+    CloudEvents,
+    /// The event of Lambda's trigger for Kafka.
+    Lambda,
+}
+
+/// A stored subscription.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Definition {
+    /// What its user has chosen.
+    pub options: Options,
+    /// Marks the offsets that this subscription commits.
+    pub id: u64,
+    /// Whether the offsets of an earlier subscription with this name are ignored.
+    pub resets: bool,
+    /// The id of the topic that `starts` are for.
+    pub topic_id: String,
+    /// By partition: where delivery begins without a committed offset. Further partitions begin at 0.
+    pub starts: Vec<i64>,
+    /// By partition of the dead-letter topic: the offset below which its records are sent again.
+    pub redrive_ends: Vec<i64>,
+    /// Signs the calls.
+    pub secret: String,
+    /// The secret before it, and until when it signs too.
+    pub previous_secret: Option<(String, i64)>,
+}
+
+/// Everything that a broker wants its process to do. Each order replaces the one before.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Order {
+    /// The id of the cluster.
+    pub cluster: String,
+    /// `klamm.push.allow`.
+    pub allow: Vec<String>,
+    /// `klamm.push.lambda.endpoint`.
+    pub lambda_endpoint: Option<String>,
+    /// The hosts of all brokers.
+    pub broker_hosts: Vec<String>,
+    /// The ports on which brokers are known to listen.
+    pub broker_ports: Vec<u16>,
+    /// The subscriptions that are not paused, by name.
+    pub subscriptions: BTreeMap<String, Subscription>,
+}
+
+/// A subscription that runs. If anything in it changes, it is stopped and started again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subscription {
+    /// Without `starts` if the topic has been created again.
+    pub definition: Definition,
+    /// The number of the topic's partitions.
+    pub partitions: usize,
+    /// The properties with which librdkafka connects as the subscription's user.
+    pub properties: BTreeMap<String, String>,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            topic: String::new(),
+            to: String::new(),
+            format: None,
+            batch: None,
+            wait_ms: 0,
+            concurrency: 16,
+            rate: None,
+            timeout_ms: 30_000,
+            attempts: 5,
+            patience_ms: 60 * 60 * 1_000,
+            dead_letters: None,
+        }
+    }
+}
+
+impl Options {
+    /// Checks the options, and fills in `format` and `batch`. The error says what to change.
+    pub fn completed(mut self) -> Result<Self, String> {
+        let is_lambda = matches!(self.to.parse()?, Destination::Lambda { .. });
+        for name in [Some(&self.topic), self.dead_letters.as_ref()]
+            .into_iter()
+            .flatten()
+        {
+            match TopicName::new(name) {
+                Ok(name) if name.is_internal() => {
+                    return Err(format!("{name} is an internal topic"));
+                }
+                Ok(_) => {}
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        if self.dead_letters.as_ref() == Some(&self.topic) {
+            return Err("dead letters need a topic of their own".to_owned());
+        }
+        let batch = *self.batch.get_or_insert(if is_lambda { 100 } else { 1 });
+        let usual = match batch {
+            _ if is_lambda => Format::Lambda,
+            1 => Format::Value,
+            _ => Format::Json,
+        };
+        match *self.format.get_or_insert(usual) {
+            Format::Value if batch > 1 => {
+                return Err("the format value has one record in each call".to_owned());
+            }
+            format if is_lambda && format != usual => {
+                return Err("a function gets the format lambda".to_owned());
+            }
+            _ => {}
+        }
+        for (name, value, range) in [
+            ("batch", batch, 1..=10_000),
+            ("wait_ms", self.wait_ms, 0..=300_000),
+            ("concurrency", self.concurrency, 1..=2_000),
+            ("rate", self.rate.unwrap_or(1), 1..=1_000_000),
+            ("timeout_ms", self.timeout_ms, 100..=960_000),
+            ("attempts", self.attempts, 1..=1_000),
+        ] {
+            if !range.contains(&value) {
+                return Err(format!(
+                    "{name} must be from {} to {}, not {value}",
+                    range.start(),
+                    range.end()
+                ));
+            }
+        }
+        if self.patience_ms > 365 * 24 * 60 * 60 * 1_000 {
+            return Err("patience_ms must be at most a year".to_owned());
+        }
+        Ok(self)
+    }
+
+    /// How long a call may take.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.into())
+    }
+}
+
+/// Checks the name of a subscription. It is a part of paths, metrics and the name of a group.
+pub fn check_name(name: &str) -> Result<(), String> {
+    if name.len() <= 100
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && TopicName::new(name).is_ok()
+    {
+        return Ok(());
+    }
+    Err("a name has up to 100 letters, digits, dots, hyphens and underscores, and begins with a letter or digit".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn completed(changes: Value) -> Result<Options, String> {
+        let mut options = json!({"topic": "t", "to": "https://example.com"});
+        options
+            .as_object_mut()
+            .unwrap()
+            .extend(changes.as_object().unwrap().clone());
+        serde_json::from_value::<Options>(options)
+            .unwrap()
+            .completed()
+    }
+
+    #[test]
+    fn format_and_batch_follow_from_each_other_and_the_destination() {
+        for (changes, format, batch) in [
+            (json!({}), Format::Value, 1),
+            (json!({"batch": 2}), Format::Json, 2),
+            (json!({"format": "cloudevents"}), Format::CloudEvents, 1),
+            (json!({"to": "lambda:eu-central-1:f"}), Format::Lambda, 100),
+        ] {
+            let options = completed(changes).unwrap();
+            assert_eq!((options.format, options.batch), (Some(format), Some(batch)));
+        }
+    }
+
+    #[test]
+    fn contradictions_and_values_out_of_range_are_refused() {
+        for (changes, expected) in [
+            (json!({"dead_letters": "t"}), "their own"),
+            (json!({"dead_letters": "__consumer_offsets"}), "internal"),
+            (json!({"format": "value", "batch": 2}), "one record"),
+            (
+                json!({"to": "lambda:eu-central-1:f", "format": "json"}),
+                "format lambda",
+            ),
+            (json!({"concurrency": 0}), "from 1 to 2000"),
+            (json!({"patience_ms": u64::MAX}), "a year"),
+        ] {
+            assert!(
+                completed(changes).unwrap_err().contains(expected),
+                "{expected}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_stored_form_never_changes() {
+        let stored = concat!(
+            r#"{"options":{"topic":"t","to":"u","format":"json","batch":2,"wait_ms":3,"concurrency":4,"rate":5,"#,
+            r#""timeout_ms":6,"attempts":7,"patience_ms":8,"dead_letters":"d"},"id":9,"resets":true,"topic_id":"i","#,
+            r#""starts":[1],"redrive_ends":[2],"secret":"s","previous_secret":["p",3]}"#
+        );
+        let definition: Definition = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&definition).unwrap(), stored);
+    }
+}

@@ -1,0 +1,22 @@
+//! The decisions of push delivery (`docs/development/design/push.md`). Pure.
+//!
+//! Start with [`Dispatcher`], which says which records are sent next and what a failure means.
+//! [`Progress`] is what a partition commits. A [`Definition`] is a stored subscription, and
+//! [`AllowList`] says which [`Destination`] may be called.
+//!
+//! Not here: Kafka clients, HTTP, and the contents of records.
+#![forbid(unsafe_code)]
+
+mod dispatcher;
+mod pacer;
+mod progress;
+
+mod allow_list;
+mod definition;
+mod destination;
+
+pub use allow_list::{AllowList, Denial};
+pub use definition::{Definition, Format, GROUP_PREFIX, Options, Order, Subscription, check_name};
+pub use destination::Destination;
+pub use dispatcher::{Burial, Call, CallId, Dispatcher, Source, Verdict};
+pub use progress::{Commit, Progress};

@@ -19,6 +19,7 @@ pub mod sasl;
 pub mod scram;
 pub mod secret;
 mod signature_methods;
+pub mod sigv4;
 pub mod stores;
 pub mod tls;
 pub mod token;

@@ -41,9 +41,14 @@ impl TokenHmac {
         &self.0
     }
 
+    /// The token's password: the bytes in base64.
+    pub fn password(&self) -> String {
+        BASE64.encode(self.0)
+    }
+
     /// What SCRAM needs to check the token. Takes milliseconds.
     pub(crate) fn credential(&self, mechanism: ScramMechanism, salt: Vec<u8>) -> ScramCredential {
-        from_password(mechanism, salt, &BASE64.encode(self.0), ITERATIONS_DEFAULT)
+        from_password(mechanism, salt, &self.password(), ITERATIONS_DEFAULT)
             .expect("the password is not empty, and the iterations are allowed")
     }
 }

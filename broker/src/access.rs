@@ -29,6 +29,14 @@ pub(crate) struct Client {
     pub(crate) address: SocketAddr,
 }
 
+impl Client {
+    /// Whether a broker writes what its devices have sent. It has checked their ACLs and quotas itself.
+    pub(crate) fn is_broker(&self) -> bool {
+        // Whoever may create tokens for others chooses their principal.
+        self.session.principal.is_broker() && !self.session.by_token
+    }
+}
+
 /// The permissions of the client that has sent a request, at the time of the request: a request that
 /// waits is answered even if a permission is revoked meanwhile, as in Kafka.
 #[derive(Clone)]
@@ -51,7 +59,8 @@ struct Restrictions {
 
 impl Rights {
     pub(crate) fn new(shard: &Shard, client: Client, auditor: Auditor) -> Self {
-        let restrictions = shard.authorizer().map(|config| {
+        let authorizer = shard.authorizer().filter(|_| !client.is_broker());
+        let restrictions = authorizer.map(|config| {
             let acls = shard.image().acls().clone();
             let awaits_acls = lost_cluster::is_awaited(shard) && acls.iter().next().is_none();
             Restrictions {

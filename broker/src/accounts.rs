@@ -9,7 +9,7 @@ use std::sync::Arc;
 use klamm_archive::http_client::WebClient;
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::Shard;
-use klamm_gateway::Login;
+use klamm_http::login::Login;
 use klamm_identity::http::HttpLogin;
 use klamm_identity::oauth::{InvalidToken, Jwks, TokenRules};
 use klamm_identity::plain::{CheckedPasswords, PlainUsers};

@@ -33,6 +33,7 @@ use crate::coordinator::Coordinators;
 use crate::copies::Copies;
 use crate::moves::Mover;
 use crate::operations::Operations;
+use crate::pushes::Pushes;
 use crate::recovery::Recovery;
 use crate::relay::Relay;
 use crate::replays::Replays;
@@ -53,6 +54,7 @@ pub(crate) struct Broker {
     pub(crate) mover: Rc<Mover>,
     pub(crate) operations: Rc<Operations>,
     pub(crate) replays: Rc<Replays>,
+    pub(crate) pushes: Rc<Pushes>,
     pub(crate) quotas: QuotaManager,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
     /// The metrics that clients are asked to send.
@@ -65,6 +67,8 @@ pub(crate) struct Broker {
     pub(crate) admin: OnceCell<Relay>,
     /// The URLs of the open ports, with their kinds: `admin` or `http`.
     pub(crate) web_ports: RefCell<Vec<(&'static str, String)>>,
+    /// The URLs of the ports for devices.
+    pub(crate) device_ports: RefCell<Vec<String>>,
     /// Limits the log lines about failed logins on HTTP ports.
     refused_logins: LogLimit,
 }
@@ -74,7 +78,7 @@ impl Broker {
         controller: Rc<Controller>,
         archiver: Rc<Archiver>,
         cleaner: Rc<Cleaner>,
-        replays: Rc<Replays>,
+        (replays, pushes): (Rc<Replays>, Rc<Pushes>),
         accounts: Accounts,
         health: Arc<Health>,
         log: LogControl,
@@ -105,6 +109,7 @@ impl Broker {
             latencies: RefCell::default(),
             admin: OnceCell::new(),
             web_ports: RefCell::default(),
+            device_ports: RefCell::default(),
             refused_logins: LogLimit::default(),
             audit_log: Rc::new(AuditLog::new(&shard)),
             operations: Rc::new(Operations::new(
@@ -128,8 +133,17 @@ impl Broker {
             recovery: Rc::new(recovery),
             cleaner,
             replays,
+            pushes,
             log,
         }
+    }
+
+    /// The numbers of the open ports that are not for Kafka clients.
+    pub(crate) fn own_ports(&self) -> Vec<u16> {
+        let (web, devices) = (self.web_ports.borrow(), self.device_ports.borrow());
+        let urls = web.iter().map(|(_, url)| url).chain(&*devices);
+        urls.filter_map(|url| url.rsplit_once(':')?.1.parse().ok())
+            .collect()
     }
 
     /// Applies all settings, quotas and subscriptions in the metadata.

@@ -46,6 +46,9 @@ enum Command {
     Serve(Serve),
     /// Prints all settings with their defaults, ranges and descriptions, in Markdown.
     Settings,
+    /// Delivers the push subscriptions of the broker that has started it.
+    #[command(hide = true)]
+    PushWorker,
     #[command(flatten)]
     Client(Box<klamm_cli::Command>),
 }
@@ -88,6 +91,9 @@ pub(crate) enum CliError {
     /// The output could not be written.
     #[error("cannot write to standard output: {0}")]
     Output(std::io::Error),
+    /// The process for push delivery cannot talk to its broker.
+    #[error("push delivery has failed: {0}")]
+    Push(std::io::Error),
     /// `--with-parent` failed: the process has ended or is not the parent.
     #[error("cannot end together with the process {parent}: {error}")]
     Parent {
@@ -106,6 +112,7 @@ impl Cli {
             None => serve(self.serve),
             Some(Command::Serve(arguments)) => serve(arguments),
             Some(Command::Settings) => print(&settings_page()),
+            Some(Command::PushWorker) => klamm_push::run().map_err(CliError::Push),
             Some(Command::Client(command)) => {
                 return command.run(klamm_cli::BinaryHooks {
                     command_line: Self::command(),

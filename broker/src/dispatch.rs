@@ -61,7 +61,7 @@ impl Dispatcher {
         slot: ReplySlot,
     ) -> Option<(Bytes, ReplySlot)> {
         let broker = &self.broker;
-        if !broker.quotas.has_quotas() {
+        if !broker.quotas.has_quotas() || client.as_ref().is_some_and(Client::is_broker) {
             return self.handle_frame(client, frame, slot, None);
         }
         let begun = Some(broker.shard.clock.now());

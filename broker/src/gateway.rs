@@ -1,36 +1,30 @@
 //! The broker as the gateway sees it: runs the gateway's requests on the data plane.
 
-use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_archive::table::Registry;
+use klamm_client::Connector;
 use klamm_data_plane::channel::DetachedChannel;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
-use klamm_data_plane::net::connection::{Connection, Origin, Sender};
-use klamm_data_plane::net::session::Session;
-use klamm_data_plane::peer::wire::{Levels, Purpose};
-use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, Request, socket};
+use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, Request};
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::tasks;
 use klamm_gateway::{
-    ClusterState, DISCONNECTED, Host, HostFuture, Login, LoginError, RegisteredSchema, SchemaId,
-    Schemas,
+    ClusterState, DISCONNECTED, Host, HostFuture, RegisteredSchema, SchemaId, Schemas,
 };
+use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
-use klamm_model::{BrokerId, Principal};
+use klamm_model::BrokerId;
 use klamm_settings::HTTP_LISTENER;
 
 use crate::broker::Broker;
-use crate::broker::data_plane_handle::DataPlaneHandle;
-use crate::dispatch::{Dispatcher, ForwardedRequests};
+use crate::broker::data_plane_handle::{DataPlaneHandle, STOPPING};
 use crate::relay::Relay;
 
-const STOPPING: &str = "the broker with this console is stopping";
-
-/// The broker's implementation of the gateway's `Host`.
+/// The broker, for the threads of the gateway and of the ports for devices.
+#[derive(Clone)]
 pub(crate) struct BrokerHost {
     pub(crate) own: BrokerId,
     pub(crate) data_plane: DataPlaneHandle,
@@ -39,6 +33,21 @@ pub(crate) struct BrokerHost {
 }
 
 impl BrokerHost {
+    /// Checks a password or token for the port with this name.
+    pub(crate) async fn log_in_at(
+        &self,
+        port: &'static str,
+        login: HttpLogin,
+        address: IpAddr,
+    ) -> Result<Login, LoginError> {
+        let check =
+            move |broker: Rc<Broker>| async move { broker.log_in(port, &login, address).await };
+        let login = self.data_plane.ask_while_connected(check).await;
+        login
+            .ok_or(LoginError::Unavailable)?
+            .ok_or(LoginError::Refused)
+    }
+
     /// Runs `work` on the data plane, for as long as the gateway waits for it.
     fn ask<T: Send + 'static, F: Future<Output = Result<T, String>> + 'static>(
         &self,
@@ -48,6 +57,12 @@ impl BrokerHost {
             let result = self.data_plane.ask_while_connected(work).await;
             result.unwrap_or_else(|| Err(STOPPING.to_owned()))
         })
+    }
+}
+
+impl Connector for BrokerHost {
+    fn connect(&self, to: BrokerId) -> HostFuture<'_, Result<DetachedChannel, String>> {
+        self.data_plane.connect(to)
     }
 }
 
@@ -65,25 +80,7 @@ impl Host for BrokerHost {
         login: HttpLogin,
         address: IpAddr,
     ) -> HostFuture<'_, Result<Login, LoginError>> {
-        let check = move |broker: Rc<Broker>| async move {
-            broker.log_in(HTTP_LISTENER, &login, address).await
-        };
-        Box::pin(async {
-            let login = self.data_plane.ask_while_connected(check).await;
-            login
-                .ok_or(LoginError::Unavailable)?
-                .ok_or(LoginError::Refused)
-        })
-    }
-
-    fn connect(&self, to: BrokerId) -> HostFuture<'_, Result<DetachedChannel, String>> {
-        self.ask(move |broker| async move {
-            if to == broker.shard.node_id {
-                connect_here(broker).map_err(|error| error.to_string())
-            } else {
-                connect_to_peer(&broker.shard, to).await
-            }
-        })
+        Box::pin(self.log_in_at(HTTP_LISTENER, login, address))
     }
 
     fn ask_admin(
@@ -121,33 +118,6 @@ fn cluster(shard: &Shard) -> ClusterState {
         authorizer: shard.authorizer(),
         image,
     }
-}
-
-/// Serves a connection within this process like one on which another broker forwards requests.
-fn connect_here(broker: Rc<Broker>) -> io::Result<DetachedChannel> {
-    let (own_end, other_end) = DetachedChannel::pair()?;
-    let origin = Origin {
-        peer: (Ipv4Addr::LOCALHOST, 0).into(),
-        sender: Sender::Broker,
-        listener: broker.shard.internal_listener(),
-        session: Some(Session::of(Principal::anonymous())),
-    };
-    let net = broker.shard.net.clone();
-    let handler = Rc::new(ForwardedRequests(Rc::new(Dispatcher::new(broker))));
-    tasks::spawn(Connection::serve(own_end.attach()?, origin, net, handler));
-    Ok(other_end)
-}
-
-async fn connect_to_peer(shard: &Shard, to: BrokerId) -> Result<DetachedChannel, String> {
-    let connection = shard.peers.further_connection(to, Purpose::Forwarding);
-    let (address, mut greeting) = connection.ok_or(DISCONNECTED)?;
-    greeting.listener = shard.advertised(shard.internal_listener()).name.clone();
-    let connected = socket::connect(&address, &greeting, shard.peers.encryption()).await;
-    let (channel, welcome) = connected.map_err(|error| error.to_string())?;
-    if welcome.level < Levels::FORWARDED_CLIENTS {
-        return Err("it runs a version of Klamm that is too old for the console".to_owned());
-    }
-    channel.detach().map_err(|error| error.to_string())
 }
 
 /// The schema registry of the tables, for decoding records.

@@ -2,8 +2,7 @@
 //! run`) on the controller's machine.
 //!
 //! The metadata lists the replays and their intended states. A replay's progress follows from the
-//! copies that it has written, so a process can end at any time and another one can continue. The
-//! process has a lower priority than the broker, cannot crash it, and uses none of its memory.
+//! copies that it has written, so a process can end at any time and another one can continue.
 //!
 //! Invariant: two processes never copy for the same replay. Each process ends when its broker is
 //! gone or has sent no heartbeat for some seconds; a new controller waits longer than that.
@@ -19,7 +18,6 @@ use std::time::Duration;
 
 use klamm_admin_api::replay::{self as api, Replay, ReplayProgress};
 use klamm_admin_api::to_json;
-use klamm_data_plane::peer::Address;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
 use klamm_metadata::controller::Decision;
@@ -33,6 +31,7 @@ use tokio::sync::watch;
 use self::process::{Launch, Process, ProcessResult};
 pub(crate) use self::topics::ReplayTopics;
 use crate::controller::{self, Controller};
+use crate::jobs;
 
 /// Returns the command line arguments that run a replay, or why the request is invalid. Receives
 /// the request and the address of the brokers. This library does not depend on the client that
@@ -161,31 +160,15 @@ fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> Run {
 
 /// Returns how to start the process of a replay, or why its request is invalid.
 fn launch(replays: &Replays, replay: &ReplayImage) -> Result<Launch, String> {
-    let encryption = replays.shard.peers.encryption();
     Ok(Launch {
         arguments: arguments(replays, &replay.request)?,
-        certificate: encryption.certificate_for(&replay.user),
+        properties: jobs::properties(&replays.shard, &replay.user),
     })
 }
 
 /// Returns the arguments with which this program runs a replay.
-///
-/// If connections between brokers are encrypted, the process uses their port, with a certificate for
-/// its user. Otherwise it is a client without a login.
 fn arguments(replays: &Replays, request: &str) -> Result<Vec<String>, String> {
-    let shard = &replays.shard;
-    let listener = if shard.peers.encryption().is_enabled() {
-        shard.internal_listener()
-    } else {
-        let plain = shard.config().plaintext_listener();
-        plain.ok_or("replays need klamm.cluster.secret if there is no PLAINTEXT listener")?
-    };
-    let listener = shard.advertised(listener);
-    let here = Address {
-        host: listener.host.clone(),
-        port: listener.port,
-    };
-    (replays.program)(request, &here.to_string())
+    (replays.program)(request, &jobs::bootstrap(&replays.shard)?)
 }
 
 /// Runs a replay's process until the replay is done or has failed, and saves the result in the

@@ -2,6 +2,7 @@
 
 mod admin_port;
 mod certificates;
+mod device_ports;
 mod http_ports;
 mod identity;
 mod joining;
@@ -36,7 +37,7 @@ use klamm_data_plane::shard::lost_cluster::Obstacle;
 use klamm_data_plane::shard::{Shard, in_sync};
 use klamm_data_plane::tasks;
 use klamm_settings::logging::LogControl;
-use klamm_settings::{BrokerConfig, InitialUsersError};
+use klamm_settings::{ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, InitialUsersError};
 use klamm_storage::{Disk, FileDisk, LogDirError};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::mpsc;
@@ -44,6 +45,7 @@ use tokio::task::{JoinHandle, LocalSet};
 
 pub use self::certificates::CertificateError;
 use self::certificates::{Certificates, TlsListeners};
+use self::device_ports::DevicePorts;
 pub use self::joining::NotAdmitted;
 pub use self::lost_metadata::LostMetadata;
 pub use self::simulated::SimulatedBroker;
@@ -128,6 +130,19 @@ pub enum ServeError {
     )]
     HttpPort {
         /// The address in the settings.
+        address: String,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// A port for devices cannot be opened.
+    #[error(
+        "cannot listen on {address} (setting {setting}): {error}{}",
+        listeners::http_advice(error, setting, 18082)
+    )]
+    DevicePort {
+        /// The setting with the address.
+        setting: &'static str,
+        /// The address.
         address: String,
         /// The system's error.
         error: io::Error,
@@ -220,7 +235,12 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: BinaryHooks) -> Resul
     };
     let (certificates, tls_listeners) = Certificates::load(&config)?;
     // Open this first: it shows the progress of a long start.
-    admin_state.url = admin_port::open(&config, tls_listeners.admin.clone(), subject, relayed)?;
+    admin_state.url = admin_port::open(
+        &config,
+        tls_listeners.of_port(ADMIN_LISTENER),
+        subject,
+        relayed,
+    )?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -436,6 +456,7 @@ async fn serve(
     }
     let bound = listeners::bind_all(&config)?;
     let peers = listeners::bind_peer_port(&config, &bound)?;
+    let device_ports = DevicePorts::bind(&config.ingest, &tls_listeners)?;
     let http_ports = http_ports::bind(&config.http)?;
     let shared = AdminShare {
         counters,
@@ -460,10 +481,13 @@ async fn serve(
     let broker = started.broker.clone();
     let shard = broker.shard.clone();
 
-    let handshakes = Rc::new(Handshakes::new(handshake_thread, &shard.config().network));
+    let handshakes = Rc::new(Handshakes::new(
+        handshake_thread.clone(),
+        &shard.config().network,
+    ));
     tasks::spawn(certificates.watch(broker.clone()));
     tasks::spawn(reset_users::watch(broker.clone()));
-    let tls = tls_listeners.of_clients.into_iter();
+    let tls = tls_listeners.of_clients.iter().cloned();
     let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
     tasks::spawn(data_plane_handle::answer(broker.clone(), asked));
     let mut accepting = Vec::new();
@@ -479,8 +503,18 @@ async fn serve(
             admin: broker.admin.get_or_init(|| relay).clone(),
             counters: shard.counters().clone(),
         };
-        let served = http_ports::serve(&broker, http_ports, tls_listeners.http, host);
+        if let Some(ports) = device_ports {
+            let served = ports.serve(&broker, host.clone(), handshake_thread);
+            served.map_err(ServeError::Process)?;
+        }
+        let served = http_ports::serve(
+            &broker,
+            http_ports,
+            tls_listeners.of_port(HTTP_LISTENER),
+            host,
+        );
         served.map_err(ServeError::Process)?;
+        tasks::spawn(broker.pushes.clone().supervise(broker.own_ports()));
         become_ready(&broker, &health).await
     };
     let removed = tokio::select! {

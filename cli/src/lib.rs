@@ -28,6 +28,7 @@ mod config;
 mod connection;
 mod consume;
 mod demo;
+mod devices;
 mod dump;
 mod error;
 mod files;
@@ -44,6 +45,7 @@ mod output;
 mod position;
 mod produce;
 mod properties;
+mod push;
 mod reassign;
 mod record;
 mod recover;
@@ -92,6 +94,10 @@ pub enum Command {
     Reassign(reassign::Reassign),
     /// Copies the records of a time range into a topic, each exactly once.
     Replay(Box<replay::Replay>),
+    /// Delivers the records of a topic to a web service or a Lambda function (Klamm only).
+    Push(push::Push),
+    /// Shows the ports at which devices write over HTTP and MQTT, with their counts (Klamm only).
+    Devices(devices::Devices),
     /// Restores a cluster that has lost all its disks from its archive (Klamm only).
     Recover(recover::Recover),
     /// Restores a deleted topic from the archive (Klamm only).
@@ -155,6 +161,8 @@ impl Command {
             Self::Cluster(operate) => operate.run(),
             Self::Reassign(reassign) => reassign.run(),
             Self::Replay(replay) => replay.run(),
+            Self::Push(push) => push.run(),
+            Self::Devices(devices) => devices.run(),
             Self::Recover(recover) => recover.run(),
             Self::Undelete(undelete) => undelete.run(),
             Self::Table(table) => table.run(outside.import_firehose),

@@ -1,11 +1,13 @@
-//! The client's side of the protocol, for the gateway: encodes requests and decodes responses.
+//! The client's side of the protocol, for the broker's own client: encodes requests and decodes responses.
 //!
 //! The other end is always a broker of the same cluster, so each request has one fixed version, and
 //! responses are trusted.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as kafka;
-pub use kafka_protocol::messages::{fetch_request, fetch_response, produce_request};
+pub use kafka_protocol::messages::{
+    fetch_request, fetch_response, produce_request, produce_response,
+};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 /// Why a request cannot be encoded, or a response decoded.
@@ -13,7 +15,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 #[error("{0}")]
 pub struct CodecError(String);
 
-/// A request that the gateway sends.
+/// A request that the broker's own client sends.
 pub trait ClientRequest: Request {
     /// The version that is sent. Every release of Klamm serves it.
     const VERSION: i16;
@@ -73,6 +75,7 @@ versions! {
     FetchRequest 12;
     FindCoordinatorRequest 3;
     IncrementalAlterConfigsRequest 1;
+    InitProducerIdRequest 4;
     ListGroupsRequest 4;
     ListOffsetsRequest 8;
     ListTransactionsRequest 0;

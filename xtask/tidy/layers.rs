@@ -25,13 +25,13 @@ const MAY_USE: &[(&str, &str)] = &[
     ("protocol", "model"),
     ("protocol/admin", ""),
     ("protocol/model", ""),
-    ("protocol/properties", ""),
     ("protocol/mqtt", "model"),
+    ("protocol/properties", ""),
     ("identity", "model properties"),
     ("storage", "model properties"),
     ("cluster/coordinator", "model"),
-    ("cluster/metadata", "model"),
     ("cluster/delivery", "model"),
+    ("cluster/metadata", "model"),
     ("cluster/operations", "admin-api metadata model"),
     ("cluster/partition", "metadata model replication storage"),
     ("cluster/replication", "model"),
@@ -44,15 +44,18 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
     ("cli", "admin-api coordinator identity model properties storage view"),
+    ("cli/push", "admin-api delivery identity model view"),
     // A setting may name an object store; the rules for topic settings are metadata.
-    ("broker/settings", "identity metadata model properties tiering"),
+    ("broker/settings", "delivery identity metadata model mqtt properties tiering"),
     ("broker/data-plane", "identity metadata model partition protocol replication settings storage"),
     ("broker/archive", "admin-api data-plane metadata model partition protocol settings storage table tiering"),
-    // These two use the data plane's sockets and frames, but never its state.
+    // These use the data plane's sockets and frames, but never its state.
+    ("broker/client", "data-plane model protocol"),
     ("broker/http", "data-plane metadata model"),
-    ("broker/gateway", "data-plane http identity metadata model protocol search settings view"),
-    ("broker", "admin-api archive cli coordinator data-plane gateway http identity metadata model operations \
-                partition protocol replication s3 settings storage table tiering"),
+    ("broker/gateway", "client data-plane http identity metadata model protocol search settings view"),
+    ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
+    ("broker", "admin-api archive cli client coordinator data-plane delivery gateway http identity ingest metadata \
+                model operations partition protocol push replication s3 settings storage table tiering"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.
@@ -62,17 +65,18 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/data-plane broker/gateway broker/http tiering tiering/s3"),
-    ("socket2", "broker broker/data-plane broker/gateway"),
-    ("hyper hyper-util http-body-util", "broker broker/gateway broker/http"),
+    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest cli/push tiering tiering/s3"),
+    ("socket2", "broker broker/data-plane broker/gateway broker/ingest"),
+    ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push"),
     ("matchit", "broker/http"),
     ("prometheus-client", "broker"),
     ("clap", "broker cli"),
-    ("rdkafka hdrhistogram", "cli"),
+    ("rdkafka hdrhistogram", "cli cli/push"),
     ("openssl-src", ""),
     ("parquet", "tiering/table"),
     ("prost prost-types protox-parse", "records/schema"),
-    ("aws-config aws-credential-types aws-sdk-s3 aws-smithy-http-client aws-smithy-types", "tiering/s3"),
+    ("aws-sdk-s3 aws-smithy-types", "tiering/s3"),
+    ("aws-config aws-credential-types aws-smithy-http-client", "cli/push tiering/s3"),
 ];
 
 /// Crates that must not be linked with synchronous crates, not even indirectly.
@@ -161,7 +165,11 @@ fn the_broker_library_does_not_use_the_command_line() {
         .iter()
         .filter(|file| file.path.starts_with("broker/src/"))
         .filter(|file| !BINARY.contains(&file.path.as_str()))
-        .filter(|file| file.text.contains("klamm_cli") || file.text.contains("clap::"))
+        .filter(|file| {
+            ["klamm_cli::", "klamm_push::", "clap::"]
+                .iter()
+                .any(|name| file.text.contains(name))
+        })
         .map(|file| file.path.clone())
         .collect();
     assert_none(&findings, "only the binary may link librdkafka");

@@ -18,7 +18,11 @@ const CRATES: &[(&str, &[Layer])] = &[
 
 const BROKER: &[Layer] = &[
     &[("server", "wiring, start and stop of the process")],
-    &[("gateway", "what the console needs from the broker")],
+    &[("ingest", "what the ports for devices need from the broker")],
+    &[
+        ("gateway", "what the console needs from the broker"),
+        ("connector", "connections of the broker's own Kafka client"),
+    ],
     &[
         ("admin", "the admin port"),
         ("dispatch", "routes client requests to their handlers"),
@@ -36,6 +40,7 @@ const BROKER: &[Layer] = &[
         ("accounts", "what clients log in with"),
         ("copies", "replaces a replica's log by a copy of another's"),
         ("moves", "moves replicas between log directories"),
+        ("pushes", "the process that delivers push subscriptions"),
         ("recovery", "restores clusters and topics from the archive"),
         ("replays", "processes that replay old records"),
         ("sharing", "hands out records to share groups"),
@@ -50,6 +55,7 @@ const BROKER: &[Layer] = &[
     ],
     &[
         ("backoff", "pauses between retries"),
+        ("jobs", "starts processes that are clients of the cluster"),
         ("relay", "carries requests to the admin port's thread"),
         ("closer", "closes files on a thread of its own"),
     ],

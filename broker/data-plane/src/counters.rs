@@ -3,18 +3,20 @@
 
 pub mod count;
 pub mod history;
+pub mod ingest;
 pub mod logins;
 pub mod meter;
 pub mod store_requests;
 pub mod traffic;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use klamm_metadata::QuotaKey;
 use klamm_protocol::{APIS, ApiKey, ErrorCode, Response};
 
 use self::count::{Count, Histogram};
+use self::ingest::IngestCounters;
 use self::logins::Logins;
 use self::store_requests::Requests;
 use self::traffic::{Flow, Traffic};
@@ -29,6 +31,10 @@ pub struct Counters {
     denials: Box<[Count]>,
     /// Requests to the admin port that the authorizer did not allow.
     pub denied_by_admin_port: Count,
+    /// Records of devices that the authorizer did not allow.
+    pub denied_to_devices: Count,
+    /// Set if there is a port for devices.
+    pub ingest: OnceLock<Arc<IngestCounters>>,
     request_times: [Histogram; RequestKind::ALL.len()],
     turn_times: [Histogram; Stage::ALL.len()],
     refusals: [Count; Refusal::ALL.len()],
@@ -277,6 +283,8 @@ impl Default for Counters {
             errors: counts(APIS.len() * ERRORS),
             denials: counts(APIS.len()),
             denied_by_admin_port: Count::default(),
+            denied_to_devices: Count::default(),
+            ingest: OnceLock::new(),
             request_times: RequestKind::ALL.map(|_| Histogram::of_times()),
             turn_times: Stage::ALL.map(|_| Histogram::of_times()),
             refusals: Refusal::ALL.map(|_| Count::default()),

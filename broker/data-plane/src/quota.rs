@@ -24,7 +24,8 @@ use std::time::Duration;
 use klamm_metadata::{ClientQuotas, QuotaKey};
 use klamm_model::Instant;
 
-use self::client::{CachedClient, Quota, QuotaClient};
+pub use self::client::CachedClient;
+use self::client::{Quota, QuotaClient};
 use self::sensors::Sensors;
 pub use self::usage::Window;
 use self::usage::throttle_time;
@@ -104,6 +105,11 @@ impl QuotaManager {
     /// Whether any quota is set. Without one, requests are not metered.
     pub fn has_quotas(&self) -> bool {
         self.has_quotas.get()
+    }
+
+    /// How usage is measured.
+    pub fn window(&self) -> Window {
+        self.window
     }
 
     /// Number of sensors.
@@ -195,8 +201,17 @@ impl QuotaManager {
         bytes: usize,
         now: Instant,
     ) -> Option<Throttle> {
-        let key = QuotaKey::ProducerByteRate;
-        self.charge(&metered.client, key, bytes as f64, now)
+        self.produced_by(&metered.client, bytes, now)
+    }
+
+    /// Like [`produced`](Self::produced), for bytes that have not come in a Kafka request.
+    pub fn produced_by(
+        &self,
+        client: &QuotaClient,
+        bytes: usize,
+        now: Instant,
+    ) -> Option<Throttle> {
+        self.charge(client, QuotaKey::ProducerByteRate, bytes as f64, now)
     }
 
     /// Records the bytes that a fetch is about to return. `answering` is the throttle for the

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_http::login::{LoginError, Session};
 use klamm_http::{Peer, proxy};
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::{Authorizer, Operation, Resource};
@@ -20,9 +21,9 @@ pub(crate) use self::cookie::Cookie;
 use crate::acl_names::AclTerm;
 use crate::error::ApiError;
 use crate::gateway::{Gateway, not_serving};
-use crate::host::{ClusterState, LoginError};
+use crate::host::ClusterState;
 use crate::kafka::Kafka;
-use crate::sessions::{Anonymous, Session, Token};
+use crate::sessions::{self, Token};
 
 /// The sender of a request, who may not have been identified yet.
 #[derive(Clone)]
@@ -100,13 +101,7 @@ impl Visitor {
     /// The caller that the connection stands for.
     pub(crate) fn without_login(self) -> Result<Caller, ApiError> {
         let principal = self.peer.principal.clone();
-        let is_admitted = match self.gateway.anonymous {
-            _ if principal != Principal::anonymous() => true,
-            Anonymous::Nowhere => false,
-            Anonymous::Locally => self.peer.is_local,
-            Anonymous::Everywhere => true,
-        };
-        if is_admitted {
+        if self.gateway.anonymous.admits(&self.peer) {
             Ok(self.serve_as(principal, Proof::Connection))
         } else if self.peer.can_log_in() {
             Err(needs_login("sign in with name and password"))
@@ -122,7 +117,7 @@ impl Visitor {
         self.check_privacy()?;
         let Gateway { host, clock, .. } = &*self.gateway;
         match host.log_in(login, self.peer.address.ip()).await {
-            Ok(login) => Ok(Session::new(login, &self.cluster.image, clock.wall())),
+            Ok(login) => Ok(sessions::begin(login, &self.cluster.image, clock.wall())),
             Err(LoginError::Refused) => Err(needs_login("wrong name, password or token")),
             Err(LoginError::Unavailable) => Err(not_serving()),
         }

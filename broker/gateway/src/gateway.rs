@@ -1,25 +1,27 @@
 //! The state that all requests share.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_client::Pool;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_http::login::Anonymous;
 use klamm_search::Schemas;
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::error::ApiError;
 use crate::host::{ClusterState, Host};
-use crate::pool::Pool;
-use crate::sessions::{Anonymous, Sessions};
+use crate::sessions::Sessions;
 
 /// How long the data plane may take to answer a question.
 const DATA_PLANE_TIME: Duration = Duration::from_secs(10);
 
 /// The broker, the sessions and the limits, for all requests.
 pub(crate) struct Gateway {
-    pub(crate) host: Box<dyn Host>,
+    pub(crate) host: Rc<dyn Host>,
     pub(crate) clock: Clock,
     pub(crate) schemas: Arc<dyn Schemas>,
     pub(crate) anonymous: Anonymous,

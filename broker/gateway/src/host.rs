@@ -4,11 +4,12 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use klamm_data_plane::channel::DetachedChannel;
+use klamm_client::Connector;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
+use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::{MetadataImage, TopicConfig};
-use klamm_model::{BrokerId, Principal, Timestamp};
+use klamm_model::BrokerId;
 use klamm_settings::AuthorizerConfig;
 
 /// Why a broker that is down cannot be reached.
@@ -19,7 +20,7 @@ pub type HostFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// The broker, as seen from the gateway's thread. Errors that are texts say why a broker cannot be
 /// reached.
-pub trait Host: Send {
+pub trait Host: Connector + Send {
     /// The current state of the cluster; `None` if the data plane has stopped.
     fn cluster(&self) -> HostFuture<'_, Option<ClusterState>>;
 
@@ -32,9 +33,6 @@ pub trait Host: Send {
         login: HttpLogin,
         address: IpAddr,
     ) -> HostFuture<'_, Result<Login, LoginError>>;
-
-    /// Opens a connection for Kafka requests, each of which has its client in front.
-    fn connect(&self, broker: BrokerId) -> HostFuture<'_, Result<DetachedChannel, String>>;
 
     /// Has a request answered as the admin port of a broker would.
     fn ask_admin(
@@ -59,22 +57,4 @@ pub struct ClusterState {
     pub topic_defaults: Arc<TopicConfig>,
     /// `None` if everybody may do everything.
     pub authorizer: Option<Arc<AuthorizerConfig>>,
-}
-
-/// A successful login.
-#[derive(Clone, Debug)]
-pub struct Login {
-    /// The user.
-    pub principal: Principal,
-    /// When the user's token expires; `None` for a password.
-    pub expires_at: Option<Timestamp>,
-}
-
-/// Why a login has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LoginError {
-    /// The password or token is wrong. Only the log says why.
-    Refused,
-    /// The data plane has stopped.
-    Unavailable,
 }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use klamm_data_plane::peer::wire::{self, ForwardedClient};
+use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_model::BrokerId;
 use klamm_protocol::client::ClientRequest;
 use klamm_protocol::messages::{self, text_of};
@@ -22,9 +22,6 @@ pub(crate) use self::offsets::{Bounds, Lookup, Position};
 pub(crate) use self::topics::{Partition, PartitionId, Topic};
 use crate::error::UnreachableBroker;
 use crate::gateway::Gateway;
-
-/// The name of the gateway in logs and quotas.
-const CLIENT_ID: &str = "klamm-console";
 
 /// How long a page waits for a broker before it is shown without that broker's part. One that is
 /// known to be down costs no time.
@@ -113,16 +110,7 @@ impl Kafka {
         broker: BrokerId,
         request: &R,
     ) -> Result<R::Response, UnreachableBroker> {
-        let Gateway { pool, host, .. } = &*self.gateway;
-        let exchange = async {
-            let mut frame = wire::frame();
-            self.client.put(&mut frame);
-            let encoded = request.put(CLIENT_ID, &mut frame);
-            encoded.expect("the lengths of texts were checked");
-            let frame = wire::finished(frame);
-            let response = pool.exchange(&**host, broker, &frame).await?;
-            R::response(response).map_err(|error| error.to_string())
-        };
+        let exchange = self.gateway.pool.call(&self.client, broker, request);
         within(time, broker, exchange).await
     }
 }

@@ -24,10 +24,8 @@ mod error;
 mod gateway;
 mod host;
 mod input;
-mod pool;
 
 pub use api::patterns;
-pub use host::{ClusterState, DISCONNECTED, Host, HostFuture, Login, LoginError};
+pub use host::{ClusterState, DISCONNECTED, Host, HostFuture};
 pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};
 pub use server::{Config, start};
-pub use sessions::Anonymous;

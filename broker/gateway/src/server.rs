@@ -17,10 +17,12 @@ use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::{Method, Request, StatusCode, Version};
 use hyper_util::rt::TokioTimer;
+use klamm_client::Pool;
 use klamm_data_plane::background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::net::handshakes::TlsListener;
 use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_http::login::Anonymous;
 use klamm_http::response::{self, Response};
 use klamm_http::{
     AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard, proxy,
@@ -35,8 +37,6 @@ use tokio::task::LocalSet;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::host::Host;
-use crate::pool::Pool;
-use crate::sessions::Anonymous;
 use crate::{api, assets, search};
 
 /// Concurrent connections; a browser opens up to six. One more pushes out the oldest.
@@ -50,6 +50,10 @@ const IDLE_TIME: Duration = Duration::from_secs(120);
 const HEAD_BYTES_MAX: usize = 128 << 10;
 /// How long accepting pauses when the process has no file descriptor left.
 const ACCEPT_ERROR_PAUSE: Duration = Duration::from_millis(100);
+/// The name of the gateway's Kafka requests in logs and quotas.
+const CLIENT_ID: &str = "klamm-console";
+/// Connections to one broker that are kept for later requests.
+const IDLE_CONNECTIONS_MAX: usize = 4;
 /// Threads that search records.
 const SEARCH_THREADS: usize = 2;
 
@@ -104,15 +108,16 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
     thread.spawn(move || {
         // The threads that this one starts inherit its priority.
         background::lower_priority();
+        let host: Rc<dyn Host> = host.into();
         let server = Rc::new(Server {
             gateway: Rc::new(Gateway {
+                pool: Pool::new(host.clone(), CLIENT_ID, IDLE_CONNECTIONS_MAX),
                 host,
                 clock: config.clock,
                 schemas: config.schemas,
                 anonymous: config.anonymous,
                 has_sasl: config.has_sasl,
                 sessions: RefCell::default(),
-                pool: Pool::default(),
                 large_record: Mutex::default(),
                 searches: Arc::new(Semaphore::new(search::RUNNING_MAX)),
             }),

@@ -5,26 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use klamm_http::login::{Login, Session};
 use klamm_metadata::MetadataImage;
-use klamm_model::{Principal, ScramMechanism, Timestamp};
-
-use crate::host::Login;
+use klamm_model::Timestamp;
 
 /// How long a session lasts.
 pub(crate) const LIFETIME_SECONDS: i64 = 8 * 60 * 60;
 /// The sessions of one user; one more ends the oldest.
 const OF_USER_MAX: usize = 64;
-
-/// From where clients are served without a login. They need none where Kafka clients need none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Anonymous {
-    /// Everybody has to log in.
-    Nowhere,
-    /// From this machine.
-    Locally,
-    /// From all machines that reach the port.
-    Everywhere,
-}
 
 /// The random content of a cookie.
 pub(crate) type Token = [u8; 32];
@@ -33,39 +21,9 @@ pub(crate) type Token = [u8; 32];
 #[derive(Debug, Default)]
 pub(crate) struct Sessions(BTreeMap<Token, Session>);
 
-/// A login, and for how long it holds.
-#[derive(Clone, Debug)]
-pub(crate) struct Session {
-    pub(crate) principal: Principal,
-    ends_at: Timestamp,
-    /// The salts of the user's passwords, which are new for each password.
-    salts: Salts,
-}
-
-type Salts = [Option<Vec<u8>>; ScramMechanism::ALL.len()];
-
-impl Session {
-    /// `image` must be from before the check of the password, so that a change during the check
-    /// ends the session.
-    pub(crate) fn new(login: Login, image: &MetadataImage, now: Timestamp) -> Self {
-        let latest = now.plus_millis(LIFETIME_SECONDS * 1_000);
-        Self {
-            salts: salts(&login.principal, image),
-            principal: login.principal,
-            ends_at: login.expires_at.map_or(latest, |at| at.min(latest)),
-        }
-    }
-
-    pub(crate) fn is_valid(&self, image: &MetadataImage, now: Timestamp) -> bool {
-        now < self.ends_at && self.salts == salts(&self.principal, image)
-    }
-}
-
-fn salts(principal: &Principal, image: &MetadataImage) -> Salts {
-    ScramMechanism::ALL.map(|mechanism| {
-        let credential = image.users().credential(principal.name(), mechanism);
-        credential.map(|credential| credential.salt.clone())
-    })
+/// The session of a login at `now`.
+pub(crate) fn begin(login: Login, image: &MetadataImage, now: Timestamp) -> Session {
+    Session::new(login, image, now.plus_millis(LIFETIME_SECONDS * 1_000))
 }
 
 impl Sessions {
@@ -92,6 +50,8 @@ impl Sessions {
 
 #[cfg(test)]
 mod tests {
+    use klamm_model::Principal;
+
     use super::*;
 
     fn session(user: &str, now: i64, expires_at: Option<i64>) -> Session {
@@ -99,7 +59,7 @@ mod tests {
             principal: Principal::user(user),
             expires_at: expires_at.map(Timestamp),
         };
-        Session::new(login, &MetadataImage::default(), Timestamp(now))
+        begin(login, &MetadataImage::default(), Timestamp(now))
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use hyper::Request;
 use hyper::body::Incoming;
@@ -24,9 +25,9 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub const NEEDS_HTTPS: &str = "this port has TLS: use https:// instead of http://\n";
 
 /// A socket, perhaps with TLS around it.
-pub trait Socket: AsyncRead + AsyncWrite + Unpin {}
+pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
 
 /// The other end of a connection.
 #[derive(Clone, Debug)]
@@ -75,6 +76,15 @@ pub async fn accept(
     stream: TcpStream,
     tls: Option<&TlsListener>,
 ) -> Result<AcceptedConnection, ConnectionError> {
+    accept_offering(stream, tls, &[]).await
+}
+
+/// Like [`accept`], and lets the client choose among `protocols` in its handshake (ALPN).
+pub async fn accept_offering(
+    stream: TcpStream,
+    tls: Option<&TlsListener>,
+    protocols: &[&str],
+) -> Result<AcceptedConnection, ConnectionError> {
     let (own, client) = (stream.local_addr()?, stream.peer_addr()?);
     stream.set_nodelay(true)?;
     let mut peer = Peer {
@@ -90,7 +100,12 @@ pub async fn accept(
     if stream.peek(&mut first).await? > 0 && first[0] != TLS_HANDSHAKE {
         return Ok(AcceptedConnection::WithoutTls(stream));
     }
-    let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
+    let mut config = tls.config();
+    if !protocols.is_empty() {
+        let names = protocols.iter().map(|name| name.as_bytes().to_vec());
+        Arc::make_mut(&mut config).alpn_protocols = names.collect();
+    }
+    let stream = TlsAcceptor::from(config).accept(stream).await?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     peer.principal = tls.identify(chain).map_err(ConnectionError::Unidentified)?;
     Ok(AcceptedConnection::Ready(Box::new(stream), peer))

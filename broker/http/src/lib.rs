@@ -1,4 +1,4 @@
-//! The parts of an HTTP server that the admin port and the gateway share.
+//! The parts of an HTTP server that the admin port, the gateway and the ports for devices share.
 //!
 //! A port passes each connection to [`accept`] and [`serve`]. It checks each request with a
 //! [`WebGuard`], finds its route with a [`Router`], and reads its [`Parameters`].
@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod connection;
+pub mod login;
 pub mod proxy;
 mod query;
 pub mod response;
@@ -15,7 +16,7 @@ mod router;
 mod web_guard;
 
 pub use self::connection::{
-    AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Socket, accept, serve,
+    AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Socket, accept, accept_offering, serve,
 };
 pub use self::query::{ParameterError, Parameters, number};
 pub use self::router::{NoRoute, Router, Segments};

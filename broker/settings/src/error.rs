@@ -105,6 +105,40 @@ pub enum SettingsConflict {
         "klamm.http.listeners must look like 127.0.0.1:8080, or be empty for none klamm.http.listeners={0}"
     )]
     HttpListener(String),
+    /// An address for devices is malformed.
+    #[error(
+        "{setting} must look like 0.0.0.0:8082, without a scheme, or be empty for none value={text}"
+    )]
+    DeviceListener {
+        /// The setting.
+        setting: &'static str,
+        /// The address.
+        text: String,
+    },
+    /// A listener for Kafka clients has the name of a port for devices.
+    #[error("the ports in {setting} have the name {name}: rename the one in listeners")]
+    DeviceListenerName {
+        /// The setting of the port.
+        setting: &'static str,
+        /// The name.
+        name: &'static str,
+    },
+    /// An allowed destination is malformed.
+    #[error(
+        "klamm.push.allow must list public, hosts such as *.internal, addresses, ranges, or lambda:REGION:FUNCTION, but no URLs value={0}"
+    )]
+    PushAllow(String),
+    /// The endpoint for functions is malformed.
+    #[error("klamm.push.lambda.endpoint must look like https://HOST:PORT value={0}")]
+    LambdaEndpoint(String),
+    /// A rule for MQTT is invalid.
+    #[error("a rule in klamm.mqtt.rules is invalid: {reason} rule={rule:?}")]
+    MqttRule {
+        /// What is wrong.
+        reason: String,
+        /// The rule.
+        rule: String,
+    },
     /// A proxy of the console is named in another way.
     #[error(
         "klamm.http.trusted.proxies must list IP addresses, or ranges such as 10.0.1.0/28 value={0}"

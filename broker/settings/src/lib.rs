@@ -19,11 +19,13 @@ use klamm_metadata::setting::{CONNECTION_LIMITS, Setting, SupportLevel};
 use klamm_metadata::{BrokerLayers, ConfigSource, Configs, MetadataImage, ResourceKind};
 use klamm_model::BrokerId;
 mod error;
+mod ingest;
 mod initial_users;
 mod listeners;
 pub mod logging;
 mod memory;
 mod page;
+mod push;
 mod registry;
 mod resolve;
 mod scope;
@@ -37,9 +39,11 @@ mod variables;
 mod tests;
 
 pub use error::{SettingsConflict, SettingsError, UnknownSetting};
+pub use ingest::{DeviceListeners, INGEST_LISTENER, IngestConfig, MQTT_LISTENER};
 pub use initial_users::{InitialUsers, InitialUsersError};
 pub use klamm_identity::tls::ClientTls;
 pub use page::settings_page;
+pub use push::PushConfig;
 pub use registry::{RegistryConfig, RegistryServer};
 use resolve::checked_log_level;
 pub use security::{
@@ -52,7 +56,7 @@ pub use typed::{
     ADMIN_LISTENER, AdminListener, ArchiveConfig, ArchivePlace, BalanceConfig, BrokerConfig,
     CleanerConfig, ClusterConfig, ConnectionLimit, ConsumerGroupConfig, DiagnosticsConfig,
     DiskLimits, FetchConfig, GroupConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener,
-    LogConfig, LogFormat, LostClusterPolicy, NetworkConfig, OffsetsConfig, PeerSecurity,
+    LogConfig, LogFormat, LostClusterPolicy, NetworkConfig, OWN_PORTS, OffsetsConfig, PeerSecurity,
     ProduceValidation, ProducerConfig, ShareGroupConfig, ThrottleConfig, TopicCreationConfig,
     TransactionsConfig, WriterMode,
 };
@@ -135,6 +139,7 @@ impl BrokerConfig {
                 self.listeners.clone(),
                 self.admin.clone(),
                 self.http.clone(),
+                self.ingest.clone(),
             )
         });
         resolve::resolve_with(&self.settings, layers, listeners).unwrap_or_else(|_| self.clone())

@@ -3,6 +3,7 @@
 
 mod archive;
 mod coordinators;
+mod ingest;
 mod network;
 mod security;
 
@@ -23,7 +24,7 @@ use super::typed::{
     LogConfig, LogFormat, PeerSecurity, ProduceValidation, ProducerConfig, QuotaConfig,
     ThrottleConfig, TopicCreationConfig, WriterMode,
 };
-use super::{InitialUsers, SecurityConfig, Settings, SettingsConflict};
+use super::{IngestConfig, InitialUsers, SecurityConfig, Settings, SettingsConflict};
 
 /// Finds values in the layers. A name without a row is a bug in Klamm.
 struct Resolver<'a> {
@@ -38,8 +39,13 @@ pub(super) fn resolve(
     resolve_with(settings, layers, listeners(layers)?)
 }
 
-/// The listeners for clients, the admin port, and the ports of the console.
-type Listeners = (Vec<Listener>, Option<AdminListener>, HttpListeners);
+/// The listeners for clients, the admin port, and the ports of the console and for devices.
+type Listeners = (
+    Vec<Listener>,
+    Option<AdminListener>,
+    HttpListeners,
+    IngestConfig,
+);
 
 /// Resolves the listeners.
 pub(super) fn listeners(layers: BrokerLayers<'_>) -> Result<Listeners, SettingsConflict> {
@@ -47,14 +53,15 @@ pub(super) fn listeners(layers: BrokerLayers<'_>) -> Result<Listeners, SettingsC
     let listeners = resolver.listeners()?;
     let admin = resolver.admin(&listeners)?;
     let http = resolver.http(&listeners)?;
-    Ok((listeners, admin, http))
+    let ingest = resolver.ingest(&listeners)?;
+    Ok((listeners, admin, http, ingest))
 }
 
 /// Resolves everything but the listeners.
 pub(super) fn resolve_with(
     settings: &Settings,
     layers: BrokerLayers<'_>,
-    (listeners, admin, http): Listeners,
+    (listeners, admin, http, ingest): Listeners,
 ) -> Result<BrokerConfig, SettingsConflict> {
     let r = Resolver { layers };
     let archive = r.archive()?;
@@ -85,6 +92,8 @@ pub(super) fn resolve_with(
         diagnostics: r.diagnostics()?,
         admin,
         http,
+        ingest,
+        push: r.push()?,
     })
 }
 

@@ -12,9 +12,7 @@
 use klamm_identity::tls::ClientAuth;
 
 use crate::resolve::name_of_listener;
-use crate::{
-    ADMIN_LISTENER, BROKER_SETTINGS, BrokerConfig, HTTP_LISTENER, SecurityConfig, SettingsConflict,
-};
+use crate::{BROKER_SETTINGS, BrokerConfig, OWN_PORTS, SecurityConfig, SettingsConflict};
 use crate::{table, variables};
 
 /// The SASL mechanisms as they are written in prefixes, including those that Klamm lacks.
@@ -115,7 +113,7 @@ fn outcome(config: &BrokerConfig, name: &str) -> Outcome {
             .iter()
             .all(|listener| listener.name != *port)
     };
-    let ports = [ADMIN_LISTENER, HTTP_LISTENER].into_iter().filter(is_free);
+    let ports = OWN_PORTS.into_iter().filter(is_free);
     let of_ports = ports.map(|port| Some(of_http_port(config, port, after(name, port)?)));
     let controllers = variables::names_in(config.settings.given(), "controller.listener.names");
     let of_controllers = controllers.iter().map(|listener| {
@@ -244,17 +242,13 @@ fn of_listener(
 
 /// The admin port and the console have TLS settings of their own, but use the logins of other listeners.
 fn of_http_port(config: &BrokerConfig, port: &str, setting: &str) -> Outcome {
-    let tls = match port {
-        ADMIN_LISTENER => config.admin.as_ref().and_then(|admin| admin.tls.as_ref()),
-        _ => config.http.tls.as_ref(),
-    };
-    match (Scope::of(setting), tls) {
+    match (Scope::of(setting), config.tls_of_port(port)) {
         (Scope::Tls | Scope::Listener, Some(_)) => Outcome::Applies,
         (Scope::Tls | Scope::Listener, None) => {
             Outcome::Unused("the port is closed, or has no TLS")
         }
         _ => Outcome::Misplaced(
-            "the admin port and the console take only TLS settings; their logins are those of the listeners for clients",
+            "the admin port, the console and the ports for devices take only TLS settings; their logins are those of the listeners for clients",
         ),
     }
 }

@@ -11,6 +11,7 @@ mod cleaner;
 mod cluster;
 mod groups;
 mod identity;
+mod ingest;
 mod log;
 mod network;
 mod security;
@@ -22,6 +23,7 @@ pub static BROKER_SETTINGS: Table = Table::new(&[
     identity::ROWS,
     cluster::ROWS,
     network::ROWS,
+    ingest::ROWS,
     security::ROWS,
     topic_defaults::ROWS,
     log::ROWS,
@@ -42,6 +44,7 @@ pub(super) const PARTS: &[(&str, &[Setting])] = &[
     ("Identity, listeners and topics", identity::ROWS),
     ("The cluster", cluster::ROWS),
     ("Connections and requests", network::ROWS),
+    ("Devices and push delivery", ingest::ROWS),
     ("Security", security::ROWS),
     ("Defaults of the topic settings", topic_defaults::ROWS),
     ("Housekeeping of the log", log::ROWS),

@@ -16,6 +16,7 @@ use klamm_tiering::S3Settings;
 
 use super::registry::RegistryConfig;
 use super::{AuthorizerConfig, InitialUsers, SecurityConfig, Settings, TlsConfig, TokenConfig};
+use crate::{INGEST_LISTENER, IngestConfig, MQTT_LISTENER, PushConfig};
 
 /// All settings of a broker.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,6 +67,10 @@ pub struct BrokerConfig {
     pub admin: Option<AdminListener>,
     /// `klamm.http.listeners`.
     pub http: HttpListeners,
+    /// The ports for devices.
+    pub ingest: IngestConfig,
+    /// Push delivery.
+    pub push: PushConfig,
 }
 
 /// The broker's id and its log directories.
@@ -186,6 +191,32 @@ pub struct AdminListener {
 
 /// The name of the console's ports in `listener.name.http.ssl.*`, metrics and the audit log.
 pub const HTTP_LISTENER: &str = "HTTP";
+
+/// The ports that are not for Kafka clients, and have TLS settings with their name.
+pub const OWN_PORTS: [&str; 4] = [
+    ADMIN_LISTENER,
+    HTTP_LISTENER,
+    INGEST_LISTENER,
+    MQTT_LISTENER,
+];
+
+impl BrokerConfig {
+    /// Whether a listener for Kafka clients has logins.
+    pub fn has_sasl(&self) -> bool {
+        self.listeners.iter().any(|one| one.security.sasl.is_some())
+    }
+
+    /// The TLS settings of one of [`OWN_PORTS`]; `None` if it is closed or has no TLS.
+    pub fn tls_of_port(&self, name: &str) -> Option<&TlsConfig> {
+        match name {
+            ADMIN_LISTENER => self.admin.as_ref()?.tls.as_ref(),
+            HTTP_LISTENER => self.http.tls.as_ref(),
+            INGEST_LISTENER => self.ingest.http.tls.as_ref(),
+            MQTT_LISTENER => self.ingest.mqtt.tls.as_ref(),
+            _ => None,
+        }
+    }
+}
 
 /// The ports of the web console and the HTTP API.
 #[derive(Clone, Debug, PartialEq)]

@@ -19,11 +19,12 @@ use std::time::Duration;
 
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
+use klamm_data_plane::counters::ingest::Protocol;
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::acl::{Operation, Resource, Rule};
 use klamm_protocol::ApiKey;
-use klamm_settings::{ADMIN_LISTENER, HTTP_LISTENER};
+use klamm_settings::OWN_PORTS;
 use tokio::sync::{Mutex, Notify};
 
 use self::entry::{Access, Client, Entry, Event};
@@ -68,6 +69,8 @@ pub(crate) enum AuditedRequest {
     Api(ApiKey),
     /// A request to the admin port, such as `POST /recovery`.
     Admin(&'static str),
+    /// Records of a device.
+    Ingest(Protocol),
 }
 
 impl AuditedRequest {
@@ -75,6 +78,7 @@ impl AuditedRequest {
         match self {
             Self::Api(api) => api.name(),
             Self::Admin(request) => request,
+            Self::Ingest(protocol) => protocol.label(),
         }
     }
 }
@@ -83,7 +87,7 @@ impl AuditLog {
     pub(crate) fn new(shard: &Shard) -> Self {
         let indexes = 0..=shard.internal_listener();
         let names = indexes.map(|index| shard.advertised(index).name.clone());
-        let names = names.chain([ADMIN_LISTENER, HTTP_LISTENER].map(str::to_owned));
+        let names = names.chain(OWN_PORTS.map(str::to_owned));
         Self::of_listeners(names.collect(), shard.clock, shard.counters().clone())
     }
 
@@ -99,10 +103,10 @@ impl AuditLog {
         }
     }
 
-    /// The index that stands for an HTTP port: [`ADMIN_LISTENER`] or [`HTTP_LISTENER`].
-    pub(crate) fn http_port(&self, name: &str) -> usize {
+    /// The index that stands for one of [`OWN_PORTS`].
+    pub(crate) fn own_port(&self, name: &str) -> usize {
         let index = self.listeners.iter().rposition(|other| other == name);
-        index.expect("the list ends with both ports")
+        index.expect("the list ends with these ports")
     }
 
     /// Adds that a client could not log in on the listener with this index.
@@ -183,6 +187,7 @@ impl Rights {
         match self.auditor.request {
             AuditedRequest::Api(api) => counters.denied(api),
             AuditedRequest::Admin(_) => counters.denied_by_admin_port.add(1),
+            AuditedRequest::Ingest(_) => counters.denied_to_devices.add(1),
         }
         let access = self.access(operation, resource, rule.to_string());
         let restrictions = self.restrictions.as_ref();

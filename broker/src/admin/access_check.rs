@@ -180,7 +180,7 @@ impl Client {
         let auditor = Auditor {
             log: broker.audit_log.clone(),
             request: AuditedRequest::Admin(self.request),
-            listener: broker.audit_log.http_port(ADMIN_LISTENER),
+            listener: broker.audit_log.own_port(ADMIN_LISTENER),
         };
         let client = access::Client {
             session: Rc::new(Session::of(self.principal.clone())),

@@ -1,7 +1,7 @@
 //! The OpenAPI document for all routes: those of the admin port, and those under `/v1` on the port of
 //! the console.
 //!
-//! It is put together from three files. What many routes have in common is added here: errors, the
+//! It is put together from four files. What many routes have in common is added here: errors, the
 //! header for changes, and the routes that the console passes on to the admin port.
 
 use serde_json::{Map, Value, json};
@@ -10,11 +10,20 @@ use serde_json::{Map, Value, json};
 const CLUSTER: &str = include_str!("openapi.json");
 /// The other routes of the admin port.
 const BROKER: &str = include_str!("openapi/broker.json");
+/// Those for devices and push delivery.
+const PUSH: &str = include_str!("openapi/push.json");
 /// The console's own routes.
 const CONSOLE: &str = include_str!("openapi/console.json");
 
 /// The beginnings of the paths that are also served under `/v1`.
-const RELAYED: [&str; 4] = ["/cluster", "/replays", "/acls/check", "/openapi.json"];
+const RELAYED: [&str; 6] = [
+    "/cluster",
+    "/replays",
+    "/devices",
+    "/push",
+    "/acls/check",
+    "/openapi.json",
+];
 const METHODS: [&str; 5] = ["get", "post", "put", "patch", "delete"];
 
 const DESCRIPTION: &str = "Paths under /v1 are served on the port of the console, and all others on \
@@ -25,8 +34,9 @@ const DESCRIPTION: &str = "Paths under /v1 are served on the port of the console
     1970, and null means unknown.";
 
 pub(super) fn document() -> Value {
-    let [mut document, mut broker, mut console] = [CLUSTER, BROKER, CONSOLE]
+    let [mut document, mut broker, push, mut console] = [CLUSTER, BROKER, PUSH, CONSOLE]
         .map(|text| serde_json::from_str::<Value>(text).expect("a test reads the document"));
+    merge(&mut broker, push);
     for (_, operation) in operations(&mut broker) {
         let text = json!({"text/plain": {"schema": {"type": "string"}}});
         for status in ["400", "401", "403", "503"] {

@@ -39,7 +39,7 @@ fn check_topics(
     client: &Client,
     topics: ReplayTopics,
 ) -> Result<(), PermissionDenial> {
-    let on_topic = |operation, topic| client.check(broker, Permission::OnTopic(operation, topic));
+    let on_topic = |operation, topic| client.check(broker, Permission::Topic(operation, topic));
     on_topic(Operation::Read, topics.source)?;
     let Some(target) = topics.target else {
         return Ok(());

@@ -13,7 +13,7 @@ use self::Service::{Cluster, Controller, Metrics, Own};
 use super::archive::{RECOVERY, REDRIVING, VERIFICATION};
 use super::call::{Call, Outcome};
 use super::cluster::ClusterRoute;
-use super::{acls, archive, cluster, latency, replays, routes};
+use super::{acls, archive, cluster, devices, latency, pushes, replays, routes};
 
 /// The handlers themselves check permissions that depend on the body.
 #[rustfmt::skip]
@@ -37,6 +37,10 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("GET /replays", Describe, Controller(|call| Box::pin(replays::list(call)))),
     ("POST /replays", Alter, Controller(|call| Box::pin(replays::create(call)))),
     ("POST /replays/{*NAME}", Alter, Controller(|call| Box::pin(replays::change(call)))),
+    ("GET /devices", Describe, Own(|call| Box::pin(devices::show(call)))),
+    ("GET /push", Describe, Own(|call| Box::pin(pushes::list(call)))),
+    ("POST /push", Alter, Controller(|call| Box::pin(pushes::create(call)))),
+    ("POST /push/{*NAME}", Alter, Controller(|call| Box::pin(pushes::change(call)))),
     ("GET /tables/redriving", Describe, Own(|call| Box::pin(archive::state(call, REDRIVING)))),
     ("POST /tables/redriving", Alter, Own(|call| Box::pin(archive::redrive(call)))),
     ("POST /tables/firehose", Alter, Own(|call| Box::pin(archive::import(call)))),
@@ -119,9 +123,9 @@ impl Route {
     pub(super) fn permission(&self, name: &str) -> Option<Permission> {
         match self.rule {
             Open => None,
-            Describe => Some(Permission::OnCluster(Operation::Describe)),
-            Alter => Some(Permission::OnCluster(Operation::Alter)),
-            DescribeTopic => Some(Permission::OnTopic(Operation::Describe, name.to_owned())),
+            Describe => Some(Permission::Cluster(Operation::Describe)),
+            Alter => Some(Permission::Cluster(Operation::Alter)),
+            DescribeTopic => Some(Permission::Topic(Operation::Describe, name.to_owned())),
         }
     }
 }
@@ -129,21 +133,25 @@ impl Route {
 /// A permission that a client needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Permission {
-    OnCluster(Operation),
-    OnTopic(Operation, String),
+    Cluster(Operation),
+    Topic(Operation, String),
+    Group(Operation, String),
 }
 
 impl Permission {
     pub(super) fn operation(&self) -> Operation {
         match self {
-            Self::OnCluster(operation) | Self::OnTopic(operation, _) => *operation,
+            Self::Cluster(operation) | Self::Topic(operation, _) | Self::Group(operation, _) => {
+                *operation
+            }
         }
     }
 
     pub(super) fn resource(&self) -> Resource<'_> {
         match self {
-            Self::OnCluster(_) => Resource::CLUSTER,
-            Self::OnTopic(_, topic) => Resource::topic(topic),
+            Self::Cluster(_) => Resource::CLUSTER,
+            Self::Topic(_, topic) => Resource::topic(topic),
+            Self::Group(_, group) => Resource::group(group),
         }
     }
 }
@@ -152,8 +160,9 @@ impl Permission {
 impl std::fmt::Display for Permission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::OnCluster(operation) => write!(f, "{operation:?} on the cluster"),
-            Self::OnTopic(operation, topic) => write!(f, "{operation:?} on the topic {topic:?}"),
+            Self::Cluster(operation) => write!(f, "{operation:?} on the cluster"),
+            Self::Topic(operation, topic) => write!(f, "{operation:?} on the topic {topic:?}"),
+            Self::Group(operation, group) => write!(f, "{operation:?} on the group {group:?}"),
         }
     }
 }

@@ -34,6 +34,10 @@ GET /replays        all replays, with their progress\n\
 POST /replays       creates a replay, which copies records again; the body is a JSON object with the options of\n\
 \x20                   `klamm replay create`, with `_` instead of `-`\n\
 POST /replays/NAME/pause, resume or cancel\n\
+GET /devices        the ports for devices of all brokers, with their counts\n\
+GET /push           all push subscriptions, with their progress\n\
+POST /push          creates a subscription; the body is a JSON object with the options of `klamm push create`\n\
+POST /push/NAME/pause, resume, redrive, rotate or delete\n\
 GET /recovery       progress of the recovery, and the lost cluster that can be recovered; ?job=NUMBER selects a run\n\
 POST /recovery      restores the archive's topics to this new cluster; ?trial=true changes nothing, ?fresh=true\n\
 \x20                   starts without them, ?topic=NAME restores a deleted topic, ?deleted=true lists deleted topics,\n\

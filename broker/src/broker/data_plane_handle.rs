@@ -8,6 +8,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Broker;
 
+/// Why a question gets no answer.
+pub(crate) const STOPPING: &str = "this broker is stopping";
+
 /// A function that runs on the data plane.
 pub(crate) type Question = Box<dyn FnOnce(Rc<Broker>) + Send>;
 

@@ -137,6 +137,7 @@ fn notify_features(
             | MetadataRecord::BrokerDuty { .. }
             | MetadataRecord::Balancing { .. }
             | MetadataRecord::Replay { .. }
+            | MetadataRecord::Push { .. }
             | MetadataRecord::Acl { .. }
             | MetadataRecord::RemoveAcl { .. }
             | MetadataRecord::ScramCredential { .. }
@@ -151,6 +152,7 @@ fn notify_features(
             revoke(shard, before, user);
         }
     }
+    broker.pushes.metadata_changed();
     if quotas_changed {
         broker.resolve_quotas();
     }

@@ -1,17 +1,16 @@
-//! Logins on the HTTP ports.
+//! Logins on the ports that are not for Kafka clients.
 
 use std::net::IpAddr;
 
 use klamm_data_plane::counters::Refusal;
-use klamm_gateway::Login;
+use klamm_http::login::Login;
 use klamm_identity::http::HttpLogin;
-use klamm_settings::ADMIN_LISTENER;
+use klamm_settings::{ADMIN_LISTENER, HTTP_LISTENER};
 
 use super::Broker;
 
 impl Broker {
-    /// Logs in a client of the HTTP port with this name. A failure is reported in the same places as
-    /// on other listeners, and after the same pause.
+    /// Logs in a client of the port with this name.
     pub(crate) async fn log_in(
         &self,
         port: &'static str,
@@ -19,21 +18,29 @@ impl Broker {
         client: IpAddr,
     ) -> Option<Login> {
         let result = self.accounts.http_session(login).await;
-        let (counters, audit_log) = (self.shard.counters(), &self.audit_log);
-        counters.logins.ended(port, login.mechanism, result.is_ok());
+        self.shard
+            .counters()
+            .logins
+            .ended(port, login.mechanism, result.is_ok());
         if let Err(reason) = &result {
-            counters.refused(Refusal::Login);
-            audit_log.add_refused_login(client, audit_log.http_port(port), reason);
-            if let Some(times) = self.refused_logins.count(self.shard.clock.now()) {
-                let place = match port {
-                    ADMIN_LISTENER => "the admin port",
-                    _ => "the console",
-                };
-                tracing::warn!(%client, reason, times, "login at {place} refused");
-            }
-            let pause = self.shard.config().network.failed_authentication_delay;
-            tokio::time::sleep(pause).await;
+            self.refuse_login(port, client, reason).await;
         }
         result.ok()
+    }
+
+    /// Reports a failed login in the same places as on other listeners, and takes the same pause.
+    pub(crate) async fn refuse_login(&self, port: &'static str, client: IpAddr, reason: &str) {
+        self.shard.counters().refused(Refusal::Login);
+        self.audit_log
+            .add_refused_login(client, self.audit_log.own_port(port), reason);
+        if let Some(times) = self.refused_logins.count(self.shard.clock.now()) {
+            let place = match port {
+                ADMIN_LISTENER => "the admin port",
+                HTTP_LISTENER => "the console",
+                _ => "a port for devices",
+            };
+            tracing::warn!(%client, reason, times, "login at {place} refused");
+        }
+        tokio::time::sleep(self.shard.config().network.failed_authentication_delay).await;
     }
 }

@@ -3,12 +3,23 @@
 use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_coordinator::{Catalog, GroupType, Timing};
 use klamm_data_plane::shard::Shard;
+use klamm_delivery::GROUP_PREFIX;
 use klamm_metadata::{GroupConfig, MetadataImage, MetadataRecord, ResourceKind};
 use klamm_model::TopicId;
 use klamm_settings::BrokerConfig;
+
+/// The timing of the groups of push subscriptions.
+const PUSH_TIMING: Timing = Timing {
+    session_timeout: Duration::from_secs(6),
+    heartbeat_interval: Duration::from_millis(500),
+    is_interval_fixed: false,
+    assignment_interval: Duration::ZERO,
+    initial_delay: Duration::ZERO,
+};
 
 /// Numbers the catalogs. Each new one makes all groups check their topics and regular expressions.
 #[derive(Debug, Default)]
@@ -97,6 +108,12 @@ impl Catalog for ImageCatalog {
             ],
         };
         let group = self.settings(group_id);
+        // Deliveries wait for each rebalance, and there is only one member on each broker.
+        if group_id.starts_with(GROUP_PREFIX)
+            && ![session, heartbeat].iter().any(|name| group.is_set(name))
+        {
+            return PUSH_TIMING;
+        }
         Timing {
             session_timeout: group.millis(session),
             heartbeat_interval: group.millis(heartbeat),

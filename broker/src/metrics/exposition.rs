@@ -103,9 +103,18 @@ impl Samples<'_> {
         let buckets: Vec<_> = buckets
             .map(|(bound, count)| (scaled(bound), count))
             .collect();
-        let sum = scaled(histogram.sum());
+        self.add_buckets(labels, &buckets, (scaled(histogram.sum()), all));
+    }
+
+    /// Adds a histogram: each bound with the count of its own bucket, and the sum and count of all values.
+    pub(crate) fn add_buckets(
+        &mut self,
+        labels: &[&str],
+        buckets: &[(f64, u64)],
+        (sum, all): (f64, u64),
+    ) {
         self.encode(labels, |encoder, _| {
-            encoder.encode_histogram::<NoLabelSet>(sum, all, &buckets, None)
+            encoder.encode_histogram::<NoLabelSet>(sum, all, buckets, None)
         });
     }
 

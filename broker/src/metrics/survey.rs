@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_admin_api::push::PushProgress;
 use klamm_coordinator::{GroupState, GroupType};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::process;
@@ -56,6 +57,8 @@ pub(crate) struct Survey {
     pub(crate) share_sessions: u64,
     pub(crate) share_acquired: u64,
     pub(crate) transactions: TransactionSurvey,
+    /// Each subscription, whether it is paused, and its progress on this broker.
+    pub(crate) pushes: Vec<(String, bool, PushProgress)>,
     /// CPU time that the data plane's thread has used.
     pub(crate) cpu: Duration,
 }
@@ -135,6 +138,14 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     (survey.share_sessions, survey.share_acquired) = (sessions as u64, acquired.unsigned_abs());
     survey.group_lags = lag::of_groups(&broker.operations, &broker.coordinators).await;
     survey.transactions.count(broker).await;
+    let mut reports = broker.pushes.reports();
+    survey.pushes.extend(image.pushes().map(|(name, push)| {
+        (
+            name.to_owned(),
+            push.pause.is_some(),
+            reports.remove(name).unwrap_or_default(),
+        )
+    }));
     survey.cpu = process::thread_cpu_time();
     survey
 }

@@ -6,6 +6,8 @@
 
 mod cluster;
 mod coordinators;
+mod ingest;
+mod push;
 
 use klamm_data_plane::counters::store_requests::Verb;
 use klamm_data_plane::counters::traffic::Flow;
@@ -99,7 +101,14 @@ const fn histogram(name: &'static str, read: fn(&Sources, &mut Samples<'_>)) -> 
 
 /// All metrics, in the order in which they are shown.
 pub fn metrics() -> impl Iterator<Item = &'static Metric> {
-    let parts = [BROKER, cluster::ROWS, coordinators::ROWS, PROCESS];
+    let parts = [
+        BROKER,
+        cluster::ROWS,
+        coordinators::ROWS,
+        ingest::ROWS,
+        push::ROWS,
+        PROCESS,
+    ];
     parts.into_iter().flatten()
 }
 
@@ -124,9 +133,12 @@ const BROKER: &[Metric] = &[
             to.add(&[api.name()], count);
         }
         to.add(&["admin"], from.counters.denied_by_admin_port.get());
+        if from.counters.ingest.get().is_some() {
+            to.add(&["ingest"], from.counters.denied_to_devices.get());
+        }
     })
     .labels(&["api"])
-    .says("Operations that ACLs do not allow the client, by API; `admin` is the admin port. With `klamm.authorizer.mode=report`, they were not refused."),
+    .says("Operations that ACLs do not allow the client, by API; `admin` is the admin port, and `ingest` are the ports for devices. With `klamm.authorizer.mode=report`, they were not refused."),
     histogram("klamm_request_seconds", |from, to| {
         for kind in RequestKind::ALL {
             to.add_histogram(&[kind.label()], from.counters.request_time(kind));

@@ -1,17 +1,15 @@
 //! The process that copies records for a replay.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::process::Stdio;
 
 use klamm_admin_api::replay::ReplayProgress;
-use klamm_identity::cluster::ClientCertificate;
 use serde_json::json;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::io::{AsyncWriteExt as _, BufReader, Lines};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::sync::watch;
 
-/// The executable of this process, even if its file has been replaced since.
-const THIS_PROGRAM: &str = "/proc/self/exe";
+use crate::jobs::Job;
 
 /// Exit codes of the command line for refused and for invalid requests.
 const REFUSED: [i32; 2] = [1, 2];
@@ -27,8 +25,8 @@ pub(super) struct Process {
 /// How to start the process.
 pub(super) struct Launch {
     pub(super) arguments: Vec<String>,
-    /// With which the process connects to the brokers; `None` if they do not encrypt.
-    pub(super) certificate: Option<ClientCertificate>,
+    /// With which the process connects to the brokers.
+    pub(super) properties: BTreeMap<String, String>,
 }
 
 /// The result of a process.
@@ -68,43 +66,20 @@ impl Process {
     }
 }
 
-impl Launch {
-    /// The client properties for the process, in one line: an object with librdkafka's names.
-    fn properties(&self) -> String {
-        let mut line = match &self.certificate {
-            None => json!({}),
-            Some(certificate) => json!({
-                "security.protocol": "ssl",
-                "ssl.ca.pem": certificate.authorities,
-                "ssl.certificate.pem": certificate.certificate,
-                "ssl.key.pem": certificate.key.expose(),
-                // The CA signs only for brokers of this cluster, and names no hosts.
-                "ssl.endpoint.identification.algorithm": "none",
-            }),
-        }
-        .to_string();
-        line.push('\n');
-        line
-    }
-}
-
 async fn run(
     launch: &Launch,
     heartbeat: watch::Receiver<()>,
     reported: &watch::Sender<Option<ReplayProgress>>,
 ) -> io::Result<ProcessResult> {
-    let mut command = Command::new(THIS_PROGRAM);
-    command.args(&launch.arguments).kill_on_drop(true);
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = command.spawn()?;
-    let mut input = child.stdin.take().expect("it is piped");
-    // Arguments would be visible to other users of the machine.
-    input.write_all(launch.properties().as_bytes()).await?;
-    let output = child.stdout.take().expect("it is piped");
-    let errors = child.stderr.take().expect("it is piped");
+    let Job {
+        mut child,
+        mut input,
+        output,
+        errors,
+    } = Job::start(&launch.arguments)?;
+    input
+        .write_all(format!("{}\n", json!(launch.properties)).as_bytes())
+        .await?;
     let (reason, ()) = tokio::try_join!(
         last_line(errors),
         follow(input, output, heartbeat, reported)
@@ -122,11 +97,10 @@ async fn run(
 /// output.
 async fn follow(
     mut input: ChildStdin,
-    output: ChildStdout,
+    mut lines: Lines<BufReader<ChildStdout>>,
     mut heartbeat: watch::Receiver<()>,
     reported: &watch::Sender<Option<ReplayProgress>>,
 ) -> io::Result<()> {
-    let mut lines = BufReader::new(output).lines();
     loop {
         tokio::select! {
             biased;
@@ -144,8 +118,8 @@ async fn follow(
 }
 
 /// Returns the last line of standard error, which contains the reason if the process fails.
-async fn last_line(errors: ChildStderr) -> io::Result<String> {
-    let (mut lines, mut last) = (BufReader::new(errors).lines(), String::new());
+async fn last_line(mut lines: Lines<BufReader<ChildStderr>>) -> io::Result<String> {
+    let mut last = String::new();
     while let Some(line) = lines.next_line().await? {
         last = line;
     }

@@ -16,9 +16,7 @@ use klamm_identity::mapping::MappingRules;
 use klamm_identity::stores::{self, KeySource, StoreError, TrustSource};
 use klamm_identity::tls::{ClientAuth, ClientTlsError, ServerTls, TlsError};
 use klamm_model::{Principal, Timestamp};
-use klamm_settings::{
-    ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, Listener, TlsConfig, read_store,
-};
+use klamm_settings::{BrokerConfig, Listener, OWN_PORTS, TlsConfig, read_store};
 use rustls::ServerConfig;
 use rustls::time_provider::DefaultTimeProvider;
 
@@ -71,8 +69,16 @@ struct WatchedListener {
 pub(super) struct TlsListeners {
     /// In the order of the listeners for clients.
     pub(super) of_clients: Vec<Option<Arc<TlsListener>>>,
-    pub(super) admin: Option<Arc<TlsListener>>,
-    pub(super) http: Option<Arc<TlsListener>>,
+    /// In the order of [`OWN_PORTS`].
+    of_ports: Vec<Option<Arc<TlsListener>>>,
+}
+
+impl TlsListeners {
+    /// The configuration of one of [`OWN_PORTS`].
+    pub(super) fn of_port(&self, name: &str) -> Option<Arc<TlsListener>> {
+        let index = OWN_PORTS.iter().position(|port| *port == name)?;
+        self.of_ports[index].clone()
+    }
 }
 
 /// The certificates of all listeners.
@@ -115,15 +121,15 @@ impl Certificates {
             },
         );
         let of_clients = of_clients.collect::<Result<_, _>>()?;
-        let admin = config.admin.as_ref().and_then(|admin| admin.tls.as_ref());
-        let admin = open(ADMIN_LISTENER, None, admin, false)?;
-        let http = open(HTTP_LISTENER, None, config.http.tls.as_ref(), false)?;
+        let of_ports = OWN_PORTS
+            .iter()
+            .map(|port| open(port, None, config.tls_of_port(port), false));
+        let of_ports = of_ports.collect::<Result<_, _>>()?;
         Ok((
             Self(watched),
             TlsListeners {
                 of_clients,
-                admin,
-                http,
+                of_ports,
             },
         ))
     }
@@ -159,8 +165,7 @@ impl Certificates {
             let own = listeners.find(|listener| listener.name == watched.state.listener);
             let tls = match own {
                 Some(listener) => listener.security.tls.as_ref(),
-                None if watched.state.listener == HTTP_LISTENER => config.http.tls.as_ref(),
-                None => config.admin.as_ref().and_then(|admin| admin.tls.as_ref()),
+                None => config.tls_of_port(&watched.state.listener),
             };
             if let Some(tls) = tls.filter(|tls| **tls != watched.config) {
                 watched.config = tls.clone();

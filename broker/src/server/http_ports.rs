@@ -5,7 +5,8 @@ use std::net::{IpAddr, TcpListener};
 use std::sync::Arc;
 
 use klamm_data_plane::net::handshakes::TlsListener;
-use klamm_gateway::{Anonymous, Config};
+use klamm_gateway::Config;
+use klamm_http::login::Anonymous;
 use klamm_identity::tls::ClientAuth;
 use klamm_settings::{BrokerConfig, HttpListeners, Listener};
 
@@ -60,10 +61,7 @@ pub(super) fn serve(
         hosts: host_names(&settings),
         tls,
         anonymous,
-        has_sasl: settings
-            .listeners
-            .iter()
-            .any(|one| one.security.sasl.is_some()),
+        has_sasl: settings.has_sasl(),
         trusted_proxies: settings.http.trusted_proxies.clone(),
         schemas: Arc::new(RegistrySchemas { registry, clock }),
         clock,
@@ -86,7 +84,7 @@ fn host_names(config: &BrokerConfig) -> Vec<String> {
 }
 
 /// From where Kafka clients can connect without a login or a certificate.
-fn anonymous(listeners: &[Listener]) -> Anonymous {
+pub(super) fn anonymous(listeners: &[Listener]) -> Anonymous {
     let mut open = listeners.iter().filter(|Listener { security, .. }| {
         let client_auth = security.tls.as_ref().map(|tls| tls.client_auth);
         security.sasl.is_none() && client_auth != Some(ClientAuth::Required)

@@ -136,8 +136,17 @@ fn bind_one(listener: &Listener, shares_port: bool, network: &NetworkConfig) -> 
 
 /// Binds a port that is not for clients, so their socket options do not apply to it.
 pub(super) fn bind_internal(host: &str, port: u16) -> io::Result<net::TcpListener> {
+    bind_with_backlog(host, port, 128)
+}
+
+/// Like [`bind_internal`], with room for `backlog` connections that wait to be accepted.
+pub(super) fn bind_with_backlog(
+    host: &str,
+    port: u16,
+    backlog: i32,
+) -> io::Result<net::TcpListener> {
     let options = SocketConfig {
-        backlog: 128,
+        backlog,
         send_buffer_bytes: None,
         receive_buffer_bytes: None,
     };

@@ -50,6 +50,7 @@ use crate::cleaner::Cleaner;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
+use crate::pushes::Pushes;
 use crate::recovery::{lost_cluster, old_disks, users};
 use crate::replays::Replays;
 use crate::upkeep;
@@ -79,7 +80,7 @@ pub(super) async fn start(
         health,
         log,
     } = shared;
-    let connections_max = open_files::raise_limit();
+    let connections_max = open_files::raise_limit(&config.ingest);
     let Threads {
         background,
         writers,
@@ -163,21 +164,23 @@ pub(super) async fn start(
     let controller = Controller::new(shard.clone(), entropy::random_bytes(), TABLE_CHECKS);
     let controller = Rc::new(controller);
     let accounts = Accounts::new(shard.clone(), outside.get, &archive_runtime);
-    let broker = Rc::new(Broker::new(
+    let replays = Replays::new(
+        shard.clone(),
         controller.clone(),
+        outside.replay,
+        archive_runtime.clone(),
+    );
+    let pushes = Pushes::new(controller.clone(), archive_runtime.clone());
+    let broker = Rc::new(Broker::new(
+        controller,
         Rc::new(Archiver::new(
             shard.clone(),
             outside.open_bucket,
             outside.get,
-            archive_runtime.clone(),
-        )),
-        Rc::new(Cleaner::new(shard.clone(), cleaner)),
-        Rc::new(Replays::new(
-            shard.clone(),
-            controller,
-            outside.replay,
             archive_runtime,
         )),
+        Rc::new(Cleaner::new(shard.clone(), cleaner)),
+        (Rc::new(replays), Rc::new(pushes)),
         accounts,
         health.clone(),
         log,

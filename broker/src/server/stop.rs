@@ -58,7 +58,7 @@ const AUDIT_TIME: Duration = Duration::from_secs(1);
 /// the log directories as closed.
 pub(super) async fn stop(broker: &Broker) -> Result<(), ServeError> {
     let shard = &broker.shard;
-    hand_over(shard).await;
+    tokio::join!(broker.pushes.stop(), hand_over(shard));
     shard.net.close_all().await;
     broker.cleaner.stop();
     shard.log_dirs.moves().stop().await;

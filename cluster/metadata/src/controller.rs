@@ -27,6 +27,7 @@ mod configs;
 mod delegation_tokens;
 mod features;
 mod partitions;
+mod pushes;
 mod reassignments;
 mod replays;
 mod room;

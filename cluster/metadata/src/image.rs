@@ -56,6 +56,7 @@ pub struct MetadataImage {
     /// The level of [`KLAMM_VERSION`] with which the cluster started.
     first_level: Option<u16>,
     replays: RedBlackTreeMapSync<String, Arc<ReplayImage>>,
+    pushes: RedBlackTreeMapSync<String, Arc<PushImage>>,
     archive_generation: Option<u64>,
 }
 
@@ -88,6 +89,27 @@ pub struct TopicImage {
     pub id: TopicId,
     /// The partitions, in the order of their numbers.
     pub partitions: Vec<PartitionImage>,
+}
+
+/// A push subscription.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PushImage {
+    /// A `klamm_delivery::Definition`, in JSON. It contains secrets.
+    pub definition: String,
+    /// With whose permissions the records are read.
+    pub user: Principal,
+    /// Why it is paused; `None` if it runs.
+    pub pause: Option<String>,
+}
+
+impl std::fmt::Debug for PushImage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("PushImage");
+        fields
+            .field("user", &self.user)
+            .field("pause", &self.pause)
+            .finish_non_exhaustive()
+    }
 }
 
 /// A current or finished replay of the brokers.
@@ -235,6 +257,16 @@ impl MetadataImage {
     /// The replay with this name.
     pub fn replay(&self, name: &str) -> Option<&Arc<ReplayImage>> {
         self.replays.get(name)
+    }
+
+    /// All push subscriptions, sorted by name.
+    pub fn pushes(&self) -> impl Iterator<Item = (&str, &Arc<PushImage>)> {
+        self.pushes.iter().map(|(name, push)| (name.as_str(), push))
+    }
+
+    /// The push subscription with this name.
+    pub fn push(&self, name: &str) -> Option<&Arc<PushImage>> {
+        self.pushes.get(name)
     }
 
     /// Number of registered brokers.
@@ -440,6 +472,10 @@ impl MetadataImage {
                     .replays
                     .insert_mut(name.clone(), Arc::new(replay.clone())),
                 None => drop(self.replays.remove_mut(name)),
+            },
+            MetadataRecord::Push { name, push } => match push {
+                Some(push) => self.pushes.insert_mut(name.clone(), Arc::new(push.clone())),
+                None => drop(self.pushes.remove_mut(name)),
             },
             MetadataRecord::ArchiveClaim { generation, .. } => {
                 self.archive_generation = Some(*generation);

@@ -40,8 +40,8 @@ pub use group_config::{GROUP_SETTINGS, GroupConfig, GroupDefaults};
 pub use image::{
     BalanceMode, BrokerImage, ConfigResource, DUTIES_LEVEL, Duty, DutyOrder, EXACT_FOLDERS_LEVEL,
     FIELD_COLUMNS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LogEnd, Loss, MetadataImage,
-    MisplacedRecord, PartitionImage, ROW_RULES_LEVEL, ReplayImage, ReplayState, ReplicaImage,
-    ResourceKind, SNAPSHOTS_LEVEL, TopicImage, UncleanElection,
+    MisplacedRecord, PartitionImage, PushImage, ROW_RULES_LEVEL, ReplayImage, ReplayState,
+    ReplicaImage, ResourceKind, SNAPSHOTS_LEVEL, TopicImage, UncleanElection,
 };
 pub use layers::{BrokerLayers, ConfigSource, ConfigSynonym};
 pub use record::{CorruptRecord, ListenerAddress, MetadataRecord, PeerAddress};

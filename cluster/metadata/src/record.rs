@@ -14,7 +14,8 @@ use crate::acl::Acl;
 use crate::client_quota::{QuotaEntity, QuotaKey, QuotaLimit};
 use crate::delegation_token::DelegationToken;
 use crate::image::{
-    ConfigResource, DutyOrder, PartitionImage, ReplayImage, ReplicaImage, UncleanElection,
+    ConfigResource, DutyOrder, PartitionImage, PushImage, ReplayImage, ReplicaImage,
+    UncleanElection,
 };
 pub use decode::CorruptRecord;
 
@@ -165,6 +166,13 @@ pub enum MetadataRecord {
         name: String,
         /// The current state; `None` deletes the replay.
         replay: Option<ReplayImage>,
+    },
+    /// A push subscription was created, changed or deleted.
+    Push {
+        /// The name of the subscription.
+        name: String,
+        /// `None` deletes it.
+        push: Option<PushImage>,
     },
     /// The cluster has an archive. From now on it refuses locations without the archive's mark.
     ArchiveClaim {

@@ -323,6 +323,12 @@ pub enum Refusal {
     #[error("the replay is done already")]
     ReplayDone,
 
+    // Push subscriptions, which Kafka does not have either.
+    #[error("there are already {0} subscriptions, which is the limit")]
+    PushesMax(usize),
+    #[error("the subscription was changed at the same time: try again")]
+    PushChanged,
+
     #[error("there are no producer ids left")]
     NoProducerIds,
 }
@@ -446,6 +452,8 @@ impl Refusal {
             | Self::NoReplay
             | Self::ReplaysMax(_)
             | Self::ReplayDone
+            | Self::PushesMax(_)
+            | Self::PushChanged
             | Self::UnknownElectionType(_) => 42,
             Self::TooManyPartitions
             | Self::TooManyAdditionalPartitions

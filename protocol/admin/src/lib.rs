@@ -63,12 +63,22 @@ macro_rules! names {
 pub mod access;
 pub mod archive;
 pub mod cluster;
+pub mod devices;
 pub mod job;
 pub mod latency;
+pub mod push;
 pub mod recovery;
 pub mod replay;
 
 /// The JSON of a value. Its objects have their fields in alphabetical order, as in all responses.
 pub fn to_json(value: &impl serde::Serialize) -> serde_json::Value {
     serde_json::to_value(value).expect("the keys of all maps are strings")
+}
+
+/// A broker whose part of a response is missing.
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct UnreachableBroker {
+    pub broker: i32,
+    pub reason: String,
 }

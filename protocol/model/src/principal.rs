@@ -11,6 +11,8 @@ pub struct Principal {
 
 /// The kind of every authenticated client.
 const USER: &str = "User";
+/// The kind of a broker that acts for itself.
+const BROKER: &str = "Klamm";
 /// The name of a client that has not authenticated, on a listener that does not ask for it.
 const ANONYMOUS: &str = "ANONYMOUS";
 
@@ -26,6 +28,19 @@ impl Principal {
     /// `User:ANONYMOUS`.
     pub fn anonymous() -> Self {
         Self::user(ANONYMOUS)
+    }
+
+    /// A broker that acts for itself. No login gives a client this kind.
+    pub fn broker() -> Self {
+        Self {
+            kind: BROKER.into(),
+            name: "broker".into(),
+        }
+    }
+
+    /// Whether this is [`broker`](Self::broker).
+    pub fn is_broker(&self) -> bool {
+        *self.kind == *BROKER
     }
 
     /// Splits `kind:name` at the first colon, as `SecurityUtils.parseKafkaPrincipal` does. `None`

@@ -35,7 +35,7 @@ pub(super) async fn relay(
         AdminRoute::Own | AdminRoute::Table => {
             within(CALL_TIME, own, host.ask_admin(own, request)).await?
         }
-        AdminRoute::Replays => of_controller(caller, request).await?,
+        AdminRoute::OfController => of_controller(caller, request).await?,
     };
     let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY);
     let body = match serde_json::from_slice(&response.body) {
@@ -56,7 +56,7 @@ pub(super) async fn relay(
     Ok(response::json(status, &body))
 }
 
-/// Only the controller changes replays and knows their progress. Any broker can list them.
+/// Only the controller changes replays and subscriptions. Any broker can list them.
 async fn of_controller(caller: &Caller, request: AdminRequest) -> Result<AdminResponse, ApiError> {
     let (cluster, host) = (caller.cluster(), &caller.gateway().host);
     let ask = |time, broker| within(time, broker, host.ask_admin(broker, request.clone()));

@@ -50,8 +50,11 @@ const ROUTES: &[(&str, Service)] = &[
     ("GET /v1/openapi.json", Admin(AdminRoute::Own)),
     ("ANY /v1/cluster", Admin(AdminRoute::Own)),
     ("ANY /v1/cluster/{*relayed}", Admin(AdminRoute::Own)),
-    ("ANY /v1/replays", Admin(AdminRoute::Replays)),
-    ("ANY /v1/replays/{*relayed}", Admin(AdminRoute::Replays)),
+    ("ANY /v1/replays", Admin(AdminRoute::OfController)),
+    ("ANY /v1/replays/{*relayed}", Admin(AdminRoute::OfController)),
+    ("GET /v1/devices", Admin(AdminRoute::Own)),
+    ("ANY /v1/push", Admin(AdminRoute::OfController)),
+    ("ANY /v1/push/{*relayed}", Admin(AdminRoute::OfController)),
     ("GET /v1/tables/{relayed}", Admin(AdminRoute::Table)),
     ("GET /v1/archive", Admin(AdminRoute::OfEach)),
     ("GET /v1/latency", Admin(AdminRoute::OfEach)),
@@ -92,7 +95,8 @@ pub(super) enum AdminRoute {
     /// This broker answers it.
     Own,
     Table,
-    Replays,
+    /// The controller answers it.
+    OfController,
     /// Each broker answers for itself.
     OfEach,
 }

@@ -28,6 +28,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::dispatch",
     "klamm_broker::gateway",
     "klamm_broker::handler",
+    "klamm_broker::ingest",
     "klamm_broker::log_dirs",
     "klamm_broker::moves",
     "klamm_broker::net",
@@ -36,6 +37,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::partition",
     "klamm_broker::peer",
     "klamm_broker::peer_port",
+    "klamm_broker::pushes",
     "klamm_broker::recovery",
     "klamm_broker::replays",
     "klamm_broker::server",
@@ -55,6 +57,7 @@ const CRATES: &[(&str, &str)] = &[
     ("klamm_archive", "klamm_broker::archive"),
     ("klamm_data_plane", "klamm_broker"),
     ("klamm_gateway", "klamm_broker::gateway"),
+    ("klamm_ingest", "klamm_broker::ingest"),
     ("klamm_partition", "klamm_broker::partition"),
     ("klamm_settings", "klamm_broker"),
 ];

@@ -83,7 +83,7 @@ pub(super) const ROWS: &[Setting] = &[
     setting("klamm.http.host.names", Kind::List, Some(""))
         .says("Further host names under which browsers may open a console without TLS, such as that of a proxy. IP addresses, `localhost`, the machine's name and the hosts of its listeners always work. Other names are rejected, because any web site could point its own name at the console."),
     setting("klamm.http.trusted.proxies", Kind::List, Some(""))
-        .says("The addresses or ranges, such as `10.0.1.0/28`, of [proxies](console.md#behind-a-proxy) in front of the console. Their headers `X-Forwarded-For` and `X-Forwarded-Proto` say who the client is, and whether it has TLS."),
+        .says("The addresses or ranges, such as `10.0.1.0/28`, of [proxies](console.md#behind-a-proxy) in front of the console or of `klamm.ingest.listeners`. Their headers `X-Forwarded-For` and `X-Forwarded-Proto` say who the client is, and whether it has TLS."),
     string("klamm.log.level", "info")
         .valid(ValidValues::NonEmpty)
         .says("Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`, or levels by module such as `info,klamm_storage=debug`."),

@@ -17,6 +17,7 @@ mod delegation_tokens;
 mod duties;
 mod features;
 mod model;
+mod pushes;
 mod reassignments;
 mod replays;
 mod topics;

@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 12;
+pub const KLAMM_VERSION_LEVEL: u16 = 13;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -47,6 +47,8 @@ pub const FIELD_COLUMNS_LEVEL: u16 = 11;
 /// The level of [`KLAMM_VERSION`] that introduced consumer, share and streams groups. An older
 /// coordinator would skip their records.
 pub const MODERN_GROUPS_LEVEL: u16 = 12;
+/// The level of [`KLAMM_VERSION`] that introduced push subscriptions.
+pub const PUSH_LEVEL: u16 = 13;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

@@ -49,6 +49,7 @@ impl MetadataImage {
             features,
             first_level,
             replays,
+            pushes,
             archive_generation,
         } = self;
         let mut all = Vec::new();
@@ -98,6 +99,10 @@ impl MetadataImage {
         all.extend(replays.iter().map(|(name, replay)| MetadataRecord::Replay {
             name: name.clone(),
             replay: Some((**replay).clone()),
+        }));
+        all.extend(pushes.iter().map(|(name, push)| MetadataRecord::Push {
+            name: name.clone(),
+            push: Some((**push).clone()),
         }));
         all.extend(
             archive_generation.map(|generation| MetadataRecord::ArchiveClaim {

@@ -13,7 +13,7 @@ use klamm_model::{
 use super::{ListenerAddress, MetadataRecord, PeerAddress, format};
 use crate::client_quota::{EntityName, QuotaEntity, QuotaKey, QuotaLimit};
 use crate::image::{
-    ConfigResource, Duty, DutyOrder, LogEnd, PartitionImage, ReplayImage, ReplayState,
+    ConfigResource, Duty, DutyOrder, LogEnd, PartitionImage, PushImage, ReplayImage, ReplayState,
     ReplicaImage, ResourceKind, UncleanElection,
 };
 
@@ -135,6 +135,7 @@ impl MetadataRecord {
             },
             format::REPLAY => input.replay(false)?,
             format::REPLAY_OF_USER => input.replay(true)?,
+            format::PUSH => input.push()?,
             format::ACL => Self::Acl { acl: input.acl()? },
             format::REMOVE_ACL => Self::RemoveAcl { acl: input.acl()? },
             format::SCRAM_CREDENTIAL => input.scram_credential()?,
@@ -386,6 +387,20 @@ impl Input<'_> {
             },
             _ => Err(self.invalid("entity name")),
         }
+    }
+
+    fn push(&mut self) -> Result<MetadataRecord, CorruptRecord> {
+        let name = self.text()?;
+        let Some(definition) = self.optional()? else {
+            return Ok(MetadataRecord::Push { name, push: None });
+        };
+        let (user, pause) = (self.principal()?, self.optional()?);
+        let push = Some(PushImage {
+            definition,
+            user,
+            pause,
+        });
+        Ok(MetadataRecord::Push { name, push })
     }
 
     fn replay(&mut self, is_of_user: bool) -> Result<MetadataRecord, CorruptRecord> {

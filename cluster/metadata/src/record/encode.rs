@@ -169,6 +169,15 @@ impl MetadataRecord {
                 output.text(id);
                 output.delegation_token(token.as_ref());
             }
+            Self::Push { name, push } => {
+                output.byte(format::PUSH);
+                output.text(name);
+                output.optional(push.as_ref().map(|push| push.definition.as_str()));
+                if let Some(push) = push {
+                    output.text(&push.user.to_string());
+                    output.optional(push.pause.as_deref());
+                }
+            }
             Self::Replay { name, replay } => {
                 let user = replay.as_ref().map(|replay| &replay.user);
                 let user = user.filter(|user| **user != Principal::anonymous());

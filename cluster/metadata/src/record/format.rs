@@ -35,6 +35,8 @@
 //!         23 balancing      u8 (0 stops, 1 starts)
 //!         24 archive claim  generation u64, keeps disks u8, accepts loss u8
 //!         25 snapshot       part u32, parts u32, count, count x bytes: records of other kinds
+//!         26 push           name text, definition text? (none: the subscription is deleted, and the record
+//!                           ends here), user text, pause text?
 //! listeners                 count, count x (name text, host text, port u16)
 //! ```
 //! - Counts and lengths are LEB128 (at most 5 bytes). Other numbers have a fixed width and are
@@ -82,6 +84,7 @@ pub(super) const BROKER_DUTY: u8 = 22;
 pub(super) const BALANCING: u8 = 23;
 pub(super) const ARCHIVE_CLAIM: u8 = 24;
 pub(super) const SNAPSHOT: u8 = 25;
+pub(super) const PUSH: u8 = 26;
 
 pub(super) const NO_NAME: u8 = 0;
 pub(super) const DEFAULT_NAME: u8 = 1;

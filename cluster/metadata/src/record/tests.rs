@@ -77,6 +77,18 @@ fn replay(user: Principal) -> MetadataRecord {
     }
 }
 
+fn push() -> MetadataRecord {
+    let (definition, user, pause) = ("{}".into(), Principal::user("a"), Some("no".into()));
+    MetadataRecord::Push {
+        name: "x".into(),
+        push: Some(PushImage {
+            definition,
+            user,
+            pause,
+        }),
+    }
+}
+
 fn scram_credential(user: &str) -> MetadataRecord {
     MetadataRecord::ScramCredential {
         user: user.into(),
@@ -151,6 +163,11 @@ fn examples() -> Vec<MetadataRecord> {
         },
         replay(Principal::anonymous()),
         replay(Principal::user("alice")),
+        push(),
+        MetadataRecord::Push {
+            name: "x".into(),
+            push: None,
+        },
         MetadataRecord::Replay {
             name: "incident".into(),
             replay: None,
@@ -369,6 +386,7 @@ fn the_encoding_of_records_does_not_change_between_versions() {
     assert_eq!(replay(Principal::anonymous()).encode(), expected);
     let expected = b"\x01\x15\x01x\x04\x02{}\x02no\x06User:a";
     assert_eq!(replay(Principal::user("a")).encode(), expected);
+    assert_eq!(push().encode(), b"\x01\x1a\x01x\x03{}\x06User:a\x03no");
 }
 
 #[test]

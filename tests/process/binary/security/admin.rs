@@ -89,13 +89,15 @@ fn send(port: u16, user: &str, (method, path, body): Request) -> Answer {
 /// A method, a path and a body.
 type Request = (&'static str, &'static str, &'static str);
 
-const READS: [Request; 17] = [
+const READS: [Request; 19] = [
     ("GET", "/", ""),
     ("GET", "/log/level", ""),
     ("GET", "/archive", ""),
     ("GET", "/archive/verification", ""),
     ("GET", "/recovery", ""),
     ("GET", "/replays", ""),
+    ("GET", "/devices", ""),
+    ("GET", "/push", ""),
     ("GET", "/tables/redriving", ""),
     ("GET", "/openapi.json", ""),
     ("GET", "/latency", ""),
@@ -118,7 +120,7 @@ const REPLAY: Request = (
     "/replays",
     r#"{"topic": "t", "to": ["again"], "name": "x", "create_target": true}"#,
 );
-const CHANGES: [Request; 14] = [
+const CHANGES: [Request; 16] = [
     ("PUT", "/cluster/brokers/self/duty", r#"{"duty": "full"}"#),
     ("DELETE", "/cluster/brokers/self", ""),
     ("POST", "/cluster/balance", ""),
@@ -134,6 +136,8 @@ const CHANGES: [Request; 14] = [
     ("POST", "/archive/verification?topic=t", ""),
     ("POST", "/recovery?trial=true", ""),
     ("POST", "/replays/x/pause", ""),
+    ("POST", "/push", "{}"),
+    ("POST", "/push/x/pause", ""),
     ("POST", "/tables/redriving?topic=t", ""),
     ("POST", "/tables/firehose", "{}"),
     REPLAY,

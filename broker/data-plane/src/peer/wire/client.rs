@@ -22,6 +22,15 @@ const IPV4: u8 = 4;
 const IPV6: u8 = 6;
 
 impl ForwardedClient {
+    /// A broker that acts for itself.
+    pub fn broker() -> Self {
+        Self {
+            principal: Principal::broker(),
+            by_token: false,
+            address: SocketAddr::from(([127, 0, 0, 1], 0)),
+        }
+    }
+
     /// Writes the client. The request has to follow.
     pub fn put(&self, out: &mut BytesMut) {
         let principal = self.principal.to_string();

@@ -1,0 +1,101 @@
+//! Looks up an offset in each partition of a topic.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_model::{BrokerId, TopicName};
+use klamm_protocol::messages::list_offsets_request::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use klamm_protocol::messages::{self, text_of};
+
+use crate::Pool;
+use crate::producer::{code_of, metadata_request};
+
+const READ_COMMITTED: i8 = 1;
+
+/// A place in each partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Landmark {
+    /// The first record.
+    Beginning,
+    /// The end for readers of committed records.
+    End,
+    /// The first record with at least this timestamp, which is not negative; the end if there is none.
+    Time(i64),
+}
+
+impl Pool {
+    /// The offsets by partition. `own` is asked for the leaders. The error says which has no answer.
+    pub async fn offsets(
+        &self,
+        client: &ForwardedClient,
+        own: BrokerId,
+        topic: &TopicName,
+        landmark: Landmark,
+    ) -> Result<Vec<i64>, String> {
+        let metadata = self
+            .call(client, own, &metadata_request(topic, false))
+            .await?;
+        let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+        for partition in metadata.topics.iter().flat_map(|one| &one.partitions) {
+            by_leader
+                .entry(partition.leader_id.0)
+                .or_default()
+                .push(partition.partition_index);
+        }
+        if by_leader.is_empty() || by_leader.contains_key(&-1) {
+            return Err(format!("a partition of {topic} has no leader"));
+        }
+        // The end comes first, so that it is not after a record that arrives between the lookups.
+        let timestamps = match landmark {
+            Landmark::Beginning => vec![-2],
+            Landmark::End => vec![-1],
+            Landmark::Time(millis) => vec![-1, millis],
+        };
+        let mut offsets = BTreeMap::new();
+        for timestamp in timestamps {
+            let calls = by_leader.iter().map(async |(leader, partitions)| {
+                self.call(
+                    client,
+                    BrokerId(*leader),
+                    &request(topic, partitions, timestamp),
+                )
+                .await
+            });
+            let topics = try_join_all(calls)
+                .await?
+                .into_iter()
+                .flat_map(|one| one.topics);
+            for found in topics.flat_map(|one| one.partitions) {
+                if found.error_code != 0 {
+                    let (partition, error) =
+                        (found.partition_index, code_of(found.error_code).message());
+                    return Err(format!("{topic}-{partition}: {error}"));
+                }
+                offsets
+                    .extend((found.offset >= 0).then_some((found.partition_index, found.offset)));
+            }
+        }
+        let count = by_leader.values().flatten().count() as i32;
+        Ok((0..count)
+            .map(|partition| offsets.get(&partition).copied().unwrap_or(0))
+            .collect())
+    }
+}
+
+fn request(topic: &TopicName, partitions: &[i32], timestamp: i64) -> ListOffsetsRequest {
+    let partitions = partitions.iter().map(|index| {
+        ListOffsetsPartition::default()
+            .with_partition_index(*index)
+            .with_timestamp(timestamp)
+    });
+    let topic = ListOffsetsTopic::default()
+        .with_name(messages::TopicName(text_of(topic.as_str())))
+        .with_partitions(partitions.collect());
+    ListOffsetsRequest::default()
+        .with_replica_id(messages::BrokerId(-1))
+        .with_isolation_level(READ_COMMITTED)
+        .with_topics(vec![topic])
+}

@@ -1,0 +1,95 @@
+//! Bounds the memory of all records that have no outcome yet (`klamm.ingest.buffer.bytes`).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use klamm_data_plane::counters::ingest::IngestCounters;
+use std::rc::Rc;
+use tokio::sync::Semaphore;
+
+use crate::refusal::Refusal;
+
+/// The memory of a record besides its bytes: its place in the queue, and its outcome.
+pub(crate) const RECORD_OVERHEAD: usize = 512;
+
+/// The bytes that are still free.
+pub(crate) struct Buffer {
+    free: Semaphore,
+    bytes: usize,
+    counters: Arc<IngestCounters>,
+}
+
+/// A part of the buffer, until it is dropped.
+pub(crate) struct Lease {
+    buffer: Rc<Buffer>,
+    bytes: usize,
+}
+
+impl Buffer {
+    pub(crate) fn new(bytes: usize, counters: Arc<IngestCounters>) -> Rc<Self> {
+        Rc::new(Self {
+            free: Semaphore::new(bytes),
+            bytes,
+            counters,
+        })
+    }
+
+    /// A lease of no bytes.
+    pub(crate) fn lease(self: &Rc<Self>) -> Lease {
+        Lease {
+            buffer: self.clone(),
+            bytes: 0,
+        }
+    }
+
+    /// Waits for room, in the order of the calls. `bytes` must be less than the whole buffer.
+    pub(crate) async fn reserve(self: &Rc<Self>, bytes: usize) -> Lease {
+        let permit = self.free.acquire_many(bytes as u32).await;
+        permit.expect("it is never closed").forget();
+        self.report();
+        Lease {
+            buffer: self.clone(),
+            bytes,
+        }
+    }
+
+    fn report(&self) {
+        let used = self.bytes - self.free.available_permits();
+        self.counters
+            .buffered_bytes
+            .store(used as u64, Ordering::Relaxed);
+    }
+}
+
+impl Lease {
+    /// Takes more bytes if they are free. Waiting could block all holders of leases forever.
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Refusal> {
+        let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let permit = self.buffer.free.try_acquire_many(wanted).map_err(|_| {
+            let text =
+                "too many records are waiting to be written (klamm.ingest.buffer.bytes): try again";
+            Refusal::Unavailable(text.to_owned())
+        })?;
+        permit.forget();
+        self.bytes += bytes;
+        self.buffer.report();
+        Ok(())
+    }
+
+    /// Moves up to `bytes` into a lease of their own.
+    pub(crate) fn split(&mut self, bytes: usize) -> Self {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        Self {
+            buffer: self.buffer.clone(),
+            bytes,
+        }
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.buffer.free.add_permits(self.bytes);
+        self.buffer.report();
+    }
+}

@@ -1,0 +1,50 @@
+//! The interface to the broker that the ports belong to.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+use klamm_client::Connector;
+use klamm_data_plane::counters::ingest::Protocol;
+use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_http::login::{Login, LoginError};
+use klamm_identity::http::HttpLogin;
+use klamm_metadata::MetadataImage;
+use klamm_model::TopicName;
+use klamm_protocol::ErrorCode;
+use klamm_settings::AuthorizerConfig;
+
+/// The broker, as seen from the thread of the ports for devices. Each call wakes its data plane, so
+/// none is made for an ordinary record.
+pub trait Host: Connector + Send {
+    /// The current state of the cluster; `None` if the data plane has stopped.
+    fn view(&self) -> LocalBoxFuture<'_, Option<ClusterView>>;
+
+    /// Checks a password or token. A refusal is logged, and delayed as on other listeners.
+    fn check_login(
+        &self,
+        protocol: Protocol,
+        login: HttpLogin,
+        address: IpAddr,
+    ) -> LocalBoxFuture<'_, Result<Login, LoginError>>;
+
+    /// Logs and delays the refusal of a signature, like that of a password.
+    fn refuse_signature(&self, address: IpAddr, reason: String) -> LocalBoxFuture<'_, ()>;
+
+    /// Checks the permission to write a topic, and adds a refusal to the audit log.
+    fn authorize(
+        &self,
+        protocol: Protocol,
+        client: ForwardedClient,
+        topic: TopicName,
+    ) -> LocalBoxFuture<'_, Result<(), ErrorCode>>;
+}
+
+/// What decides about the records of devices.
+#[derive(Clone)]
+pub struct ClusterView {
+    /// The metadata.
+    pub image: Arc<MetadataImage>,
+    /// `None` if everybody may do everything.
+    pub authorizer: Option<Arc<AuthorizerConfig>>,
+}

@@ -1,0 +1,240 @@
+//! Reads bodies within their limits.
+
+use std::fmt;
+use std::io::Read;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use flate2::bufread::MultiGzDecoder;
+use http_body_util::BodyExt;
+use hyper::HeaderMap;
+use hyper::body::{Body, Incoming};
+use hyper::header::CONTENT_ENCODING;
+use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
+use tokio::time::timeout;
+
+use crate::buffer::Lease;
+use crate::refusal::Refusal;
+
+/// The largest body, before and after decompression.
+pub(super) const BYTES_MAX: usize = 10 << 20;
+/// The most records in one request.
+pub(super) const RECORDS_MAX: usize = 10_000;
+/// How long a body may take to arrive.
+const BODY_TIME: Duration = Duration::from_secs(30);
+/// The bytes that are decompressed before other devices get a turn.
+const INFLATE_STEP: usize = 64 << 10;
+
+/// The next bytes of a body; `None` at its end.
+pub(super) async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, Refusal> {
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|_| Refusal::malformed("the body is incomplete"))?;
+        if let Ok(chunk) = frame.into_data() {
+            return Ok(Some(chunk));
+        }
+    }
+    Ok(None)
+}
+
+/// Reads a whole body. Only bytes that have arrived count against the buffer, so a slow sender
+/// cannot reserve it.
+pub(super) async fn read(
+    body: &mut Incoming,
+    bytes_max: usize,
+    lease: &mut Lease,
+) -> Result<Bytes, Refusal> {
+    if body.size_hint().lower() > bytes_max as u64 {
+        return Err(too_large(bytes_max));
+    }
+    let reading = async {
+        let mut bytes = BytesMut::new();
+        while let Some(chunk) = next_chunk(body).await? {
+            if bytes.len() + chunk.len() > bytes_max {
+                return Err(too_large(bytes_max));
+            }
+            lease.grow(chunk.len())?;
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(bytes.freeze())
+    };
+    let late = |_| Refusal::malformed("the body has not arrived within 30 s");
+    timeout(BODY_TIME, reading).await.map_err(late)?
+}
+
+/// Reads and drops the rest of a body, unless that takes long.
+pub(super) async fn discard(body: &mut Incoming) {
+    if !body.is_end_stream() {
+        let reading = async { while let Ok(Some(_)) = next_chunk(body).await {} };
+        timeout(Duration::from_secs(2), reading).await.ok();
+    }
+}
+
+/// Whether the body is compressed.
+pub(super) fn is_gzip(headers: &HeaderMap) -> Result<bool, Refusal> {
+    let name = headers
+        .get(CONTENT_ENCODING)
+        .map(|name| name.as_bytes().to_ascii_lowercase());
+    match name.as_deref() {
+        None | Some(b"identity") => Ok(false),
+        Some(b"gzip" | b"x-gzip") => Ok(true),
+        Some(_) => Err(Refusal::Unsupported(
+            "Content-Encoding must be gzip, or absent".to_owned(),
+        )),
+    }
+}
+
+/// Undoes the `Content-Encoding` of a body.
+pub(super) async fn decode(
+    body: Bytes,
+    headers: &HeaderMap,
+    bytes_max: usize,
+    lease: &mut Lease,
+) -> Result<Bytes, Refusal> {
+    if !is_gzip(headers)? {
+        return Ok(body);
+    }
+    let (mut decoder, mut plain) = (MultiGzDecoder::new(body.reader()), Vec::new());
+    loop {
+        let step = decoder
+            .by_ref()
+            .take(INFLATE_STEP as u64)
+            .read_to_end(&mut plain);
+        let step =
+            step.map_err(|error| Refusal::malformed(format!("the body is not gzip: {error}")))?;
+        if plain.len() > bytes_max {
+            return Err(too_large(bytes_max));
+        }
+        lease.grow(step)?;
+        if step < INFLATE_STEP {
+            return Ok(plain.into());
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+pub(super) fn too_large(bytes_max: usize) -> Refusal {
+    let mebibytes = bytes_max >> 20;
+    Refusal::TooLarge(format!(
+        "the body is larger than {mebibytes} MiB: send smaller requests"
+    ))
+}
+
+/// A text without the byte-order mark that some editors write.
+pub(super) fn without_mark(text: &[u8]) -> &[u8] {
+    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
+}
+
+/// Parses a body of JSON.
+pub(super) fn json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal> {
+    serde_json::from_slice(without_mark(body)).map_err(|error| {
+        let hint = match body {
+            [0x1f, 0x8b, ..] => "; the body looks compressed: add Content-Encoding: gzip",
+            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "; save the file as UTF-8",
+            _ => "",
+        };
+        Refusal::malformed(format!("invalid JSON: {error}{hint}"))
+    })
+}
+
+/// A list that stops being stored after `N` elements: tiny ones take many times their size in memory.
+#[derive(Debug)]
+pub(super) struct List<T, const N: usize> {
+    elements: Vec<T>,
+    is_cut: bool,
+}
+
+impl<T, const N: usize> List<T, N> {
+    /// The elements, which are called `name` in the refusal of too many.
+    pub(super) fn at_most(self, name: &str) -> Result<Vec<T>, Refusal> {
+        if self.is_cut {
+            return Err(Refusal::TooLarge(format!("there are more than {N} {name}")));
+        }
+        Ok(self.elements)
+    }
+
+    /// Like [`at_most`](Self::at_most), and refuses an empty list.
+    pub(super) fn some(self, name: &str) -> Result<Vec<T>, Refusal> {
+        if self.elements.is_empty() {
+            return Err(Refusal::malformed(format!("there are no {name}")));
+        }
+        self.at_most(name)
+    }
+}
+
+impl<T, const N: usize> FromIterator<T> for List<T, N> {
+    fn from_iter<I: IntoIterator<Item = T>>(all: I) -> Self {
+        let mut all = all.into_iter();
+        let elements = all.by_ref().take(N).collect();
+        Self {
+            elements,
+            is_cut: all.next().is_some(),
+        }
+    }
+}
+
+impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for List<T, N> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct ListVisitor<T, const N: usize>(PhantomData<T>);
+
+        impl<'de, T: Deserialize<'de>, const N: usize> Visitor<'de> for ListVisitor<T, N> {
+            type Value = List<T, N>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a list")
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, mut all: A) -> Result<Self::Value, A::Error> {
+                let mut list = List {
+                    elements: Vec::new(),
+                    is_cut: false,
+                };
+                while let Some(element) = all.next_element()? {
+                    list.is_cut = list.elements.len() == N;
+                    list.elements.extend((!list.is_cut).then_some(element));
+                }
+                Ok(list)
+            }
+        }
+
+        deserializer.deserialize_seq(ListVisitor(PhantomData))
+    }
+}
+
+/// Bytes, which JSON has in base64.
+#[derive(Debug)]
+pub(super) struct Blob(pub(super) Bytes);
+
+impl<'de> Deserialize<'de> for Blob {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct BlobVisitor;
+
+        impl Visitor<'_> for BlobVisitor {
+            type Value = Blob;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a string in base64")
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<Blob, E> {
+                use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+                const CONFIG: GeneralPurposeConfig = GeneralPurposeConfig::new()
+                    .with_decode_padding_mode(DecodePaddingMode::Indifferent);
+                const ENGINE: GeneralPurpose =
+                    GeneralPurpose::new(&base64::alphabet::STANDARD, CONFIG);
+                let bytes = base64::Engine::decode(&ENGINE, text);
+                Ok(Blob(
+                    bytes
+                        .map_err(|_| E::custom("a string is not base64"))?
+                        .into(),
+                ))
+            }
+
+            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Blob, E> {
+                Ok(Blob(Bytes::copy_from_slice(bytes)))
+            }
+        }
+
+        deserializer.deserialize_any(BlobVisitor)
+    }
+}

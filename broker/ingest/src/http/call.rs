@@ -1,0 +1,212 @@
+//! One request, with the steps that all routes take.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT};
+use hyper::http::request::Parts;
+use klamm_data_plane::counters::ingest::Protocol;
+use klamm_data_plane::tasks::AbortOnDrop;
+use klamm_http::Peer;
+use klamm_http::response::Response;
+use klamm_identity::http::HttpLogin;
+use klamm_metadata::TopicImage;
+use klamm_model::Timestamp;
+use tokio::time::{Instant, sleep_until};
+
+use super::body;
+use crate::buffer::{Lease, RECORD_OVERHEAD};
+use crate::intake::{Device, Intake, NewRecord, Outcome};
+use crate::refusal::Refusal;
+
+/// How long a connection stays open until a request on it has been identified.
+const STRANGER_TIME: Duration = Duration::from_secs(10);
+/// How long a connection may wait for its next request. Proxies have to close theirs first, and most
+/// do so after a minute.
+pub(super) const IDLE_TIME: Duration = Duration::from_secs(120);
+/// Larger bodies are parsed on another thread, so that other devices need not wait.
+const INLINE_BYTES_MAX: usize = 256 << 10;
+
+/// Decides when a connection is closed. Only identified requests keep it open.
+pub(super) struct Activity {
+    deadline: Cell<Instant>,
+    calls: Cell<usize>,
+}
+
+pub(super) struct Call {
+    pub(super) intake: Rc<Intake>,
+    pub(super) peer: Peer,
+    pub(super) head: Parts,
+    pub(super) body: Incoming,
+    /// The part of the buffer for the body and its records.
+    pub(super) lease: Lease,
+    /// The decoded values of the placeholders in the path.
+    segments: Vec<(&'static str, String)>,
+    activity: Rc<Activity>,
+    is_identified: Cell<bool>,
+}
+
+impl Activity {
+    pub(super) fn new() -> Self {
+        Self {
+            deadline: Cell::new(Instant::now() + STRANGER_TIME),
+            calls: Cell::new(0),
+        }
+    }
+
+    /// Waits until the connection should be closed.
+    pub(super) async fn ended(&self) {
+        while Instant::now() < self.deadline.get() {
+            sleep_until(self.deadline.get()).await;
+            if self.calls.get() > 0 {
+                self.deadline.set(Instant::now() + IDLE_TIME);
+            }
+        }
+    }
+}
+
+impl Call {
+    pub(super) fn new(
+        intake: Rc<Intake>,
+        peer: Peer,
+        activity: Rc<Activity>,
+        (head, body): (Parts, Incoming),
+        segments: Vec<(&'static str, String)>,
+    ) -> Self {
+        let (lease, is_identified) = (intake.buffer.lease(), Cell::new(false));
+        Self {
+            intake,
+            peer,
+            head,
+            body,
+            lease,
+            segments,
+            activity,
+            is_identified,
+        }
+    }
+
+    pub(super) fn segment(&self, name: &str) -> Option<&str> {
+        let found = self.segments.iter().find(|(other, _)| *other == name);
+        found.map(|(_, value)| value.as_str())
+    }
+
+    pub(super) fn topic_name(&self) -> &str {
+        self.segment("topic").expect("the route has one")
+    }
+
+    /// The content type in lower case, without parameters; empty if there is none.
+    pub(super) fn media_type(&self) -> String {
+        let header = self.head.headers.get(CONTENT_TYPE);
+        let text = header.and_then(|one| one.to_str().ok()).unwrap_or_default();
+        let name = text.split(';').next().unwrap_or_default();
+        name.trim().to_ascii_lowercase()
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.intake.config.clock.wall()
+    }
+
+    /// Identifies the sender by its header `Authorization`, or by its connection.
+    pub(super) async fn identify(&self, protocol: Protocol) -> Result<Device, Refusal> {
+        let header = self.head.headers.get(AUTHORIZATION);
+        let login = header.and_then(|header| HttpLogin::parse(header.as_bytes()));
+        if header.is_some() && login.is_none() && self.intake.view().await?.has_accounts {
+            let text = "the Authorization header must be Basic or Bearer";
+            return Err(Refusal::NeedsLogin(text.to_owned()));
+        }
+        let device = self.intake.identify(&self.peer, protocol, login).await?;
+        self.keep_connection();
+        Ok(device)
+    }
+
+    /// Notes that the sender is no stranger.
+    pub(super) fn keep_connection(&self) {
+        if !self.is_identified.replace(true) {
+            self.activity.calls.set(self.activity.calls.get() + 1);
+        }
+    }
+
+    /// Refuses a device that has exceeded its quota with earlier requests.
+    pub(super) fn check_quota(&self, device: &Device) -> Result<(), Refusal> {
+        let pause = self.intake.charge(device, 0);
+        pause.map_or(Ok(()), |pause| Err(Refusal::Throttled(pause)))
+    }
+
+    /// Reads the whole body, and decompresses it.
+    pub(super) async fn read(&mut self) -> Result<Bytes, Refusal> {
+        let bytes = body::read(&mut self.body, body::BYTES_MAX, &mut self.lease).await?;
+        body::decode(bytes, &self.head.headers, body::BYTES_MAX, &mut self.lease).await
+    }
+
+    /// Counts records towards quota and buffer. Returns their part of the buffer.
+    pub(super) fn account<'a>(
+        &mut self,
+        device: &Device,
+        records: impl ExactSizeIterator<Item = &'a NewRecord>,
+    ) -> Result<Lease, Refusal> {
+        self.lease.grow(records.len() * RECORD_OVERHEAD)?;
+        self.intake
+            .charge(device, records.map(|one| one.record.size_bytes()).sum());
+        Ok(self.lease.split(usize::MAX))
+    }
+
+    /// Writes records, and waits for their outcomes.
+    pub(super) async fn write(
+        &mut self,
+        device: &Device,
+        topic: &TopicImage,
+        records: Vec<NewRecord>,
+    ) -> Result<Vec<Outcome>, Refusal> {
+        let lease = self.account(device, records.iter())?;
+        Ok(self
+            .intake
+            .write(device, topic, records, lease)
+            .outcomes()
+            .await)
+    }
+
+    /// Counts the refusal of the whole request, and returns its response.
+    pub(super) fn refuse(
+        &self,
+        protocol: Protocol,
+        refusal: &Refusal,
+        respond: impl FnOnce(&Refusal) -> Response,
+    ) -> Response {
+        self.intake.count(protocol, refusal);
+        respond(refusal)
+    }
+
+    /// Reads the rest of the body. A client that is still sending would not see its response.
+    pub(super) async fn discard_body(mut self) {
+        drop(self.lease.split(usize::MAX));
+        if !self.head.headers.contains_key(EXPECT) {
+            body::discard(&mut self.body).await;
+        }
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        if self.is_identified.get() {
+            self.activity.calls.set(self.activity.calls.get() - 1);
+            self.activity.deadline.set(Instant::now() + IDLE_TIME);
+        }
+    }
+}
+
+/// Runs a parser, on another thread if its input is large.
+pub(super) async fn parse<T: Send + 'static>(
+    body: Bytes,
+    parser: impl FnOnce(Bytes) -> T + Send + 'static,
+) -> T {
+    if body.len() <= INLINE_BYTES_MAX {
+        return parser(body);
+    }
+    AbortOnDrop(tokio::task::spawn_blocking(move || parser(body)))
+        .ended()
+        .await
+}

@@ -1,0 +1,131 @@
+//! Version 2: `POST /topics/TOPIC`, and `POST /topics/TOPIC/partitions/PARTITION`.
+
+use hyper::StatusCode;
+use klamm_client::Record;
+use klamm_data_plane::counters::ingest::Protocol;
+use klamm_http::response::{self, Response};
+use klamm_model::{PartitionIndex, Timestamp};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::{Format, NO_SCHEMAS, refuse, refuse_as};
+use crate::http::body::{self, List, RECORDS_MAX};
+use crate::http::call::{Call, parse};
+use crate::intake::{NewRecord, Outcome};
+use crate::refusal::Refusal;
+
+const CONTENT_TYPE: &str = "application/vnd.kafka.v2+json";
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request<'a> {
+    #[serde(borrow)]
+    records: List<RequestRecord<'a>, RECORDS_MAX>,
+    key_schema: Option<IgnoredAny>,
+    key_schema_id: Option<IgnoredAny>,
+    value_schema: Option<IgnoredAny>,
+    value_schema_id: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RequestRecord<'a> {
+    partition: Option<i32>,
+    #[serde(borrow)]
+    key: Option<&'a RawValue>,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
+}
+
+pub(in crate::http) async fn respond(call: &mut Call) -> Response {
+    match produce(call).await {
+        Ok(outcomes) => {
+            let offsets: Value = outcomes.iter().map(offset).collect();
+            let body =
+                json!({ "offsets": offsets, "key_schema_id": null, "value_schema_id": null });
+            response::whole(StatusCode::OK, CONTENT_TYPE, body.to_string())
+        }
+        Err(refusal @ Refusal::Malformed(_)) => {
+            refuse_as(call, &refusal, StatusCode::UNPROCESSABLE_ENTITY, 422)
+        }
+        Err(refusal) => refuse(call, &refusal),
+    }
+}
+
+async fn produce(call: &mut Call) -> Result<Vec<Outcome>, Refusal> {
+    let device = call.identify(Protocol::RestProxy).await?;
+    let format = match call.media_type().as_str() {
+        "application/vnd.kafka.binary.v2+json" | CONTENT_TYPE => Format::Binary,
+        "application/vnd.kafka.json.v2+json" => Format::Json,
+        _ => {
+            return Err(Refusal::Unsupported(format!(
+                "Content-Type must be application/vnd.kafka.json.v2+json or \
+                 application/vnd.kafka.binary.v2+json; {NO_SCHEMAS}"
+            )));
+        }
+    };
+    let topic = call.intake.topic(&device, call.topic_name()).await?;
+    let partition = call.segment("partition").map(|text| {
+        let exists = |index: &i32| topic.partition(PartitionIndex(*index)).is_some();
+        let missing =
+            || Refusal::NoPartition(format!("topic {} has no such partition", topic.name));
+        text.parse().ok().filter(exists).ok_or_else(missing)
+    });
+    let partition = partition.transpose()?;
+    call.check_quota(&device)?;
+    let (body, now) = (call.read().await?, call.now());
+    let records = parse(body, move |body| records(&body, format, partition, now)).await?;
+    call.write(&device, &topic, records).await
+}
+
+fn records(
+    body: &[u8],
+    format: Format,
+    partition: Option<i32>,
+    timestamp: Timestamp,
+) -> Result<Vec<NewRecord>, Refusal> {
+    let request: Request<'_> = body::json(body)?;
+    let schemas = [
+        request.key_schema,
+        request.key_schema_id,
+        request.value_schema,
+        request.value_schema_id,
+    ];
+    if schemas.iter().any(Option::is_some) {
+        return Err(Refusal::malformed(NO_SCHEMAS));
+    }
+    let bytes = |data: Option<&RawValue>| data.map(|data| format.bytes(data)).transpose();
+    let record = |one: RequestRecord<'_>| {
+        let record = Record {
+            timestamp,
+            key: bytes(one.key)?,
+            value: bytes(one.value)?,
+            headers: Vec::new(),
+        };
+        Ok(NewRecord {
+            partition: partition.or(one.partition),
+            record,
+        })
+    };
+    request
+        .records
+        .some("records")?
+        .into_iter()
+        .map(record)
+        .collect()
+}
+
+fn offset(outcome: &Outcome) -> Value {
+    match outcome {
+        Ok(at) => {
+            json!({ "partition": at.partition.0, "offset": at.offset.get(), "error_code": null, "error": null })
+        }
+        Err(refusal) => {
+            // The proxy's codes for errors of its producer: retriable, and others.
+            let code = if refusal.is_temporary() { 50003 } else { 50002 };
+            json!({ "partition": null, "offset": null, "error_code": code, "error": refusal.to_string() })
+        }
+    }
+}

@@ -1,0 +1,365 @@
+//! The packets of a client that has logged in.
+//!
+//! Invariant: messages are acknowledged in their order, as the standard demands, although their
+//! partitions answer in any order.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::OptionFuture;
+use klamm_data_plane::counters::ingest::Protocol;
+use klamm_mqtt::{Connect, Delivery, Frame, Message, Packet, Reason, Reply, Version, Violation};
+use tokio::time::{Instant, sleep_until};
+
+use super::publication::Publication;
+use super::wire::Wire;
+use super::{Terms, warn};
+use crate::buffer::{Lease, RECORD_OVERHEAD};
+use crate::intake::{Device, Intake, Receipt};
+use crate::refusal::Refusal;
+
+/// Messages without an outcome, at which a connection is no longer read.
+pub(super) const IN_FLIGHT_MAX: u16 = 64;
+/// How long a packet may take to arrive. It holds a part of the buffer meanwhile.
+const PACKET_TIME: Duration = Duration::from_secs(30);
+/// Other packets than PUBLISH need no part of the buffer up to this size, so that pings are answered
+/// while it is full.
+const SMALL_BYTES: usize = 1 << 10;
+/// The timer of a client without a keep-alive. It only wakes the connection.
+const IDLE_CHECK: Duration = Duration::from_secs(60 * 60);
+
+/// Why a connection ends.
+pub(super) enum End {
+    /// The client has sent DISCONNECT.
+    Left {
+        keeps_will: bool,
+        session_expiry: Option<u32>,
+    },
+    /// The socket has failed, or was closed.
+    Broken,
+    Refused(Reason, String),
+}
+
+pub(super) struct Connection {
+    intake: Rc<Intake>,
+    pub(super) device: Device,
+    wire: Wire,
+    wants_problems: bool,
+    /// One and a half times the keep-alive.
+    silence_max: Option<Duration>,
+    heard_at: Instant,
+    /// The end of the pause for an exceeded quota.
+    muted_until: Option<Instant>,
+    /// The part of the buffer for the packet that is arriving, and its deadline.
+    arriving: Option<(Lease, Instant)>,
+    in_flight: VecDeque<(Delivery, Rc<Receipt>)>,
+    /// Whether the next packet has to wait until no message is in flight.
+    is_held: bool,
+    /// See [`Sessions`](super::Sessions).
+    unreleased: BTreeSet<u16>,
+}
+
+impl Connection {
+    pub(super) fn new(
+        intake: &Rc<Intake>,
+        mut wire: Wire,
+        device: Device,
+        connect: &Connect<'_>,
+    ) -> Self {
+        wire.packet_bytes_max = connect.packet_bytes_max;
+        let silence_max = Duration::from_millis(u64::from(connect.keep_alive) * 1_500);
+        Self {
+            intake: intake.clone(),
+            device,
+            wire,
+            wants_problems: connect.wants_problems,
+            silence_max: Some(silence_max).filter(|time| !time.is_zero()),
+            heard_at: Instant::now(),
+            muted_until: None,
+            arriving: None,
+            in_flight: VecDeque::new(),
+            is_held: false,
+            unreleased: BTreeSet::new(),
+        }
+    }
+
+    /// Queues CONNACK. `earlier` is the session that the client continues.
+    pub(super) fn accept(&mut self, earlier: Option<BTreeSet<u16>>, terms: &Terms) {
+        let acceptance = terms.acceptance(earlier.is_some(), &self.device, &self.intake);
+        self.wire.queue(Reply::Accept(acceptance));
+        self.unreleased = earlier.unwrap_or_default();
+        self.heard_at = Instant::now();
+    }
+
+    /// Handles packets until the connection ends. Cancel-safe.
+    pub(super) async fn serve(&mut self) -> End {
+        let Err(end) = self.run().await;
+        end
+    }
+
+    async fn run(&mut self) -> Result<std::convert::Infallible, End> {
+        let mut timer = pin!(sleep_until(self.deadline()));
+        loop {
+            self.acknowledge()?;
+            let is_reading = self.is_reading();
+            if is_reading && let Some((frame, packet, lease)) = self.next_packet().await? {
+                self.handle(frame, &packet, lease).await?;
+                continue;
+            }
+            self.wire.flush().await.map_err(|_| End::Broken)?;
+            // A timer that is early only repeats the loop, so most packets need not touch it.
+            let deadline = self.deadline();
+            if deadline < timer.deadline() || timer.is_elapsed() {
+                timer.as_mut().reset(deadline);
+            }
+            let oldest = self
+                .in_flight
+                .front()
+                .map(|(_, receipt)| receipt.completed());
+            let is_due = tokio::select! {
+                biased;
+                Some(()) = OptionFuture::from(oldest) => false,
+                read = self.wire.read(), if is_reading => read.map(|()| false).map_err(|_| End::Broken)?,
+                () = &mut timer => true,
+            };
+            if is_due {
+                self.check_deadlines(is_reading)?;
+            }
+        }
+    }
+
+    fn is_reading(&self) -> bool {
+        let in_flight_max = if self.is_held {
+            1
+        } else {
+            IN_FLIGHT_MAX.into()
+        };
+        self.in_flight.len() < in_flight_max && self.muted_until.is_none()
+    }
+
+    fn deadline(&self) -> Instant {
+        let silence = self.heard_at + self.silence_max.unwrap_or(IDLE_CHECK);
+        let arrival = self.arriving.as_ref().map(|(_, deadline)| *deadline);
+        self.muted_until.or(arrival).unwrap_or(silence)
+    }
+
+    fn check_deadlines(&mut self, was_reading: bool) -> Result<(), End> {
+        let now = Instant::now();
+        self.muted_until = self.muted_until.filter(|until| now < *until);
+        let has_deadline = self.silence_max.is_some() || self.arriving.is_some();
+        if !was_reading || !has_deadline {
+            self.heard_at = now;
+        } else if self.deadline() <= now {
+            let text = "no complete packet has arrived in time".to_owned();
+            return Err(End::Refused(Reason::KeepAliveTimeout, text));
+        }
+        Ok(())
+    }
+
+    /// The next packet if it is complete, with its part of the buffer. Waits for that part.
+    async fn next_packet(&mut self) -> Result<Option<(Frame, Bytes, Lease)>, End> {
+        let frame = Frame::peek(
+            self.wire.input(),
+            self.intake.config.settings.packet_bytes_max,
+        );
+        let Some(frame) = frame.map_err(|violation| self.violated(violation))? else {
+            return Ok(None);
+        };
+        let (lease, deadline) = match self.arriving.take() {
+            Some((lease, deadline)) => (lease, Some(deadline)),
+            None if frame.is_publish() || frame.bytes > SMALL_BYTES => (
+                self.intake
+                    .buffer
+                    .reserve(frame.bytes + RECORD_OVERHEAD)
+                    .await,
+                None,
+            ),
+            None => (self.intake.buffer.lease(), None),
+        };
+        self.heard_at = Instant::now();
+        if !self.wire.has(frame) {
+            self.arriving = Some((lease, deadline.unwrap_or(self.heard_at + PACKET_TIME)));
+            return Ok(None);
+        }
+        Ok(Some((frame, self.wire.take(frame), lease)))
+    }
+
+    async fn handle(&mut self, frame: Frame, packet: &Bytes, lease: Lease) -> Result<(), End> {
+        let decoded = Packet::decode(frame, packet, self.wire.version);
+        let reply = match decoded.map_err(|violation| self.violated(violation))? {
+            Packet::Publish(message, delivery) => {
+                // Boxed, so that idle connections do not hold its state.
+                let receipt = Box::pin(self.publish(&message, delivery, packet, lease)).await;
+                // If the connection has to end, later messages would be written and then repeated.
+                self.is_held |= receipt.is_complete() && receipt.refusal().is_some();
+                self.in_flight.push_back((delivery, receipt));
+                return Ok(());
+            }
+            Packet::Release(id) => {
+                self.unreleased.remove(&id);
+                Reply::Complete(id)
+            }
+            Packet::Subscribe(id, filters) => Reply::RefuseFilters(
+                id,
+                filters,
+                self.problem("this broker takes only publishers"),
+            ),
+            Packet::Unsubscribe(id, filters) => Reply::Unsubscribe(id, filters),
+            Packet::Ping => Reply::Pong,
+            Packet::Disconnect {
+                keeps_will,
+                session_expiry,
+            } => {
+                return Err(End::Left {
+                    keeps_will,
+                    session_expiry,
+                });
+            }
+        };
+        self.wire.queue(reply);
+        Ok(())
+    }
+
+    async fn publish(
+        &mut self,
+        message: &Message<'_>,
+        delivery: Delivery,
+        packet: &Bytes,
+        lease: Lease,
+    ) -> Rc<Receipt> {
+        let intake = &self.intake;
+        if let Delivery::ExactlyOnce { id, is_repeated } = delivery {
+            let has_id = |one: &&(Delivery, _)| matches!(one.0, Delivery::ExactlyOnce { id: other, .. } if other == id);
+            // Without the flag, the client has lost its session and uses the identifier anew.
+            if !is_repeated {
+                self.unreleased.remove(&id);
+            } else if let Some((_, original)) = self.in_flight.iter().rfind(has_id) {
+                return original.clone();
+            } else if self.unreleased.contains(&id) {
+                return Receipt::new(intake, Protocol::Mqtt, 0, lease);
+            }
+        }
+        let pause = intake.charge(&self.device, packet.len());
+        self.muted_until = pause.map(|pause| Instant::now() + pause);
+        match Publication::of(message, intake, &self.device, |part| packet.slice_ref(part)) {
+            Ok(publication) => {
+                self.is_held = publication.has_sequence();
+                publication.write(intake, &self.device, lease).await
+            }
+            Err(refusal) => Receipt::refused(intake, Protocol::Mqtt, refusal),
+        }
+    }
+
+    /// Queues the acknowledgements of the oldest messages, as far as they have their outcomes.
+    fn acknowledge(&mut self) -> Result<(), End> {
+        while let Some((delivery, receipt)) =
+            self.in_flight.pop_front_if(|(_, one)| one.is_complete())
+        {
+            let text;
+            let problem = match receipt.refusal() {
+                None => None,
+                Some(refusal) if refusal.is_temporary() && delivery == Delivery::AtMostOnce => {
+                    continue;
+                }
+                Some(refusal) => {
+                    text = refusal.to_string();
+                    Some((
+                        self.reason_in_acknowledgement(&refusal, delivery)?,
+                        self.problem(&text),
+                    ))
+                }
+            };
+            match delivery {
+                Delivery::AtMostOnce => {}
+                Delivery::AtLeastOnce(id) => self.wire.queue(Reply::Acknowledge(id, problem)),
+                Delivery::ExactlyOnce { id, .. } => {
+                    self.unreleased.extend(problem.is_none().then_some(id));
+                    self.wire.queue(Reply::Receive(id, problem));
+                }
+            }
+        }
+        if self.in_flight.is_empty() {
+            self.is_held = false;
+            self.in_flight.shrink_to(4);
+        }
+        Ok(())
+    }
+
+    /// The code with which a message is refused. Fails if the connection has to end instead: there is
+    /// no acknowledgement with a code, or one would make the client drop a message that it should
+    /// send again.
+    fn reason_in_acknowledgement(
+        &self,
+        refusal: &Refusal,
+        delivery: Delivery,
+    ) -> Result<Reason, End> {
+        let (reason, is_final) = match refusal {
+            Refusal::Denied(_) => (Reason::NotAuthorized, true),
+            Refusal::NeedsLogin(_) => (Reason::NotAuthorized, false),
+            Refusal::NoTopic(_) | Refusal::NoPartition(_) => (Reason::TopicNameInvalid, true),
+            Refusal::Throttled(_) | Refusal::Unavailable(_) => (Reason::ServerBusy, false),
+            Refusal::Malformed(_)
+            | Refusal::TooLarge(_)
+            | Refusal::Unsupported(_)
+            | Refusal::OutOfSequence(..) => (Reason::ImplementationSpecific, true),
+        };
+        if !is_final || self.wire.version == Version::V3 || delivery == Delivery::AtMostOnce {
+            return Err(End::Refused(reason, refusal.to_string()));
+        }
+        let problem = format_args!("a message is refused: {refusal}");
+        warn(
+            &self.intake,
+            &self.device,
+            refusal.cause().label(),
+            &problem,
+        );
+        Ok(reason)
+    }
+
+    fn problem<'a>(&self, text: &'a str) -> &'a str {
+        if self.wants_problems { text } else { "" }
+    }
+
+    fn violated(&self, violation: Violation) -> End {
+        self.intake
+            .count(Protocol::Mqtt, &Refusal::malformed(violation));
+        End::Refused(violation.reason, violation.text.to_owned())
+    }
+
+    /// Returns the socket with its last replies, and a future that waits for the messages in flight
+    /// and returns the unreleased identifiers.
+    pub(super) fn end(
+        mut self,
+        end: &End,
+    ) -> (Wire, impl Future<Output = (Device, BTreeSet<u16>)> + use<>) {
+        self.arriving = None;
+        if let End::Refused(reason, text) = end {
+            // Devices vanish and return all the time.
+            if ![Reason::KeepAliveTimeout, Reason::SessionTakenOver].contains(reason) {
+                let problem = format_args!("the connection is closed: {text}");
+                warn(&self.intake, &self.device, &format!("{reason:?}"), &problem);
+            }
+            self.wire.queue(Reply::Disconnect((*reason, text)));
+        }
+        let Self {
+            wire,
+            device,
+            in_flight,
+            mut unreleased,
+            ..
+        } = self;
+        let outcomes = async move {
+            for (delivery, receipt) in in_flight {
+                receipt.completed().await;
+                if let (Delivery::ExactlyOnce { id, .. }, None) = (delivery, receipt.refusal()) {
+                    unreleased.insert(id);
+                }
+            }
+            (device, unreleased)
+        };
+        (wire, outcomes)
+    }
+}

@@ -1,0 +1,110 @@
+//! The socket of an MQTT client. An idle one holds no buffer.
+
+use std::future::poll_fn;
+use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::task::{Poll, ready};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use klamm_http::Socket;
+use klamm_mqtt::{Frame, Reply, Version};
+use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
+use tokio::time::timeout;
+
+/// How long a client may leave replies unread.
+const WRITE_TIME: Duration = Duration::from_secs(30);
+/// How long a client has to read the last replies and close its end.
+const CLOSE_TIME: Duration = Duration::from_secs(1);
+/// The bytes of one read, on the stack.
+const READ_BYTES: usize = 16 << 10;
+/// An output buffer of this size is kept: it takes a few acknowledgements.
+const KEPT_BYTES: usize = 64;
+
+pub(super) struct Wire {
+    socket: Box<dyn Socket>,
+    input: BytesMut,
+    output: Vec<u8>,
+    pub(super) version: Version,
+    /// The largest packet that the client takes.
+    pub(super) packet_bytes_max: u32,
+}
+
+impl Wire {
+    pub(super) fn new(socket: Box<dyn Socket>) -> Self {
+        Self {
+            socket,
+            input: BytesMut::new(),
+            output: Vec::new(),
+            version: Version::V3,
+            packet_bytes_max: u32::MAX,
+        }
+    }
+
+    pub(super) fn input(&self) -> &[u8] {
+        &self.input
+    }
+
+    /// Adds at least one byte to the input. Cancel-safe.
+    pub(super) fn read(&mut self) -> impl Future<Output = io::Result<()>> {
+        poll_fn(|context| {
+            let mut bytes = [MaybeUninit::uninit(); READ_BYTES];
+            let mut bytes = ReadBuf::uninit(&mut bytes);
+            ready!(Pin::new(&mut self.socket).poll_read(context, &mut bytes))?;
+            self.input.extend_from_slice(bytes.filled());
+            Poll::Ready(match bytes.filled() {
+                [] => Err(io::ErrorKind::UnexpectedEof.into()),
+                _ => Ok(()),
+            })
+        })
+    }
+
+    /// Whether the packet at the start of the input is complete.
+    pub(super) fn has(&self, frame: Frame) -> bool {
+        self.input.len() >= frame.bytes
+    }
+
+    pub(super) fn take(&mut self, frame: Frame) -> Bytes {
+        if self.input.len() == frame.bytes {
+            return std::mem::take(&mut self.input).freeze();
+        }
+        self.input.split_to(frame.bytes).freeze()
+    }
+
+    pub(super) fn queue(&mut self, reply: Reply<'_>) {
+        reply.write(self.version, self.packet_bytes_max, &mut self.output);
+    }
+
+    /// Sends the queued replies. Cancel-safe.
+    pub(super) async fn flush(&mut self) -> io::Result<()> {
+        if self.output.is_empty() {
+            return Ok(());
+        }
+        let writing = async {
+            while !self.output.is_empty() {
+                match self.socket.write(&self.output).await? {
+                    0 => return Err(io::ErrorKind::WriteZero.into()),
+                    written => drop(self.output.drain(..written)),
+                }
+            }
+            self.output.shrink_to(KEPT_BYTES);
+            self.socket.flush().await
+        };
+        timeout(WRITE_TIME, writing).await?
+    }
+
+    /// Sends the queued replies, and waits for the client to close. Closing with unread input would
+    /// reset the connection, and the client could lose the replies.
+    pub(super) async fn close(mut self) {
+        let closing = async {
+            self.flush().await?;
+            self.socket.shutdown().await?;
+            while self.read().await.is_ok() {
+                self.input.clear();
+            }
+            io::Result::Ok(())
+        };
+        timeout(CLOSE_TIME, closing).await.ok();
+    }
+}

@@ -1,0 +1,271 @@
+//! Requests about push subscriptions.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use klamm_admin_api::push::{Push, PushProgress, PushState, Pushes};
+use klamm_admin_api::to_json;
+use klamm_client::{Landmark, Pool};
+use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_delivery::{GROUP_PREFIX, Options, check_name};
+use klamm_metadata::acl::Operation;
+use klamm_metadata::{MetadataImage, PushImage};
+use klamm_model::TopicName;
+use serde_json::{Map, Value};
+
+use super::access_check::Client;
+use super::call::{Call, Failure, Outcome, json, malformed};
+use super::gathering;
+use super::route::Permission;
+use crate::broker::Broker;
+use crate::pushes::GONE;
+use crate::pushes::changes::{self, NewPush, PushError, definition_of};
+
+/// The largest body of a request. Options have a few hundred bytes.
+const BODY_BYTES_MAX: usize = 64 << 10;
+/// How long the leaders may take to name offsets. A broker that has passed the request on waits longer.
+const LOOKUP_TIME: Duration = Duration::from_secs(6);
+
+/// `GET /push`: all subscriptions, with the progress of all brokers.
+pub(super) async fn list(call: Call<'_>) -> Outcome {
+    let (others, unreachable) = gathering::of_others::<Pushes>(&call, "/push").await?;
+    let (image, mut reports) = call
+        .ask(async |broker| (broker.shard.image(), broker.pushes.reports()))
+        .await?;
+    for push in others.into_iter().flat_map(|one| one.subscriptions) {
+        reports.entry(push.name).or_default().add(&push.progress);
+    }
+    let subscriptions = image
+        .pushes()
+        .map(|(name, push)| describe(&image, name, push, reports.remove(name).unwrap_or_default()));
+    Ok(json(&to_json(&Pushes {
+        subscriptions: subscriptions.collect(),
+        unreachable,
+    })))
+}
+
+/// `POST /push`: creates or replaces a subscription.
+pub(super) async fn create(mut call: Call<'_>) -> Outcome {
+    let body = call.read_body(BODY_BYTES_MAX).await?;
+    let (new, from) = parse(&body, &call.client).map_err(malformed)?;
+    let (client, name, options) = (call.client.clone(), new.name.clone(), new.options.clone());
+    let checked = call.ask(async move |broker| {
+        let mut needed = vec![
+            Permission::Topic(Operation::Read, options.topic.clone()),
+            Permission::Group(Operation::Read, format!("{GROUP_PREFIX}{name}")),
+        ];
+        needed.extend(
+            options
+                .dead_letters
+                .clone()
+                .map(|topic| Permission::Topic(Operation::Write, topic)),
+        );
+        needed
+            .into_iter()
+            .try_for_each(|permission| check(&broker, &client, permission))?;
+        changes::check(&broker.controller, &options).map_err(failure)
+    });
+    checked.await??;
+    let starts = offsets(&call, &new.options.topic, from).await?;
+    let (name, change) = (new.name.clone(), format!("of {}", new.options.topic));
+    let creating =
+        async move |broker: Rc<Broker>| changes::create(&broker.controller, new, starts).await;
+    let push = call.ask(creating).await?.map_err(failure)?;
+    respond(&call, (&name, &change), &push, |described| {
+        described.secret = Some(definition_of(&push).secret)
+    })
+    .await
+}
+
+fn parse(body: &[u8], client: &Client) -> Result<(NewPush, Landmark), String> {
+    let mut fields: Map<String, Value> = serde_json::from_slice(body)
+        .map_err(|error| format!("the body is not a JSON object: {error}"))?;
+    fields.retain(|_, value| !value.is_null());
+    let name = fields
+        .remove("name")
+        .and_then(|name| name.as_str().map(str::to_owned))
+        .unwrap_or_default();
+    check_name(&name)?;
+    let from = fields.remove("from");
+    let landmark = match &from {
+        None => Some(Landmark::End),
+        Some(word) if word == "end" => Some(Landmark::End),
+        Some(word) if word == "beginning" => Some(Landmark::Beginning),
+        Some(time) => time
+            .as_i64()
+            .filter(|millis| *millis >= 0)
+            .map(Landmark::Time),
+    };
+    let replaces = fields
+        .remove("replace")
+        .map_or(Some(false), |flag| flag.as_bool());
+    let options: Options =
+        serde_json::from_value(fields.into()).map_err(|error| error.to_string())?;
+    let new = NewPush {
+        name,
+        options: options.completed()?,
+        user: client.principal.clone(),
+        has_start: from.is_some(),
+        replaces: replaces.ok_or("replace must be true or false")?,
+    };
+    Ok((
+        new,
+        landmark.ok_or("from must be beginning, end, or milliseconds since 1970")?,
+    ))
+}
+
+/// `POST /push/NAME/pause`, `/resume`, `/redrive`, `/rotate` or `/delete`.
+pub(super) async fn change(call: Call<'_>) -> Outcome {
+    let (name, action) = call.name.rsplit_once('/').unwrap_or_default();
+    let user = &call.client.principal;
+    let reason = if user.is_broker() {
+        GONE.to_owned()
+    } else {
+        format!("paused by {user}")
+    };
+    let ends = match action {
+        "redrive" => dead_letter_ends(&call, name).await?,
+        "pause" | "resume" | "rotate" | "delete" => Vec::new(),
+        _ => {
+            let reason = "the action must be pause, resume, redrive, rotate or delete";
+            return Err(Failure::new(StatusCode::NOT_FOUND, reason));
+        }
+    };
+    let words = (name.to_owned(), action.to_owned());
+    let changed = call.ask(async move |broker| {
+        let (controller, (name, action)) = (&broker.controller, words);
+        match action.as_str() {
+            "redrive" => changes::redrive(controller, &name, ends).await,
+            "rotate" => changes::rotate(controller, &name).await,
+            "delete" => changes::delete(controller, &name).await,
+            _ => changes::set_pause(controller, &name, (action == "pause").then_some(reason)).await,
+        }
+    });
+    let push = changed.await?.map_err(failure)?;
+    let responding = respond(&call, (name, action), &push, |described| match action {
+        "rotate" => described.secret = Some(definition_of(&push).secret),
+        "delete" => (described.state, described.reason) = (PushState::Deleted, None),
+        _ => {}
+    });
+    responding.await
+}
+
+/// The ends of the dead-letter topic, which the subscription's user has to be allowed to read.
+async fn dead_letter_ends(call: &Call<'_>, name: &str) -> Result<Vec<i64>, Failure> {
+    let (mut client, name) = (call.client.clone(), name.to_owned());
+    let topic = call.ask(async move |broker| {
+        let push = changes::find(&broker.controller, &name).map_err(failure)?;
+        let options = definition_of(&push).options;
+        changes::check(&broker.controller, &options).map_err(failure)?;
+        let topic = options
+            .dead_letters
+            .ok_or_else(|| malformed("the subscription has no dead-letter topic"))?;
+        client.principal = push.user;
+        check(
+            &broker,
+            &client,
+            Permission::Topic(Operation::Read, topic.clone()),
+        )?;
+        Ok(topic)
+    });
+    offsets(call, &topic.await??, Landmark::End).await
+}
+
+async fn offsets(call: &Call<'_>, topic: &str, landmark: Landmark) -> Result<Vec<i64>, Failure> {
+    let (topic, own) = (
+        TopicName::new(topic).map_err(malformed)?,
+        call.ask(async |broker| broker.shard.node_id).await?,
+    );
+    let pool = Pool::new(Rc::new(call.subject.data_plane.clone()), "klamm-push", 1);
+    let client = ForwardedClient::broker();
+    let mut problem = "the leaders do not respond".to_owned();
+    // A topic that was just created has its leaders in a moment.
+    let found = tokio::time::timeout(LOOKUP_TIME, async {
+        loop {
+            match pool.offsets(&client, own, &topic, landmark).await {
+                Ok(offsets) => break offsets,
+                Err(error) => problem = error,
+            }
+            tokio::time::sleep(LOOKUP_TIME / 60).await;
+        }
+    });
+    let found = found.await;
+    found.map_err(|_| {
+        Failure::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("nothing was changed: {problem}"),
+        )
+    })
+}
+
+/// Adds a change to the audit log, and responds with the subscription.
+async fn respond(
+    call: &Call<'_>,
+    (name, change): (&str, &str),
+    push: &PushImage,
+    amend: impl FnOnce(&mut Push),
+) -> Outcome {
+    let (client, change) = (
+        call.client.clone(),
+        format!("push subscription {name} {change}"),
+    );
+    let image = call.ask(async move |broker| {
+        client.report_change(&broker, change);
+        broker.shard.image()
+    });
+    let mut described = describe(&*image.await?, name, push, PushProgress::default());
+    amend(&mut described);
+    Ok(json(&to_json(&described)))
+}
+
+fn check(broker: &Broker, client: &Client, permission: Permission) -> Result<(), Failure> {
+    client
+        .check(broker, permission)
+        .map_err(|denied| Failure::new(StatusCode::FORBIDDEN, denied))
+}
+
+fn describe(image: &MetadataImage, name: &str, push: &PushImage, progress: PushProgress) -> Push {
+    let options = definition_of(push).options;
+    let partitions = image
+        .topic(&options.topic)
+        .map(|topic| topic.partitions.len() as u64);
+    let (state, reason) = match partitions {
+        _ if push.pause.is_some() => (PushState::Paused, push.pause.clone()),
+        None => (
+            PushState::Failing,
+            Some(format!("there is no topic {}", options.topic)),
+        ),
+        Some(_) if progress.is_failing => (PushState::Failing, progress.problem.clone()),
+        Some(all) if progress.partitions < all => (
+            PushState::Starting,
+            Some(format!(
+                "{} of {all} partitions are being delivered",
+                progress.partitions
+            )),
+        ),
+        Some(_) => (PushState::Running, progress.problem.clone()),
+    };
+    Push {
+        name: name.to_owned(),
+        user: push.user.to_string(),
+        state,
+        reason,
+        options: to_json(&options),
+        delay_mean_ms: progress.recent_delays.mean_ms(),
+        delay_p99_ms: progress.recent_delays.p99_ms(),
+        progress,
+        secret: None,
+    }
+}
+
+fn failure(error: PushError) -> Failure {
+    let status = match &error {
+        PushError::Request(_) => StatusCode::BAD_REQUEST,
+        PushError::Missing => StatusCode::NOT_FOUND,
+        PushError::Exists | PushError::Refused(_) => StatusCode::CONFLICT,
+        PushError::NoController => StatusCode::MISDIRECTED_REQUEST,
+        PushError::Metadata(_) => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    Failure::new(status, error)
+}

@@ -1,0 +1,75 @@
+//! The broker as the ports for devices see it.
+
+use std::net::IpAddr;
+use std::rc::Rc;
+
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use klamm_data_plane::counters::ingest::Protocol;
+use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_http::login::{Login, LoginError};
+use klamm_identity::http::HttpLogin;
+use klamm_ingest::{ClusterView, Host};
+use klamm_metadata::acl::{Operation, Resource};
+use klamm_model::TopicName;
+use klamm_protocol::ErrorCode;
+use klamm_settings::{INGEST_LISTENER, MQTT_LISTENER};
+
+use crate::access::{AuditedRequest, Auditor, Rights};
+use crate::broker::Broker;
+use crate::gateway::BrokerHost;
+
+impl Host for BrokerHost {
+    fn view(&self) -> LocalBoxFuture<'_, Option<ClusterView>> {
+        Box::pin(self.data_plane.ask(async |broker| ClusterView {
+            image: broker.shard.image(),
+            authorizer: broker.shard.authorizer(),
+        }))
+    }
+
+    fn check_login(
+        &self,
+        protocol: Protocol,
+        login: HttpLogin,
+        address: IpAddr,
+    ) -> LocalBoxFuture<'_, Result<Login, LoginError>> {
+        Box::pin(self.log_in_at(port_of(protocol), login, address))
+    }
+
+    fn refuse_signature(&self, address: IpAddr, reason: String) -> LocalBoxFuture<'_, ()> {
+        let refuse = move |broker: Rc<Broker>| async move {
+            broker.refuse_login(INGEST_LISTENER, address, &reason).await;
+        };
+        Box::pin(self.data_plane.ask_while_connected(refuse).map(drop))
+    }
+
+    fn authorize(
+        &self,
+        protocol: Protocol,
+        client: ForwardedClient,
+        topic: TopicName,
+    ) -> LocalBoxFuture<'_, Result<(), ErrorCode>> {
+        let check = move |broker: Rc<Broker>| async move {
+            let auditor = Auditor {
+                log: broker.audit_log.clone(),
+                request: AuditedRequest::Ingest(protocol),
+                listener: broker.audit_log.own_port(port_of(protocol)),
+            };
+            let rights = Rights::new(&broker.shard, client.into(), auditor);
+            rights.check(Operation::Write, Resource::topic(topic.as_str()))
+        };
+        let stopped = Err(ErrorCode::BrokerNotAvailable);
+        Box::pin(
+            self.data_plane
+                .ask(check)
+                .map(move |checked| checked.unwrap_or(stopped)),
+        )
+    }
+}
+
+fn port_of(protocol: Protocol) -> &'static str {
+    match protocol {
+        Protocol::Mqtt => MQTT_LISTENER,
+        _ => INGEST_LISTENER,
+    }
+}

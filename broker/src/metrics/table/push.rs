@@ -1,0 +1,65 @@
+//! Metrics of push delivery, for the partitions that this broker delivers.
+
+use klamm_admin_api::push::{DELAY_BOUNDS_MS, PushProgress};
+
+use super::{Metric, Samples, Sources, Unit, counter, gauge, histogram};
+
+const BY_NAME: &[&str] = &["subscription"];
+
+fn each(from: &Sources, to: &mut Samples<'_>, value: fn(&PushProgress) -> u64) {
+    for (name, _, progress) in &from.survey.pushes {
+        to.add(&[name], value(progress));
+    }
+}
+
+fn seconds(millis: u64) -> f64 {
+    millis as f64 / 1_000.0
+}
+
+pub(super) const ROWS: &[Metric] = &[
+    histogram("klamm_push_delay_seconds", |from, to| {
+        for (name, _, PushProgress { delays, .. }) in &from.survey.pushes {
+            let buckets: Vec<_> = DELAY_BOUNDS_MS.map(seconds).into_iter().zip(delays.counts).collect();
+            to.add_buckets(&[name], &buckets, (seconds(delays.sum_ms), delays.count()));
+        }
+    })
+    .unit(Unit::Seconds)
+    .labels(BY_NAME)
+    .says("Time from the timestamp of a record until the endpoint has taken it, with buckets from 1 ms to a day. The timestamp is that of the append if the topic has `LogAppendTime`, and otherwise the producer's."),
+    gauge("klamm_push_oldest_seconds", |from, to| {
+        for (name, _, progress) in &from.survey.pushes {
+            to.add_real(&[name], seconds(progress.oldest_ms));
+        }
+    })
+    .unit(Unit::Seconds)
+    .labels(BY_NAME)
+    .says("Age of the oldest record that this broker has read for a subscription and not delivered; 0 if there is none."),
+    counter("klamm_push_attempts_total", |from, to| {
+        for (name, _, progress) in &from.survey.pushes {
+            to.add(&[name, "succeeded"], progress.calls_succeeded);
+            to.add(&[name, "rejected"], progress.calls_rejected);
+            to.add(&[name, "unavailable"], progress.calls_unavailable);
+        }
+    })
+    .labels(&["subscription", "outcome"])
+    .says("Calls of an endpoint: `succeeded`, `rejected` (wholly or in part), or `unavailable`."),
+    counter("klamm_push_delivered_total", |from, to| each(from, to, |one| one.delivered))
+        .labels(BY_NAME)
+        .says("Records that an endpoint has taken."),
+    counter("klamm_push_dead_total", |from, to| each(from, to, |one| one.dead))
+        .labels(BY_NAME)
+        .says("Records that were written to the dead-letter topic of a subscription."),
+    gauge("klamm_push_in_flight", |from, to| each(from, to, |one| one.in_flight))
+        .labels(BY_NAME)
+        .says("Running calls."),
+    gauge("klamm_push_failing", |from, to| each(from, to, |one| one.is_failing.into()))
+        .labels(BY_NAME)
+        .says("1 if the endpoint is only probed, or something else stops the deliveries of this broker. `klamm push status` says what."),
+    gauge("klamm_push_paused", |from, to| {
+        for (name, is_paused, _) in &from.survey.pushes {
+            to.add(&[name], u64::from(*is_paused));
+        }
+    })
+    .labels(BY_NAME)
+    .says("1 if an operator has paused the subscription, or its endpoint has answered with 410."),
+];

@@ -1,0 +1,204 @@
+//! Push delivery on this broker: runs one process for all subscriptions, while there are any.
+//!
+//! The metadata lists the subscriptions. The processes of all brokers share the partitions of each as
+//! a consumer group, so one can end at any time.
+
+pub(crate) mod changes;
+mod orders;
+mod process;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_admin_api::push::PushProgress;
+use klamm_data_plane::log_limit::LogLimits;
+use klamm_data_plane::peer::wire::ForwardedClient;
+use klamm_data_plane::peer::{AdminRequest, Request};
+use klamm_data_plane::tasks;
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, Notify, watch};
+use tokio::time::{sleep, timeout};
+
+use self::orders::Orders;
+use crate::controller::Controller;
+
+/// The pause before a process that has ended is started again.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
+/// How long changes of the metadata are collected for the next order.
+const ORDER_PAUSE: Duration = Duration::from_millis(20);
+/// How long a stopping broker waits for running calls, and how long the controller may take.
+const WAIT_TIME: Duration = Duration::from_secs(3);
+/// Why a subscription is paused when its endpoint has answered with 410.
+pub(crate) const GONE: &str = "the endpoint has answered 410 Gone";
+
+/// The last progress of each subscription on one broker.
+pub(crate) type Reports = BTreeMap<String, PushProgress>;
+
+/// The supervisor of the process.
+pub(crate) struct Pushes {
+    controller: Rc<Controller>,
+    /// Starts the process, which inherits the low priority of its threads.
+    runtime: Handle,
+    changed: Notify,
+    /// Held while there is a process.
+    running: Mutex<()>,
+    is_stopping: Cell<bool>,
+    reports: RefCell<Reports>,
+    problems: LogLimits,
+}
+
+impl Pushes {
+    pub(crate) fn new(controller: Rc<Controller>, runtime: Handle) -> Self {
+        Self {
+            controller,
+            runtime,
+            changed: Notify::new(),
+            running: Mutex::default(),
+            is_stopping: Cell::new(false),
+            reports: RefCell::default(),
+            problems: LogLimits::once_per(Duration::from_secs(60)),
+        }
+    }
+
+    /// Called after each change of the metadata.
+    pub(crate) fn metadata_changed(&self) {
+        self.changed.notify_one();
+    }
+
+    pub(crate) fn reports(&self) -> Reports {
+        self.reports.borrow().clone()
+    }
+
+    /// Lets the process finish its calls, commit, and leave its groups.
+    pub(crate) async fn stop(&self) {
+        self.is_stopping.set(true);
+        self.changed.notify_one();
+        timeout(WAIT_TIME, self.running.lock()).await.ok();
+    }
+
+    /// Runs the process whenever it is needed. `own_ports` are those of this broker that are not for
+    /// Kafka clients.
+    pub(crate) async fn supervise(self: Rc<Self>, own_ports: Vec<u16>) {
+        let mut orders = Orders::new(self.controller.shard.clone(), own_ports);
+        loop {
+            let Some(order) = self.next_order(&mut orders) else {
+                self.changed.notified().await;
+                continue;
+            };
+            let running = self.running.lock().await;
+            let failure = self.run_process(order, &mut orders).await;
+            drop(running);
+            let mut reports = self.reports.take();
+            if let Some(failure) = failure {
+                let problem =
+                    format!("the delivering process has ended, and is started again: {failure}");
+                self.warn("", &problem);
+                let failed = PushProgress {
+                    is_failing: true,
+                    problem: Some(problem),
+                    ..PushProgress::default()
+                };
+                reports
+                    .values_mut()
+                    .for_each(|report| *report = failed.clone());
+                self.reports.replace(reports);
+                sleep(RESTART_PAUSE).await;
+                self.reports.take();
+            }
+        }
+    }
+
+    /// `None` if no process is needed.
+    fn next_order(&self, orders: &mut Orders) -> Option<String> {
+        if self.is_stopping.get() {
+            return None;
+        }
+        orders.next().unwrap_or_else(|problem| {
+            self.warn("", &problem);
+            None
+        })
+    }
+
+    /// Runs one process until it ends. Returns why, unless it was told to.
+    async fn run_process(&self, first: String, orders: &mut Orders) -> Option<String> {
+        let ((sender, ordered), (reported, mut reports)) =
+            (watch::channel(first), watch::channel(Reports::new()));
+        let mut process = pin!(tasks::run_on(
+            &self.runtime,
+            process::run(ordered, reported)
+        ));
+        let ordering = async {
+            loop {
+                // Certificates expire although nothing changes.
+                timeout(orders::CHECK_INTERVAL, self.changed.notified())
+                    .await
+                    .ok();
+                let Some(order) = self.next_order(orders) else {
+                    break;
+                };
+                sender.send_if_modified(|last| std::mem::replace(last, order) != *last);
+                sleep(ORDER_PAUSE).await;
+            }
+        };
+        let following = async {
+            while reports.changed().await.is_ok() {
+                let latest = reports.borrow_and_update().clone();
+                self.take_reports(latest).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            failure = &mut process => return Some(failure),
+            () = ordering => {}
+            () = following => {}
+        }
+        drop(sender);
+        process.await;
+        None
+    }
+
+    async fn take_reports(&self, reports: Reports) {
+        self.reports.replace(reports.clone());
+        for (name, report) in reports {
+            if let Some(problem) = report.problem.filter(|_| report.is_failing) {
+                self.warn(&name, &problem);
+            }
+            let image = self.controller.shard.image();
+            if report.is_gone && image.push(&name).is_some_and(|push| push.pause.is_none()) {
+                // The next report repeats it if this fails.
+                timeout(WAIT_TIME, self.pause_gone(&name)).await.ok();
+            }
+        }
+    }
+
+    async fn pause_gone(&self, name: &str) {
+        let shard = &self.controller.shard;
+        match self.controller.reachable() {
+            Some(controller) if controller != shard.node_id => {
+                let request = Request::Admin(Box::new(AdminRequest {
+                    client: ForwardedClient::broker(),
+                    method: "POST".to_owned(),
+                    target: format!("/push/{name}/pause"),
+                    body: Default::default(),
+                }));
+                shard.peers.ask(controller, &request).await;
+            }
+            _ => drop(changes::set_pause(&self.controller, name, Some(GONE.to_owned())).await),
+        }
+    }
+
+    fn warn(&self, subscription: &str, problem: &str) {
+        if self
+            .problems
+            .count(subscription, self.controller.shard.clock.now())
+            .is_some()
+        {
+            let subscription = Some(subscription).filter(|name| !name.is_empty());
+            tracing::warn!(subscription, problem, "push delivery is failing");
+        }
+    }
+}

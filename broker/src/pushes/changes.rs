@@ -1,0 +1,206 @@
+//! Creates and changes subscriptions, on the controller.
+
+use std::rc::Rc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use klamm_data_plane::entropy;
+use klamm_delivery::{Definition, Options};
+use klamm_metadata::controller::Decision;
+use klamm_metadata::{PushImage, Refusal};
+use klamm_model::Principal;
+use klamm_protocol::ErrorCode;
+
+use crate::controller::{self, Controller};
+use crate::jobs;
+
+/// How long a replaced secret still signs.
+const OLD_SECRET_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// Why a change was refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PushError {
+    #[error("{0}")]
+    Request(String),
+    #[error("there is no subscription with this name")]
+    Missing,
+    #[error("another subscription has this name: choose another name, or replace it")]
+    Exists,
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
+    NoController,
+    #[error("{}", .0.message())]
+    Metadata(ErrorCode),
+}
+
+/// A request for a subscription.
+pub(crate) struct NewPush {
+    pub(crate) name: String,
+    /// They are complete.
+    pub(crate) options: Options,
+    pub(crate) user: Principal,
+    /// Whether the user has said where to begin.
+    pub(crate) has_start: bool,
+    pub(crate) replaces: bool,
+}
+
+/// The stored definition. One that cannot be read names no topic, so it delivers nothing.
+pub(crate) fn definition_of(push: &PushImage) -> Definition {
+    serde_json::from_str(&push.definition).unwrap_or_default()
+}
+
+/// Checks what a subscription needs from this cluster.
+pub(crate) fn check(controller: &Controller, options: &Options) -> Result<(), PushError> {
+    let shard = &controller.shard;
+    jobs::bootstrap(shard).map_err(PushError::Request)?;
+    let destination = options.to.parse().map_err(PushError::Request)?;
+    let allowed = shard.config().push.allow.check(&destination);
+    allowed.map_err(|denial| PushError::Request(denial.to_string()))?;
+    let image = shard.image();
+    let mut topics = [Some(&options.topic), options.dead_letters.as_ref()]
+        .into_iter()
+        .flatten();
+    match topics.find(|name| image.topic(name).is_none()) {
+        Some(name) => Err(PushError::Request(format!(
+            "there is no topic {name}: create it with `klamm topic create`"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Creates a subscription that begins at `starts`, or returns the existing one if the same request was
+/// made before.
+pub(crate) async fn create(
+    controller: &Rc<Controller>,
+    new: NewPush,
+    starts: Vec<i64>,
+) -> Result<PushImage, PushError> {
+    let image = controller.shard.image();
+    let old = image.push(&new.name).map(|old| &**old);
+    let mut definition = old.map(definition_of).unwrap_or_default();
+    if let Some(old) = old.filter(|_| !new.replaces) {
+        let is_repeated = definition.options == new.options
+            && definition.resets == new.has_start
+            && old.user == new.user;
+        return is_repeated.then(|| old.clone()).ok_or(PushError::Exists);
+    }
+    if old.is_none() {
+        definition.secret = new_secret();
+    }
+    if new.has_start || definition.options.topic != new.options.topic {
+        let topic = image
+            .topic(&new.options.topic)
+            .map(|topic| topic.id.to_string());
+        (definition.topic_id, definition.starts) = (topic.unwrap_or_default(), starts);
+        (definition.id, definition.resets) = (entropy::seed(), new.has_start);
+    }
+    if definition.options.dead_letters != new.options.dead_letters {
+        definition.redrive_ends.clear();
+    }
+    definition.options = new.options;
+    let push = PushImage {
+        definition: stored(&definition),
+        user: new.user,
+        pause: old.and_then(|old| old.pause.clone()),
+    };
+    replace(controller, &new.name, old, Some(push.clone())).await?;
+    Ok(push)
+}
+
+/// Pauses a subscription for a reason, or resumes it.
+pub(crate) async fn set_pause(
+    controller: &Rc<Controller>,
+    name: &str,
+    pause: Option<String>,
+) -> Result<PushImage, PushError> {
+    update(controller, name, |push, _| push.pause = pause).await
+}
+
+/// Gives a subscription a new secret.
+pub(crate) async fn rotate(
+    controller: &Rc<Controller>,
+    name: &str,
+) -> Result<PushImage, PushError> {
+    let until = controller.shard.clock.wall().millis() + OLD_SECRET_MS;
+    let rotated = update(controller, name, |_, definition| {
+        definition.previous_secret = Some((
+            std::mem::replace(&mut definition.secret, new_secret()),
+            until,
+        ));
+    });
+    rotated.await
+}
+
+/// Has the dead letters below these offsets delivered again.
+pub(crate) async fn redrive(
+    controller: &Rc<Controller>,
+    name: &str,
+    ends: Vec<i64>,
+) -> Result<PushImage, PushError> {
+    update(controller, name, |_, definition| {
+        definition.redrive_ends = ends
+    })
+    .await
+}
+
+/// Deletes a subscription, and returns it.
+pub(crate) async fn delete(
+    controller: &Rc<Controller>,
+    name: &str,
+) -> Result<PushImage, PushError> {
+    let old = find(controller, name)?;
+    replace(controller, name, Some(&old), None).await?;
+    Ok(old)
+}
+
+/// A subscription. Only the controller knows for sure that there is none.
+pub(crate) fn find(controller: &Controller, name: &str) -> Result<PushImage, PushError> {
+    if !controller.shard.is_controller() {
+        return Err(PushError::NoController);
+    }
+    let push = controller
+        .shard
+        .image()
+        .push(name)
+        .map(|push| PushImage::clone(push));
+    push.ok_or(PushError::Missing)
+}
+
+async fn update(
+    controller: &Rc<Controller>,
+    name: &str,
+    change: impl FnOnce(&mut PushImage, &mut Definition),
+) -> Result<PushImage, PushError> {
+    let old = find(controller, name)?;
+    let (mut push, mut definition) = (old.clone(), definition_of(&old));
+    change(&mut push, &mut definition);
+    push.definition = stored(&definition);
+    replace(controller, name, Some(&old), Some(push.clone())).await?;
+    Ok(push)
+}
+
+async fn replace(
+    controller: &Rc<Controller>,
+    name: &str,
+    old: Option<&PushImage>,
+    new: Option<PushImage>,
+) -> Result<(), PushError> {
+    let changed = controller::change(controller, |decider| {
+        Decision::of_either(decider.replace_push(name, old, new))
+    });
+    match changed.await {
+        Ok(decided) => Ok(decided?),
+        Err(ErrorCode::NotController) => Err(PushError::NoController),
+        Err(code) => Err(PushError::Metadata(code)),
+    }
+}
+
+fn stored(definition: &Definition) -> String {
+    serde_json::to_string(definition).expect("it has no maps")
+}
+
+/// In the form of Standard Webhooks.
+fn new_secret() -> String {
+    format!("whsec_{}", BASE64.encode(entropy::random_bytes::<32>()))
+}

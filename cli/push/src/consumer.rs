@@ -1,0 +1,346 @@
+//! The member of a subscription's group. A thread polls it, and passes on what happens, in order.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_delivery::{Commit, Definition, GROUP_PREFIX, Progress, Source, Subscription};
+use parking_lot::Mutex;
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use rdkafka::types::RDKafkaRespErr;
+use rdkafka::{ClientConfig, ClientContext, Message, Offset, TopicPartitionList};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use crate::dead_letters;
+use crate::record::Record;
+
+/// Events that wait for the subscription's task.
+const EVENTS_MAX: usize = 256;
+/// How soon the thread notices that it should end.
+const POLL_TIME: Duration = Duration::from_millis(100);
+/// How long the coordinator may take to name the committed offsets.
+const LOOKUP_TIME: Duration = Duration::from_secs(10);
+/// How often positions are passed on.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// What the consumer has to tell.
+pub(crate) enum Event {
+    Assigned(Source, Progress),
+    /// The record at an offset of the source.
+    Record(Source, i64, Record),
+    /// There is nothing more to deliver below an offset.
+    Passed(Source, i64),
+    /// The partitions go to another member when the sender is dropped.
+    Revoked(Vec<Source>, oneshot::Sender<()>),
+    /// They may belong to another member already.
+    Lost(Vec<Source>),
+    Problem(String),
+    /// The consumer has to be replaced.
+    Failed(String),
+}
+
+/// The side of the consumer that the subscription's task uses.
+#[derive(Clone)]
+pub(crate) struct Consumer(Arc<BaseConsumer<Member>>);
+
+struct Member {
+    name: String,
+    definition: Definition,
+    topic: Arc<str>,
+    events: mpsc::Sender<Event>,
+    /// The sources with a record since their assignment. The position of any other could be from an
+    /// earlier assignment.
+    started: Mutex<BTreeSet<Source>>,
+}
+
+impl Consumer {
+    /// Joins the group. To leave it, drop all clones and then the events. The last result completes when
+    /// the member has left.
+    pub(crate) fn start(
+        name: &str,
+        subscription: &Subscription,
+    ) -> Result<(Self, mpsc::Receiver<Event>, oneshot::Receiver<()>), String> {
+        let (definition, options) = (&subscription.definition, &subscription.definition.options);
+        let mut config: ClientConfig = subscription.properties.clone().into_iter().collect();
+        // A handover waits for running calls.
+        let pause_max = options.timeout() + Duration::from_secs(300);
+        config
+            .set("group.id", format!("{GROUP_PREFIX}{name}"))
+            .set("group.protocol", "consumer")
+            .set("max.poll.interval.ms", pause_max.as_millis().to_string())
+            .set("enable.auto.commit", "false")
+            .set("auto.offset.reset", "earliest")
+            .set("isolation.level", "read_committed")
+            // Pausing a partition discards what was fetched ahead, and resuming waits for the next fetch.
+            .set("queued.max.messages.kbytes", "4096")
+            .set("max.partition.fetch.bytes", "262144")
+            .set("fetch.queue.backoff.ms", "10")
+            .set("fetch.wait.max.ms", "100")
+            .set("reconnect.backoff.max.ms", "1000");
+        let (events, received) = mpsc::channel(EVENTS_MAX);
+        let member = Member {
+            name: name.to_owned(),
+            definition: definition.clone(),
+            topic: options.topic.as_str().into(),
+            events,
+            started: Mutex::default(),
+        };
+        let consumer: BaseConsumer<_> = config
+            .create_with_context(member)
+            .map_err(|error| error.to_string())?;
+        let redriven = options
+            .dead_letters
+            .as_deref()
+            .filter(|_| !definition.redrive_ends.is_empty());
+        let topics: Vec<_> = [Some(options.topic.as_str()), redriven]
+            .into_iter()
+            .flatten()
+            .collect();
+        consumer
+            .subscribe(&topics)
+            .map_err(|error| error.to_string())?;
+        let (consumer, (left, has_left)) = (Arc::new(consumer), oneshot::channel());
+        let polled = consumer.clone();
+        let thread = std::thread::Builder::new().name("klamm-consumer".to_owned());
+        let spawned = thread.spawn(move || {
+            poll(&polled);
+            drop(polled);
+            left.send(()).ok();
+        });
+        spawned.map_err(|error| error.to_string())?;
+        Ok((Self(consumer), received, has_left))
+    }
+
+    /// Commits offsets, and waits for the coordinator.
+    pub(crate) fn commit(&self, commits: &[(Source, Commit)]) -> KafkaResult<()> {
+        let mut list = TopicPartitionList::new();
+        for (source, commit) in commits {
+            let mut entry =
+                list.add_partition(self.0.context().topic_of(*source), source.partition);
+            entry.set_offset(Offset::Offset(commit.offset))?;
+            entry.set_metadata(&commit.metadata);
+        }
+        self.0.commit(&list, CommitMode::Sync)
+    }
+
+    /// Stops or continues reading a partition.
+    pub(crate) fn set_paused(&self, source: Source, is_paused: bool) -> KafkaResult<()> {
+        set_paused(&self.0, source, is_paused)
+    }
+}
+
+fn set_paused(consumer: &BaseConsumer<Member>, source: Source, is_paused: bool) -> KafkaResult<()> {
+    let mut list = TopicPartitionList::new();
+    list.add_partition(consumer.context().topic_of(source), source.partition);
+    if is_paused {
+        consumer.pause(&list)
+    } else {
+        consumer.resume(&list)
+    }
+}
+
+fn poll(consumer: &BaseConsumer<Member>) {
+    let member = consumer.context();
+    let mut passed_at = Instant::now();
+    while !member.events.is_closed() {
+        match consumer.poll(POLL_TIME) {
+            None => {}
+            Some(Ok(message)) => member.read(consumer, &message),
+            Some(Err(error @ KafkaError::MessageConsumptionFatal(_))) => {
+                member.tell(Event::Failed(error.to_string()))
+            }
+            // librdkafka reports these only once, so only a new consumer shows whether they last.
+            Some(Err(KafkaError::MessageConsumption(
+                code @ (RDKafkaErrorCode::TopicAuthorizationFailed
+                | RDKafkaErrorCode::GroupAuthorizationFailed),
+            ))) => member.tell(Event::Failed(format!(
+                "the subscription's user needs Read on its topic and its group: {code}"
+            ))),
+            // Other brokers take over. If none does, commits fail.
+            Some(Err(KafkaError::MessageConsumption(RDKafkaErrorCode::BrokerTransportFailure))) => {
+            }
+            Some(Err(error)) => member.tell(Event::Problem(format!(
+                "the records cannot be read: {error}"
+            ))),
+        }
+        if passed_at.elapsed() >= INTERVAL {
+            passed_at = Instant::now();
+            for entry in consumer
+                .position()
+                .iter()
+                .flat_map(TopicPartitionList::elements)
+            {
+                let source = member.source(entry.topic(), entry.partition());
+                if let (Offset::Offset(position), true) =
+                    (entry.offset(), member.has_started(source))
+                {
+                    member.tell(Event::Passed(source, position.min(member.end_of(source))));
+                }
+            }
+        }
+    }
+}
+
+impl Member {
+    fn tell(&self, event: Event) {
+        self.events.blocking_send(event).ok();
+    }
+
+    fn source(&self, topic: &str, partition: i32) -> Source {
+        Source {
+            is_redrive: topic != &*self.topic,
+            partition,
+        }
+    }
+
+    fn has_started(&self, source: Source) -> bool {
+        self.started.lock().contains(&source)
+    }
+
+    fn topic_of(&self, source: Source) -> &str {
+        let dead_letters = self.definition.options.dead_letters.as_deref();
+        dead_letters
+            .filter(|_| source.is_redrive)
+            .unwrap_or(&self.topic)
+    }
+
+    /// The offset from which the records of a source are not delivered.
+    fn end_of(&self, source: Source) -> i64 {
+        let end = self.definition.redrive_ends.get(source.partition as usize);
+        if source.is_redrive {
+            end.copied().unwrap_or(0)
+        } else {
+            i64::MAX
+        }
+    }
+
+    fn read(&self, consumer: &BaseConsumer<Self>, message: &impl Message) {
+        let (source, offset) = (
+            self.source(message.topic(), message.partition()),
+            message.offset(),
+        );
+        self.started.lock().insert(source);
+        if offset >= self.end_of(source) {
+            set_paused(consumer, source, true).ok();
+            return;
+        }
+        let record = Record::of(message, self.topic.clone());
+        let record = if source.is_redrive {
+            dead_letters::original(record, &self.name)
+        } else {
+            Some(record)
+        };
+        if let Some(record) = record {
+            self.tell(Event::Record(source, offset, record));
+        }
+    }
+
+    /// Where delivery continues in a partition.
+    fn progress(&self, source: Source, commit: Option<Commit>) -> Progress {
+        let definition = &self.definition;
+        let is_earlier =
+            |commit: &Commit| commit.subscription().is_some_and(|id| id != definition.id);
+        match commit
+            .filter(|commit| source.is_redrive || !(definition.resets && is_earlier(commit)))
+        {
+            Some(commit) => Progress::resume(&commit),
+            None if source.is_redrive => Progress::at(0),
+            None => Progress::at(
+                definition
+                    .starts
+                    .get(source.partition as usize)
+                    .copied()
+                    .unwrap_or(0),
+            ),
+        }
+    }
+
+    fn assign(&self, consumer: &BaseConsumer<Self>, list: &TopicPartitionList) -> KafkaResult<()> {
+        let mut starts = TopicPartitionList::new();
+        for entry in self.committed(consumer, list)?.elements() {
+            let source = self.source(entry.topic(), entry.partition());
+            let commit = match entry.offset() {
+                Offset::Offset(offset) => Some(Commit {
+                    offset,
+                    metadata: entry.metadata().to_owned(),
+                }),
+                _ => None,
+            };
+            self.started.lock().remove(&source);
+            let progress = self.progress(source, commit);
+            starts.add_partition_offset(
+                entry.topic(),
+                entry.partition(),
+                Offset::Offset(progress.position()),
+            )?;
+            self.tell(Event::Assigned(source, progress));
+        }
+        // A partition stays paused from one assignment to the next.
+        consumer.resume(&starts)?;
+        consumer.incremental_assign(&starts)
+    }
+
+    fn committed(
+        &self,
+        consumer: &BaseConsumer<Self>,
+        list: &TopicPartitionList,
+    ) -> KafkaResult<TopicPartitionList> {
+        if list.count() == 0 {
+            return Ok(TopicPartitionList::new());
+        }
+        let committed = consumer.committed_offsets(list.clone(), LOOKUP_TIME)?;
+        committed
+            .elements()
+            .iter()
+            .try_for_each(|entry| entry.error())?;
+        Ok(committed)
+    }
+
+    fn revoke(&self, consumer: &BaseConsumer<Self>, list: &TopicPartitionList) -> KafkaResult<()> {
+        let sources = list.elements().into_iter();
+        let sources = sources
+            .map(|entry| self.source(entry.topic(), entry.partition()))
+            .collect();
+        if consumer.assignment_lost() {
+            self.tell(Event::Lost(sources));
+        } else {
+            let (handed_over, is_handed_over) = oneshot::channel();
+            self.tell(Event::Revoked(sources, handed_over));
+            is_handed_over.blocking_recv().ok();
+        }
+        consumer.incremental_unassign(list)
+    }
+}
+
+impl ClientContext for Member {}
+
+impl ConsumerContext for Member {
+    fn rebalance(
+        &self,
+        consumer: &BaseConsumer<Self>,
+        kind: RDKafkaRespErr,
+        list: &mut TopicPartitionList,
+    ) {
+        let result = match kind {
+            RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS if self.events.is_closed() => {
+                consumer.incremental_assign(list)
+            }
+            RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS => {
+                self.assign(consumer, list).inspect_err(|_| {
+                    // librdkafka waits for an answer. The task ends before it takes a record.
+                    consumer.incremental_assign(list).ok();
+                })
+            }
+            _ => self.revoke(consumer, list),
+        };
+        if let Err(error) = result
+            && !self.events.is_closed()
+        {
+            self.tell(Event::Failed(format!(
+                "the partitions cannot be taken over: {error}"
+            )));
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! What the response to a call means.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use hyper::header::RETRY_AFTER;
+use hyper::http::response::Parts;
+use klamm_delivery::Verdict;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::record::Record;
+
+/// The part of a response that a dead letter and the status quote.
+const TEXT_BYTES_MAX: usize = 1_024;
+const FAILURES: &str = "batchItemFailures";
+
+/// The result of a call.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    pub(crate) verdict: Verdict,
+    /// The status and the beginning of the body, or why there is no response.
+    pub(crate) text: String,
+    /// Whether the endpoint wants no more calls.
+    pub(crate) is_gone: bool,
+}
+
+/// A response that names the records that have failed, as for Lambda's trigger.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Report {
+    batch_item_failures: Option<Vec<ItemFailure>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ItemFailure {
+    item_identifier: Identifier,
+}
+
+#[derive(Deserialize)]
+struct Identifier {
+    /// `TOPIC-PARTITION`, or the number alone.
+    partition: Value,
+    offset: i64,
+}
+
+impl Answer {
+    pub(super) fn unavailable(text: String) -> Self {
+        Self {
+            verdict: Verdict::Unavailable {
+                retry_after: None,
+                is_throttled: false,
+            },
+            text,
+            is_gone: false,
+        }
+    }
+
+    pub(super) fn of(head: &Parts, body: &[u8], records: &[Rc<Record>], is_lambda: bool) -> Self {
+        let retry_after = head
+            .headers
+            .get(RETRY_AFTER)
+            .and_then(|header| header.to_str().ok()?.parse().ok());
+        let unavailable = |is_throttled| Verdict::Unavailable {
+            retry_after: retry_after.map(Duration::from_secs),
+            is_throttled,
+        };
+        let (status, has_failed) = (
+            head.status.as_u16(),
+            is_lambda && head.headers.contains_key("x-amz-function-error"),
+        );
+        let verdict = match status {
+            _ if has_failed => Verdict::Rejected,
+            200..300 => verdict_of_success(body, records),
+            429 => unavailable(true),
+            413 => Verdict::Rejected,
+            // All other errors are those of the service, and not of the function.
+            _ if is_lambda => unavailable(false),
+            300..400 | 408 | 410 | 502..=504 => unavailable(false),
+            _ => Verdict::Rejected,
+        };
+        let text = match status {
+            _ if verdict == Verdict::Delivered => String::new(),
+            300..400 => format!("{status}: redirects are not followed; use the final URL"),
+            _ => {
+                let quote = String::from_utf8_lossy(&body[..body.len().min(TEXT_BYTES_MAX)]);
+                let kind = if has_failed {
+                    "function error".to_owned()
+                } else {
+                    head.status.to_string()
+                };
+                format!("{kind}: {}", quote.trim())
+                    .trim_end_matches([':', ' '])
+                    .to_owned()
+            }
+        };
+        Self {
+            verdict,
+            text,
+            is_gone: status == 410 && !is_lambda,
+        }
+    }
+}
+
+/// A list of failures that cannot be understood fails the whole call, as with Lambda.
+fn verdict_of_success(body: &[u8], records: &[Rc<Record>]) -> Verdict {
+    let has_list = body.trim_ascii_start().starts_with(b"{")
+        && body
+            .windows(FAILURES.len())
+            .any(|window| window == FAILURES.as_bytes());
+    if !has_list {
+        return Verdict::Delivered;
+    }
+    let Ok(report) = serde_json::from_slice::<Report>(body) else {
+        return Verdict::Rejected;
+    };
+    let mut indexes: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+    for (index, record) in records.iter().enumerate() {
+        indexes
+            .entry((record.partition, record.offset))
+            .or_default()
+            .push(index);
+    }
+    let mut failed = BTreeSet::new();
+    for ItemFailure {
+        item_identifier: item,
+    } in report.batch_item_failures.unwrap_or_default()
+    {
+        let partition = match &item.partition {
+            Value::String(name) => name
+                .rsplit('-')
+                .next()
+                .and_then(|number| number.parse().ok()),
+            number => number.as_i64().and_then(|number| number.try_into().ok()),
+        };
+        match partition.and_then(|partition| indexes.get(&(partition, item.offset))) {
+            Some(found) => failed.extend(found),
+            None => return Verdict::Rejected,
+        }
+    }
+    if failed.is_empty() {
+        Verdict::Delivered
+    } else {
+        Verdict::Partial(failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verdict(status: u16, header: (&str, &str), body: &str, is_lambda: bool) -> Verdict {
+        let response = hyper::Response::builder()
+            .status(status)
+            .header(header.0, header.1)
+            .body(());
+        let records = [7, 8].map(|offset| Rc::new(Record::sample(offset, b"", &[])));
+        Answer::of(
+            &response.unwrap().into_parts().0,
+            body.as_bytes(),
+            &records,
+            is_lambda,
+        )
+        .verdict
+    }
+
+    const NONE: (&str, &str) = ("a", "b");
+
+    #[test]
+    fn the_status_says_whether_the_endpoint_or_a_record_is_to_blame() {
+        let down = Verdict::Unavailable {
+            retry_after: None,
+            is_throttled: false,
+        };
+        for (status, of_service, of_lambda) in [
+            (204, Verdict::Delivered, Verdict::Delivered),
+            (302, down.clone(), down.clone()),
+            (400, Verdict::Rejected, down.clone()),
+            (413, Verdict::Rejected, Verdict::Rejected),
+            (500, Verdict::Rejected, down.clone()),
+            (503, down.clone(), down.clone()),
+        ] {
+            assert_eq!(
+                [false, true].map(|is_lambda| verdict(status, NONE, "", is_lambda)),
+                [of_service, of_lambda]
+            );
+        }
+        let throttled = Verdict::Unavailable {
+            retry_after: Some(Duration::from_secs(3)),
+            is_throttled: true,
+        };
+        assert_eq!(verdict(429, ("retry-after", "3"), "", false), throttled);
+        assert_eq!(
+            verdict(200, ("x-amz-function-error", "Unhandled"), "{}", true),
+            Verdict::Rejected
+        );
+    }
+
+    #[test]
+    fn a_list_of_failures_counts_only_if_each_names_a_record_of_the_call() {
+        let check = |list: &str, expected| {
+            assert_eq!(
+                verdict(
+                    200,
+                    NONE,
+                    &format!(r#"{{"batchItemFailures":{list}}}"#),
+                    true
+                ),
+                expected,
+                "{list}"
+            );
+        };
+        let second = Verdict::Partial(BTreeSet::from([1]));
+        check("[]", Verdict::Delivered);
+        check("null", Verdict::Delivered);
+        check(
+            r#"[{"itemIdentifier":{"partition":"orders.eu-2","offset":8}}]"#,
+            second.clone(),
+        );
+        check(r#"[{"itemIdentifier":{"partition":2,"offset":8}}]"#, second);
+        check(
+            r#"[{"itemIdentifier":{"partition":2,"offset":9}}]"#,
+            Verdict::Rejected,
+        );
+        check(r#"[{"itemIdentifier":"8"}]"#, Verdict::Rejected);
+        check("[", Verdict::Rejected);
+    }
+}

@@ -1,0 +1,338 @@
+//! The bodies and headers of calls, in each format.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use aws_lc_rs::digest;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD as BASE64, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use hyper::Request;
+use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use klamm_delivery::Format;
+use klamm_view::record::{Content, Line};
+use klamm_view::time;
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use crate::record::Record;
+
+const JSON: &str = "application/json";
+/// What the HTTP binding of CloudEvents encodes in a header, besides all bytes above ASCII.
+const RESERVED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
+/// Headers of one call. Servers refuse a hundred, and the crate `http` panics for 32,768.
+const HEADERS_MAX: usize = 80;
+
+/// What a call says about the cluster.
+pub(super) struct Labels {
+    pub(super) cluster: String,
+    pub(super) bootstrap: String,
+}
+
+/// A CloudEvent in JSON.
+#[derive(Serialize)]
+struct Event<'a> {
+    #[serde(flatten)]
+    attributes: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_base64: Option<String>,
+}
+
+impl Labels {
+    /// The same in each attempt. It has no dot, which separates the parts of a signature.
+    fn id_of(&self, record: &Record) -> String {
+        let topic = percent_encode(record.topic.as_bytes(), RESERVED);
+        format!(
+            "{}:{topic}:{}:{}",
+            self.cluster, record.partition, record.offset
+        )
+        .replace('.', "~")
+    }
+
+    /// The id of a call: the same for the same records.
+    pub(super) fn id_of_all(&self, records: &[Rc<Record>]) -> String {
+        if let [record] = records {
+            return self.id_of(record);
+        }
+        let ids: Vec<_> = records.iter().map(|record| self.id_of(record)).collect();
+        let hash = digest::digest(&digest::SHA256, ids.join(" ").as_bytes());
+        format!("batch:{}", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..18]))
+    }
+
+    /// The attributes of a record as a CloudEvent. A record that is one keeps its own.
+    fn attributes(&self, record: &Record) -> BTreeMap<String, String> {
+        let usual = [
+            ("specversion", Some("1.0".to_owned())),
+            ("id", Some(self.id_of(record))),
+            (
+                "source",
+                Some(format!("/klamm/{}/{}", self.cluster, record.topic)),
+            ),
+            ("type", Some("klamm.record".to_owned())),
+            ("time", record.timestamp.map(time::format)),
+            (
+                "partitionkey",
+                record.key.as_deref().and_then(text).map(str::to_owned),
+            ),
+        ];
+        let own = record.headers.iter().filter_map(|(name, value)| {
+            let is_name = |name: &&str| {
+                !["", "data"].contains(name)
+                    && name
+                        .bytes()
+                        .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
+            };
+            Some((
+                name.strip_prefix("ce_").filter(is_name)?,
+                Some(text(value.as_ref()?)?.to_owned()),
+            ))
+        });
+        let place = [
+            ("klammtopic", Some(record.topic.to_string())),
+            ("klammpartition", Some(record.partition.to_string())),
+            ("klammoffset", Some(record.offset.to_string())),
+        ];
+        let all = usual
+            .into_iter()
+            .chain(own.take(HEADERS_MAX / 2))
+            .chain(place);
+        all.filter_map(|(name, value)| {
+            Some((name.to_owned(), value.filter(|text| !text.is_empty())?))
+        })
+        .collect()
+    }
+}
+
+/// A request with its body and the headers that describe it.
+pub(super) fn request(
+    format: Option<Format>,
+    records: &[Rc<Record>],
+    labels: &Labels,
+) -> Request<Bytes> {
+    let (content_type, body) = match format.unwrap_or(Format::Value) {
+        Format::Value => return binary_event(&records[0], labels),
+        Format::Json => (JSON, list(records)),
+        Format::CloudEvents => {
+            let events: Vec<_> = records
+                .iter()
+                .map(|record| structured_event(record, labels))
+                .collect();
+            (
+                "application/cloudevents-batch+json",
+                serde_json::to_vec(&events).expect("its keys are texts"),
+            )
+        }
+        Format::Lambda => (JSON, lambda_event(records, labels).to_string().into_bytes()),
+    };
+    let mut request = Request::new(body.into());
+    request
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    request
+}
+
+fn text(bytes: &[u8]) -> Option<&str> {
+    std::str::from_utf8(bytes).ok()
+}
+
+fn as_json(record: &Record) -> Option<&RawValue> {
+    serde_json::from_slice(record.value.as_ref()?).ok()
+}
+
+fn content_type(record: &Record) -> &str {
+    let own = record
+        .header("content-type")
+        .filter(|name| HeaderValue::from_str(name).is_ok());
+    own.unwrap_or_else(|| {
+        if as_json(record).is_some() {
+            JSON
+        } else {
+            "application/octet-stream"
+        }
+    })
+}
+
+fn binary_event(record: &Record, labels: &Labels) -> Request<Bytes> {
+    let mut request = Request::new(record.value.clone().unwrap_or_default());
+    let headers = request.headers_mut();
+    let mut add = |name: String, value: &[u8]| {
+        let value = HeaderValue::try_from(percent_encode(value, RESERVED).to_string());
+        if let (Ok(name), Ok(value), true) = (
+            HeaderName::try_from(name),
+            value,
+            headers.len() < HEADERS_MAX,
+        ) {
+            headers.append(name, value);
+        }
+    };
+    for (name, value) in labels.attributes(record) {
+        add(format!("ce-{name}"), value.as_bytes());
+    }
+    if record.value.is_none() {
+        add("klamm-tombstone".to_owned(), b"true");
+    }
+    for (name, value) in record
+        .headers
+        .iter()
+        .filter(|(name, _)| !name.starts_with("ce_") && name != "content-type")
+    {
+        add(
+            format!("klamm-header-{name}"),
+            value.as_deref().unwrap_or_default(),
+        );
+    }
+    headers.insert(
+        CONTENT_TYPE,
+        content_type(record).parse().expect("it was checked"),
+    );
+    request
+}
+
+fn structured_event<'a>(record: &'a Record, labels: &Labels) -> Event<'a> {
+    let (mut attributes, content_type) = (labels.attributes(record), content_type(record));
+    attributes.insert("datacontenttype".to_owned(), content_type.to_owned());
+    let data = as_json(record).filter(|_| content_type.contains("json"));
+    let data_base64 = record
+        .value
+        .as_ref()
+        .filter(|_| data.is_none())
+        .map(|value| BASE64.encode(value));
+    Event {
+        attributes,
+        data,
+        data_base64,
+    }
+}
+
+fn list(records: &[Rc<Record>]) -> Vec<u8> {
+    let mut body = Vec::new();
+    for record in records {
+        body.push(if body.is_empty() { b'[' } else { b',' });
+        let headers = record
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), Content::of(value.as_deref())));
+        let line = Line {
+            topic: &record.topic,
+            partition: record.partition,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: Content::of(record.key.as_deref()),
+            value: Content::of(record.value.as_deref()),
+            headers: headers.collect(),
+        };
+        line.write(&mut body);
+    }
+    body.push(b']');
+    body
+}
+
+fn lambda_event(records: &[Rc<Record>], labels: &Labels) -> Value {
+    let mut by_partition: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for record in records {
+        let headers = record.headers.iter().map(|(name, value)| {
+            // Java's bytes, which have a sign.
+            let bytes: Vec<_> = value
+                .iter()
+                .flatten()
+                .map(|byte| byte.cast_signed())
+                .collect();
+            json!({ name: bytes })
+        });
+        let mut fields = json!({
+            "topic": *record.topic,
+            "partition": record.partition,
+            "offset": record.offset,
+            "timestamp": record.timestamp.unwrap_or(-1),
+            "timestampType": if record.is_append_time { "LOG_APPEND_TIME" } else { "CREATE_TIME" },
+            "headers": headers.collect::<Value>(),
+        });
+        for (name, bytes) in [("key", &record.key), ("value", &record.value)] {
+            if let Some(bytes) = bytes {
+                fields[name] = BASE64.encode(bytes).into();
+            }
+        }
+        by_partition
+            .entry(format!("{}-{}", record.topic, record.partition))
+            .or_default()
+            .push(fields);
+    }
+    json!({ "eventSource": "SelfManagedKafka", "bootstrapServers": labels.bootstrap, "records": by_partition })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request_of(format: Format, value: &[u8], headers: &[(&str, &[u8])]) -> Request<Bytes> {
+        let labels = Labels {
+            cluster: "c".to_owned(),
+            bootstrap: "b:1".to_owned(),
+        };
+        request(
+            Some(format),
+            &[Rc::new(Record::sample(7, value, headers))],
+            &labels,
+        )
+    }
+
+    #[test]
+    fn the_contents_of_a_record_cannot_add_or_replace_headers_of_the_call() {
+        let headers: [(&str, &[u8]); 5] = [
+            ("a", b"1\r\nauthorization: x"),
+            ("b\r\nc", b"2"),
+            ("content-type", b"text/plain\r\nd: e"),
+            ("ce_klammoffset", b"0"),
+            ("ce_type", b"own"),
+        ];
+        let request = request_of(Format::Value, b"{}", &headers);
+        let header = |name| request.headers()[name].to_str().unwrap();
+        assert_eq!(header("klamm-header-a"), "1%0D%0Aauthorization:%20x");
+        assert_eq!(
+            [
+                header("content-type"),
+                header("ce-klammoffset"),
+                header("ce-type")
+            ],
+            [JSON, "7", "own"]
+        );
+        assert_eq!(
+            [header("ce-id"), header("ce-partitionkey")],
+            ["c:orders~eu:2:7", "k%201"]
+        );
+        assert_eq!(request.headers().len(), 11);
+        assert!(
+            request_of(Format::Value, b"", &[("a", &b""[..]); 40_000])
+                .headers()
+                .len()
+                <= HEADERS_MAX + 1
+        );
+    }
+
+    #[test]
+    fn json_stays_as_it_was_written_and_other_values_become_base64() {
+        let body = |value| {
+            String::from_utf8(request_of(Format::CloudEvents, value, &[]).body().to_vec()).unwrap()
+        };
+        assert!(body(b"{\"a\": 1.50}").ends_with(r#""data":{"a": 1.50}}]"#));
+        assert!(body(b"\xff").ends_with(r#""data_base64":"/w=="}]"#));
+    }
+
+    #[test]
+    fn the_event_for_a_function_has_the_form_of_the_trigger_for_kafka() {
+        let request = request_of(Format::Lambda, b"v", &[("h", b"a\xff")]);
+        let record = json!({
+            "topic": "orders.eu", "partition": 2, "offset": 7, "timestamp": 1000, "timestampType": "CREATE_TIME",
+            "key": "ayAx", "value": "dg==", "headers": [{"h": [97, -1]}],
+        });
+        let expected = json!({"eventSource": "SelfManagedKafka", "bootstrapServers": "b:1", "records": {"orders.eu-2": [record]}});
+        assert_eq!(
+            serde_json::from_slice::<Value>(request.body()).unwrap(),
+            expected
+        );
+    }
+}

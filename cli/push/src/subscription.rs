@@ -1,0 +1,326 @@
+//! Runs one subscription: connects its consumer, its dispatcher and its endpoint.
+//!
+//! Invariant: a partition is handed over only after its calls have ended and its progress is committed.
+
+mod status;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::{FutureExt, LocalBoxFuture};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use klamm_delivery::{Burial, CallId, Commit, Dispatcher, Source, Subscription};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
+
+use self::status::Status;
+use crate::Reports;
+use crate::consumer::{Consumer, Event};
+use crate::dead_letters::DeadLetters;
+use crate::endpoint::{Answer, Clients, Endpoint};
+use crate::record::Record;
+
+/// How often progress is committed, and so how many deliveries a crash repeats.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause before a consumer that has failed is replaced.
+const RESTART_PAUSE: Duration = Duration::from_secs(2);
+/// The unfinished records of all partitions, and the least for one. Reading pauses above that.
+const BUFFER_BYTES: (usize, usize) = (32 << 20, 256 << 10);
+
+pub(crate) struct Context {
+    pub(crate) name: String,
+    pub(crate) cluster: String,
+    pub(crate) subscription: Subscription,
+    pub(crate) clients: Rc<Clients>,
+    pub(crate) reports: Rc<Reports>,
+}
+
+/// The end of something that runs in the background.
+enum Completion {
+    Call(CallId, Answer),
+    Burial(CallId, Result<(), String>),
+    Commit(Vec<(Source, Commit)>, Result<(), String>),
+}
+
+/// The state of one membership in the group.
+struct Delivery<'a> {
+    context: &'a Context,
+    status: &'a mut Status,
+    consumer: Consumer,
+    endpoint: Rc<Endpoint>,
+    dead_letters: Option<DeadLetters>,
+    dispatcher: Dispatcher<Rc<Record>>,
+    running: FuturesUnordered<LocalBoxFuture<'static, Completion>>,
+    committed: BTreeMap<Source, Commit>,
+    is_committing: bool,
+    paused: BTreeSet<Source>,
+    started: Instant,
+}
+
+/// Delivers until `stopped` completes.
+pub(crate) async fn run(context: Context, mut stopped: oneshot::Receiver<()>) {
+    let mut status = Status::new(context.name.clone(), context.reports.clone());
+    while let Err(problem) = join(&context, &mut status, &mut stopped).await {
+        status.fail(problem);
+        if timeout(RESTART_PAUSE, &mut stopped).await.is_ok() {
+            break;
+        }
+    }
+}
+
+async fn join(
+    context: &Context,
+    status: &mut Status,
+    stopped: &mut oneshot::Receiver<()>,
+) -> Result<(), String> {
+    let endpoint = Rc::new(Endpoint::new(context)?);
+    let (consumer, mut events, has_left) = Consumer::start(&context.name, &context.subscription)?;
+    let options = context.subscription.definition.options.clone();
+    let mut delivery = Delivery {
+        context,
+        status,
+        consumer,
+        endpoint,
+        dead_letters: None,
+        dispatcher: Dispatcher::new(options, context.subscription.partitions),
+        running: FuturesUnordered::new(),
+        committed: BTreeMap::new(),
+        is_committing: false,
+        paused: BTreeSet::new(),
+        started: Instant::now(),
+    };
+    let result = delivery.deliver(&mut events, stopped).await;
+    let all: Vec<_> = delivery
+        .dispatcher
+        .sources()
+        .map(|(source, ..)| source)
+        .collect();
+    delivery.hand_over(&all).await;
+    // The consumer's own thread has to drop it last: that waits for the coordinator.
+    drop(delivery);
+    drop(events);
+    has_left.await.ok();
+    result
+}
+
+impl Delivery<'_> {
+    async fn deliver(
+        &mut self,
+        events: &mut mpsc::Receiver<Event>,
+        stopped: &mut oneshot::Receiver<()>,
+    ) -> Result<(), String> {
+        let mut ticks = interval(COMMIT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut timer, mut received) = (pin!(sleep_until(self.started)), Vec::new());
+        loop {
+            let wake_at = self.begin_calls();
+            if let Some(at) = wake_at.filter(|at| *at != timer.deadline()) {
+                timer.as_mut().reset(at);
+            }
+            tokio::select! {
+                biased;
+                _ = &mut *stopped => return Ok(()),
+                _ = ticks.tick() => {
+                    self.commit();
+                    self.regulate();
+                    self.status.publish(&self.dispatcher);
+                }
+                Some(completion) = self.running.next() => self.complete(completion),
+                count = events.recv_many(&mut received, usize::MAX) => {
+                    if count == 0 {
+                        return Err("the consumer has ended".to_owned());
+                    }
+                    for event in received.drain(..) {
+                        self.handle(event).await?;
+                    }
+                    self.regulate();
+                }
+                () = &mut timer, if wake_at.is_some() => {}
+            }
+        }
+    }
+
+    fn now(&self) -> klamm_model::Instant {
+        klamm_model::Instant::after_start(self.started.elapsed())
+    }
+
+    /// Begins the calls that are due. Returns when the next one may be.
+    fn begin_calls(&mut self) -> Option<Instant> {
+        while !self.status.is_gone() {
+            match self.dispatcher.poll(self.now()) {
+                Ok(call) => {
+                    let endpoint = self.endpoint.clone();
+                    let calling = async move {
+                        Completion::Call(call.id, endpoint.call(&call.records).await)
+                    };
+                    self.running.push(calling.boxed_local());
+                }
+                Err(wake_at) => return wake_at.map(|at| self.started + at.since_start()),
+            }
+        }
+        None
+    }
+
+    async fn handle(&mut self, event: Event) -> Result<(), String> {
+        match event {
+            Event::Record(source, offset, record) => {
+                // Not the hash of a partitioner, whose low bits are alike within a partition.
+                let key = record
+                    .key
+                    .as_ref()
+                    .map(|key| crc32fast::hash(key).wrapping_mul(0x9e37_79b1) >> 16);
+                self.dispatcher.push(
+                    self.now(),
+                    (source, offset),
+                    key,
+                    record.size_bytes(),
+                    Rc::new(record),
+                );
+            }
+            Event::Passed(source, position) => self.dispatcher.pass(source, position),
+            Event::Assigned(source, progress) => {
+                self.dispatcher.assign(source, progress);
+                self.status.publish(&self.dispatcher);
+            }
+            Event::Revoked(sources, _handed_over) => self.hand_over(&sources).await,
+            Event::Lost(sources) => self.forget(&sources),
+            Event::Problem(problem) => self.status.obstruct(problem),
+            Event::Failed(problem) => return Err(problem),
+        }
+        Ok(())
+    }
+
+    fn complete(&mut self, completion: Completion) {
+        match completion {
+            Completion::Call(id, answer) => {
+                let (finished, burials) = self.dispatcher.called(self.now(), id, &answer.verdict);
+                self.status.note_call(&answer, &finished);
+                burials
+                    .into_iter()
+                    .for_each(|burial| self.bury(burial, &answer.text));
+                if !self.paused.is_empty() {
+                    self.regulate();
+                }
+            }
+            Completion::Burial(id, result) => {
+                self.dispatcher.buried(self.now(), id, result.is_ok());
+                if result.is_err() {
+                    // An idempotent producer does not recover from some errors. Dropping it waits.
+                    let failed = self.dead_letters.take();
+                    spawn_blocking(|| drop(failed));
+                }
+                self.status.note_burial(result);
+            }
+            Completion::Commit(commits, result) => {
+                self.is_committing = false;
+                match result {
+                    Ok(()) => self.committed.extend(commits),
+                    Err(error) => self
+                        .status
+                        .obstruct(format!("the progress cannot be committed: {error}")),
+                }
+            }
+        }
+    }
+
+    fn bury(&mut self, burial: Burial<Rc<Record>>, error: &str) {
+        let Context {
+            name, subscription, ..
+        } = self.context;
+        let topic = subscription
+            .definition
+            .options
+            .dead_letters
+            .as_deref()
+            .unwrap_or_default();
+        let producer = self.dead_letters.take().map_or_else(
+            || DeadLetters::new(&subscription.properties, topic, name),
+            Ok,
+        );
+        let writing = producer.map(|producer| {
+            self.dead_letters
+                .insert(producer)
+                .write(&burial.record, burial.attempts, error)
+        });
+        let written = async move { writing?.await };
+        self.running.push(
+            written
+                .map(move |result| Completion::Burial(burial.id, result))
+                .boxed_local(),
+        );
+    }
+
+    /// Commits the progress that has changed, unless a commit is running.
+    fn commit(&mut self) {
+        let id = self.context.subscription.definition.id;
+        let commits = self
+            .dispatcher
+            .sources()
+            .map(|(source, progress, _)| (source, progress.commit(id)));
+        let commits: Vec<_> = commits
+            .filter(|(source, commit)| self.committed.get(source) != Some(commit))
+            .collect();
+        if self.is_committing || commits.is_empty() {
+            return;
+        }
+        self.is_committing = true;
+        let consumer = self.consumer.clone();
+        let committing = spawn_blocking(move || {
+            let result = consumer.commit(&commits).map_err(|error| error.to_string());
+            Completion::Commit(commits, result)
+        });
+        self.running.push(
+            committing
+                .map(|done| done.expect("committing does not panic"))
+                .boxed_local(),
+        );
+    }
+
+    /// Pauses the partitions that have too many unfinished records, and resumes them at half of that.
+    fn regulate(&mut self) {
+        let bytes_max =
+            (BUFFER_BYTES.0 / self.dispatcher.sources().count().max(1)).max(BUFFER_BYTES.1);
+        for (source, _, bytes) in self.dispatcher.sources() {
+            let is_paused = self.paused.contains(&source);
+            let is_full = bytes > if is_paused { bytes_max / 2 } else { bytes_max };
+            if is_full != is_paused
+                && self.consumer.set_paused(source, is_full).is_ok()
+                && !self.paused.remove(&source)
+            {
+                self.paused.insert(source);
+            }
+        }
+    }
+
+    /// Waits for the calls of these partitions, commits, and forgets them.
+    async fn hand_over(&mut self, sources: &[Source]) {
+        let mut has_committed = false;
+        loop {
+            let busy = sources
+                .iter()
+                .filter(|source| !self.dispatcher.drain(**source))
+                .count();
+            if busy == 0 && !self.is_committing && !std::mem::replace(&mut has_committed, true) {
+                self.commit();
+            }
+            if busy == 0 && !self.is_committing {
+                return self.forget(sources);
+            }
+            let completion = self.running.next().await;
+            self.complete(completion.expect("something is running"));
+            self.begin_calls();
+        }
+    }
+
+    fn forget(&mut self, sources: &[Source]) {
+        for source in sources {
+            self.dispatcher.remove(*source);
+            self.committed.remove(source);
+            self.paused.remove(source);
+        }
+        self.status.publish(&self.dispatcher);
+    }
+}

@@ -1,0 +1,245 @@
+//! `klamm push`: subscriptions that deliver records to web services and functions.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use klamm_admin_api::UnreachableBroker;
+use klamm_admin_api::push::{Push as Subscription, Pushes};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
+use crate::admin::{Admin, BrokerResponse};
+use crate::error::CliError;
+use crate::output::{Printer, TypedColumn, cell, note};
+use crate::position;
+
+const EXAMPLES: &str = "Examples:\n  \
+    klamm push create billing --topic orders --to https://billing.example.com/orders --dead-letters orders.dead\n  \
+    klamm push create resize --topic images --to lambda:eu-central-1:resize --batch 100 --wait 50ms\n  \
+    klamm push status";
+
+/// `klamm push`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Push {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Creates a subscription, and prints the secret that signs its calls.
+    #[command(after_help = EXAMPLES)]
+    Create(Box<Create>),
+    /// Shows the subscriptions with their state and delay.
+    #[command(visible_alias = "list")]
+    Status(Status),
+    /// Stops the deliveries of a subscription.
+    Pause(Change),
+    /// Continues the deliveries where they have stopped.
+    Resume(Change),
+    /// Delivers the dead letters of a subscription again.
+    Redrive(Change),
+    /// Prints a new secret. The old one signs too, for a day.
+    Rotate(Change),
+    /// Deletes a subscription. Its group keeps the position.
+    Delete(Change),
+}
+
+#[derive(Debug, Args)]
+struct Create {
+    /// Name of the subscription. Its consumer group is klamm.push.NAME
+    name: String,
+    /// The topic to deliver
+    #[arg(long)]
+    topic: String,
+    /// A URL, lambda:REGION:FUNCTION, or the ARN of a function
+    #[arg(long, value_name = "DESTINATION")]
+    to: String,
+    /// Where to begin: beginning, end, or a time such as 2026-11-25T10:00:00Z or 2h [default: the
+    /// offsets of the group if it has any, otherwise end]
+    #[arg(long, value_name = "POSITION", value_parser = start, allow_hyphen_values = true)]
+    from: Option<Value>,
+    /// Most calls at a time, of all brokers together [default: 16]
+    #[arg(long, value_name = "N")]
+    concurrency: Option<u32>,
+    /// Most calls in a second, of all brokers together, such as 500 or 500/s [default: no limit]
+    #[arg(long, value_name = "N", value_parser = rate)]
+    rate: Option<u32>,
+    /// Most records in one call [default: 1, and 100 for a function]
+    #[arg(long, value_name = "N")]
+    batch: Option<u32>,
+    /// How long a record may wait for its batch to fill, such as 50ms [default: 0s]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    wait: Option<Duration>,
+    /// The body of a call [default: value for single records, json for batches, lambda for a function]
+    #[arg(long, value_parser = ["value", "json", "cloudevents", "lambda"])]
+    format: Option<String>,
+    /// How long a call may take [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    call_timeout: Option<Duration>,
+    /// The topic for records that the endpoint does not take. Without one, they are tried forever, and
+    /// hold up their keys
+    #[arg(long, value_name = "TOPIC")]
+    dead_letters: Option<String>,
+    /// How often a record is tried before it becomes a dead letter [default: 5]
+    #[arg(long, value_name = "N", requires = "dead_letters")]
+    attempts: Option<u32>,
+    /// While no call succeeds, one record becomes a dead letter in this time [default: 1h]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "dead_letters")]
+    patience: Option<Duration>,
+    /// Give an existing subscription these options instead of all its own. It keeps its secret, and its
+    /// position unless there is --from
+    #[arg(long)]
+    replace: bool,
+    #[command(flatten)]
+    admin: Admin,
+}
+
+#[derive(Debug, Args)]
+struct Status {
+    /// Show only this subscription
+    name: Option<String>,
+    #[command(flatten)]
+    admin: Admin,
+}
+
+#[derive(Debug, Args)]
+struct Change {
+    /// Name of the subscription
+    name: String,
+    #[command(flatten)]
+    admin: Admin,
+}
+
+const COLUMNS: &[TypedColumn<Subscription>] = &[
+    ("NAME", |it| cell(&it.name)),
+    ("TOPIC", |it| cell(&it.options["topic"])),
+    ("TO", |it| cell(&it.options["to"])),
+    ("STATE", |it| cell(&it.state)),
+    ("DELIVERED", |it| cell(it.progress.delivered)),
+    ("DEAD", |it| cell(it.progress.dead)),
+    ("MEAN MS", |it| cell(it.delay_mean_ms)),
+    ("P99 MS", |it| cell(it.delay_p99_ms)),
+    ("OLDEST S", |it| cell(it.progress.oldest_ms / 1_000)),
+    ("TROUBLE", |it| cell(&it.reason)),
+];
+
+impl Push {
+    pub(crate) fn run(self) -> Result<(), CliError> {
+        match self.command {
+            Command::Create(create) => create.run(),
+            Command::Status(status) => status.run(),
+            Command::Pause(change) => change.run("pause", "is paused"),
+            Command::Resume(change) => change.run("resume", "is resumed"),
+            Command::Redrive(change) => {
+                change.run("redrive", "will deliver its dead letters again")
+            }
+            Command::Rotate(change) => change.run("rotate", "has a new secret"),
+            Command::Delete(change) => change.run(
+                "delete",
+                "is deleted; its consumer group stays until `klamm group delete`",
+            ),
+        }
+    }
+}
+
+impl Create {
+    fn run(self) -> Result<(), CliError> {
+        let millis = |time: Option<Duration>| {
+            time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+        };
+        let request = json!({
+            "name": self.name, "topic": self.topic, "to": self.to, "from": self.from, "replace": self.replace,
+            "concurrency": self.concurrency, "rate": self.rate, "batch": self.batch, "wait_ms": millis(self.wait),
+            "format": self.format, "timeout_ms": millis(self.call_timeout), "dead_letters": self.dead_letters,
+            "attempts": self.attempts, "patience_ms": millis(self.patience),
+        });
+        let sentence = format!(
+            "is saved: `klamm push status {}` shows whether it delivers",
+            self.name
+        );
+        post(&self.admin, "/push", &request.to_string(), &sentence)
+    }
+}
+
+impl Change {
+    fn run(self, action: &str, sentence: &str) -> Result<(), CliError> {
+        // A valid name needs no encoding, and any other must not change the path.
+        const RESERVED: &percent_encoding::AsciiSet =
+            &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+        post(
+            &self.admin,
+            &format!(
+                "/push/{}/{action}",
+                utf8_percent_encode(&self.name, RESERVED)
+            ),
+            "",
+            sentence,
+        )
+    }
+}
+
+fn post(admin: &Admin, path: &str, body: &str, sentence: &str) -> Result<(), CliError> {
+    let (_, answer) = admin.post_to_controller(path, body)?;
+    let push = BrokerResponse::<Subscription>::parse(&answer)?;
+    let mut printer = Printer::new(admin.options.output);
+    printer.say(&push.json, &format!("{} {sentence}", push.name))?;
+    let is_signed = push.options["to"]
+        .as_str()
+        .is_some_and(|to| to.starts_with("http"));
+    match push
+        .secret
+        .as_ref()
+        .filter(|_| is_signed && !printer.is_json())
+    {
+        Some(secret) => printer.say(&Value::Null, &format!("its calls are signed with {secret}")),
+        None => Ok(()),
+    }
+}
+
+impl Status {
+    fn run(self) -> Result<(), CliError> {
+        let answer = BrokerResponse::<Pushes>::parse(&self.admin.get_available("/push")?)?;
+        let mut rows = BrokerResponse::<Vec<BrokerResponse<Subscription>>>::of(
+            answer.json["subscriptions"].clone(),
+        )?
+        .into_fields();
+        rows.retain(|row| self.name.as_ref().is_none_or(|name| row.name == *name));
+        if let Some(name) = self.name.as_ref().filter(|_| rows.is_empty()) {
+            return Err(CliError::Refused {
+                what: format!("subscription {name}"),
+                why: "there is no such subscription".to_owned(),
+            });
+        }
+        Printer::new(self.admin.options.output).rows(
+            COLUMNS,
+            &rows,
+            "there are no subscriptions",
+        )?;
+        note_unreachable(&answer.unreachable);
+        Ok(())
+    }
+}
+
+/// Says which brokers the counts lack.
+pub(crate) fn note_unreachable(brokers: &[UnreachableBroker]) {
+    for UnreachableBroker { broker, reason } in brokers {
+        note(&format!(
+            "the counts of broker {broker} are missing: {reason}"
+        ));
+    }
+}
+
+fn start(text: &str) -> Result<Value, String> {
+    match text {
+        "beginning" | "end" => Ok(text.into()),
+        _ => position::time(text).map(Value::from),
+    }
+}
+
+fn rate(text: &str) -> Result<u32, String> {
+    text.trim_end_matches("/s")
+        .parse()
+        .map_err(|_| "write a number of calls per second, such as 500/s".to_owned())
+}

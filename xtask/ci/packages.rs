@@ -37,6 +37,9 @@ pub(crate) const JAVA: Package = Package("default-jdk-headless", "command -v jav
 pub(crate) const JQ: Package = Package("jq", "command -v jq");
 pub(crate) const KCAT: Package = Package("kcat", "command -v kcat");
 pub(crate) const MAVEN: Package = Package("maven", "command -v mvn");
+pub(crate) const MOSQUITTO: Package = Package("mosquitto", "test -x /usr/sbin/mosquitto");
+pub(crate) const MOSQUITTO_CLIENTS: Package =
+    Package("mosquitto-clients", "command -v mosquitto_pub");
 pub(crate) const NFT: Package = Package("nftables", "command -v nft");
 pub(crate) const NGINX: Package = Package("nginx-light", "test -x /usr/sbin/nginx");
 pub(crate) const NODE: Package = Package("npm", "command -v node && command -v npm");

@@ -4,8 +4,9 @@ use crate::command::words;
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages::{
-    CHROMIUM, CURL, EXT4, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT, MAVEN, NFT, NGINX, NODE,
-    OPENSSL, PIP, PROMTOOL, PYTHON, Package, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
+    CHROMIUM, CURL, EXT4, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT, MAVEN, MOSQUITTO,
+    MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OPENSSL, PIP, PROMTOOL, PYTHON, Package, RPM, STRACE,
+    SYSTEMD, UTIL_LINUX, VALGRIND,
 };
 use crate::step::Lane::{Alone, Background, Main, Side};
 use crate::step::Scope::{Always, Full, Named, Short};
@@ -103,6 +104,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX])
         .download("python3 tests/archive --list"),
+    step("pipeline-short", Short, Side, Tests(PIPELINE_IN_PYTHON))
+        .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL])
+        .download("python3 tests/pipeline --list"),
     step("tables-short", Short, Side, Target("process", ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
         .after(BUILD)
@@ -147,6 +153,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD_AND_S3)
         .needs(JAVA_AND_PYTHON)
         .download("python3 tests/archive --list"),
+    step("pipeline", Full, Main, Tests("python3 tests/pipeline"))
+        .what("devices write over HTTP, MQTT and AWS's APIs; push delivery calls services and functions")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, MOSQUITTO, MOSQUITTO_CLIENTS])
+        .download("python3 tests/pipeline --list"),
     step("console", Full, Main, Tests("node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
         .after(BUILD_AND_S3)
@@ -207,6 +218,8 @@ const DOWNLOAD_KAFKA: &str = "mvn -q -B -f tests/conformance/clients/maven/pom.x
 
 const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
 const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
+
+const PIPELINE_IN_PYTHON: &str = "python3 tests/pipeline records. boto3 security. functions.";
 
 /// Building packages needs nfpm, which takes two minutes to compile.
 const PACKAGES_WITHOUT_TOOLS: &str =

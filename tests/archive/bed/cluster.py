@@ -44,7 +44,7 @@ class Broker:
             "klamm.admin.listener": f"127.0.0.1:{self.admin_port}",
             "log.dirs": self.directory / "data",
         }
-        for name, value in (self.settings | own).items():
+        for name, value in (own | self.settings).items():
             words += ["--set", f"{name}={value}"]
         if self.disk_mebibytes:
             # A tmpfs that only the broker sees, and that is removed when the broker ends.
@@ -64,15 +64,18 @@ class Broker:
 
 
 class Cluster:
-    """One or more brokers that form a cluster."""
+    """One or more brokers that form a cluster. `own_settings` returns further settings for a broker."""
 
-    def __init__(self, directory, size, settings, disk_mebibytes=None, data=()):
+    def __init__(self, directory, size, settings, disk_mebibytes=None, data=(), own_settings=lambda _broker: {}):
         directory.mkdir()
+        # The properties of librdkafka with which commands and clients log in.
+        self.login = {}
         self.brokers = [Broker(directory, number, {}) for number in range(size)]
         seeds = ",".join(f"127.0.0.1:{broker.peer_port}" for broker in self.brokers)
         for broker in self.brokers:
             peers = {"klamm.peer.listener": f"127.0.0.1:{broker.peer_port}", "klamm.seed.brokers": seeds}
             broker.settings = SOON | (peers if size > 1 else {}) | {"default.replication.factor": size} | settings
+            broker.settings |= own_settings(broker)
             broker.disk_mebibytes = disk_mebibytes
         for broker, found in zip(self.brokers, data, strict=False):
             shutil.copytree(found, broker.directory / "data")
@@ -92,15 +95,16 @@ class Cluster:
         for broker in self.brokers:
             broker.process.stop()
 
-    def klamm(self, *words):
+    def klamm(self, *words, **options):
         """Runs a command that must succeed, and returns its output."""
-        done = self.try_klamm(*words)
+        done = self.try_klamm(*words, **options)
         assert done.returncode == 0, f"klamm {' '.join(map(str, words))}: {done.stderr}"
         return done.stdout
 
-    def try_klamm(self, *words):
+    def try_klamm(self, *words, stdin="", login=None):
+        words += tuple(f"-X{name}={value}" for name, value in (login or self.login).items())
         admin = ",".join(f"127.0.0.1:{broker.admin_port}" for broker in self.brokers)
-        return attempt(binary(), *words, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
+        return attempt(binary(), *words, stdin=stdin, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
 
     def create(self, topic, partitions=1, **settings):
         """Creates an archived topic. `_` in the names of settings stands for `.`."""
@@ -115,7 +119,7 @@ class Cluster:
         addresses = ",".join(broker.address for broker in ports.values())
 
         def leads():
-            client = AdminClient({"bootstrap.servers": addresses, "log_level": QUIET})
+            client = AdminClient({"bootstrap.servers": addresses, "log_level": QUIET} | self.login)
             told = client.list_topics(topic, 10)
             leader = told.brokers.get(told.topics[topic].partitions[partition].leader)
             return leader and ports.get(leader.port)

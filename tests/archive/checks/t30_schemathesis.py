@@ -33,9 +33,12 @@ STEPS = [
 
 def check(world):
     console = f"127.0.0.1:{free_port()}"
+    # Nobody listens there, and generated subscriptions can call nothing else.
+    service = f"127.0.0.1:{free_port()}"
     cluster = world.cluster(
         world.shared_directory(),
         klamm_http_listeners=console,
+        klamm_push_allow=service,
         authorizer_class_name="org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         super_users="User:ANONYMOUS",
         connection_failed_authentication_delay_ms=0,
@@ -46,7 +49,7 @@ def check(world):
     producer = fill(cluster)
     admin = f"127.0.0.1:{cluster.brokers[0].admin_port}"
     with urllib.request.urlopen(f"http://{console}/v1/openapi.json") as response:
-        document = json.load(response)
+        document = json.loads(response.read().decode().replace("https://billing.example.com", f"http://{service}"))
     restrict(document)
     operations = [one.ok() for one in schemathesis.openapi.from_dict(document).get_all_operations()]
     statuses = collections.defaultdict(list)

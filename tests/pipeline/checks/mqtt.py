@@ -1,0 +1,153 @@
+"""MQTT, with the clients of Mosquitto, Paho and MQTT.js."""
+
+import itertools
+import socket
+
+import devices
+from devices import VERSIONS, Device
+from paho.mqtt.client import MQTTv311
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import Properties
+from testbed import Testbed
+
+from bed.process import Process, free_port
+from runner.programs import LIMIT_SECONDS, need, run
+
+NUMBERS = [b"%d" % n for n in range(2_000)]
+
+
+def properties(packet, **values):
+    made = Properties(packet)
+    for name, value in values.items():
+        setattr(made, name, value)
+    return made
+
+
+def by_key(records):
+    found = {}
+    for record in records:
+        found.setdefault(record.key.decode(), []).append(record.value)
+    return found
+
+
+def mosquitto_pub(port, *options):
+    run(need("mosquitto_pub"), "-h", "127.0.0.1", "-p", port, *options, "-l", stdin=b"\n".join(NUMBERS).decode() + "\n")
+
+
+def test_mosquitto_pub_with_each_version_and_qos():
+    with Testbed() as bed:
+        names = []
+        for version, qos in itertools.product(["311", "5"], range(3)):
+            names.append(f"{version}-{qos}")
+            mosquitto_pub(bed.brokers[0].mqtt_port, "-V", version, "-q", qos, "-i", names[-1], "-t", "a/b")
+        records = bed.wait_for_records("mqtt", 6 * len(NUMBERS))
+        assert by_key(records) == dict.fromkeys(names, NUMBERS)
+        assert records[0].headers == {"mqtt.topic": b"a/b", "mqtt.client": b"311-0"}
+
+
+def test_mqtt_js_with_each_version_and_qos():
+    with Testbed() as bed:
+        kinds = list(itertools.product([4, 5], range(3)))
+        for kind in kinds:
+            devices.node("publish.cjs", f"mqtt://127.0.0.1:{bed.brokers[0].mqtt_port}", *kind, len(NUMBERS))
+        records = bed.wait_for_records("mqtt", 6 * len(NUMBERS))
+        assert by_key(records) == {f"js-{version}-{qos}": NUMBERS for version, qos in kinds}
+
+
+def test_a_bridge_of_mosquitto_forwards_its_messages():
+    with Testbed(klamm_mqtt_rules="site/# -> site key={client}") as bed:
+        bed.create("site")
+        port, configuration = free_port(), bed.directory / "mosquitto.conf"
+        text = f"user root\nlistener {port} 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\n"
+        for version in ["mqttv311", "mqttv50"]:
+            text += f"connection {version}\naddress 127.0.0.1:{bed.brokers[0].mqtt_port}\nremote_clientid {version}\n"
+            text += f"bridge_protocol_version {version}\nnotifications_local_only true\ntopic site/# out 1\n"
+        configuration.write_text(text)
+        bridge = Process([need("/usr/sbin/mosquitto"), "-c", configuration], bed.directory / "mosquitto.log")
+        bed.callback(bridge.kill)
+        bridge.wait_for(port)
+        # A bridge says so when it has connected.
+        for version in ["mqttv311", "mqttv50"]:
+            topic = f"$SYS/broker/connection/{version}/state"
+            watch = f"mosquitto_sub -h 127.0.0.1 -p {port} -t '{topic}' -C 1 | grep -q 1"
+            run("sh", "-c", f"until {watch}; do :; done")
+        mosquitto_pub(port, "-q", 1, "-t", "site/1")
+        assert by_key(bed.wait_for_records("site", 2 * len(NUMBERS))) == {"mqttv311": NUMBERS, "mqttv50": NUMBERS}
+
+
+def test_rules_give_topic_and_key_and_keep_retained_messages():
+    rules = "site/+/line/+ -> lines key=+1/+2, state/{client}/# -> events retain=states"
+    with Testbed(klamm_mqtt_rules=rules) as bed, Device(bed, "d") as device:
+        sent = properties(PacketTypes.PUBLISH, UserProperty=[("unit", "°C")], ContentType="text/plain")
+        assert device.publish("site/a/line/7", b"\0\xff", properties=sent) == "Success"
+        assert device.publish("state/d/door", "open", qos=2, retain=True) == "Success"
+        assert device.publish("state/d/door", "", retain=True) == "Success"
+        assert device.publish("state/other/door", "open") == "Not authorized"
+        assert device.publish("elsewhere", "x") == "Topic name invalid"
+        device.client.subscribe("site/#")
+        assert device.next_event()[0].is_failure
+        with Device(bed, "old", MQTTv311) as old:
+            assert old.publish("elsewhere", "x").startswith("closed")
+
+        (line,) = bed.records("lines")
+        assert (line.key, line.value, line.headers["unit"]) == (b"a/7", b"\0\xff", "°C".encode())
+        assert [(one.key, one.value) for one in bed.records("events")] == [(b"d", b"open"), (b"d", b"")]
+        states = [(one.key, one.value) for one in bed.records("states")]
+        assert states == [(b"state/d/door", b"open"), (b"state/d/door", None)]
+
+
+def test_a_will_is_written_unless_its_device_says_goodbye():
+    with Testbed() as bed:
+        bed.create("mqtt")
+        for version in VERSIONS:
+
+            def with_will(client):
+                client.will_set("status", "gone", 1)
+
+            with Device(bed, f"polite-{version}", version, prepare=with_will):
+                pass
+            with Device(bed, f"sudden-{version}", version, prepare=with_will) as device:
+                device.client.socket().shutdown(socket.SHUT_RDWR)
+        records = bed.wait_for_records("mqtt", 2)
+        assert by_key(records) == {"sudden-4": [b"gone"], "sudden-5": [b"gone"]}
+        assert records[0].headers["mqtt.will"] == b"true"
+
+
+def test_a_second_connection_takes_over_the_session():
+    lasting = {"clean_start": False, "properties": properties(PacketTypes.CONNECT, SessionExpiryInterval=600)}
+    with Testbed() as bed, Device(bed, "d", **lasting) as first, Device(bed, "d", **lasting) as second:
+        assert (first.has_session, second.has_session) == (False, True)
+        assert first.next_event() == "closed: Session taken over"
+        assert second.publish("a", "x") == "Success"
+
+
+def test_a_repeated_message_with_qos_2_is_written_once():
+    """With bytes, because no client can be told to lose an acknowledgement."""
+    connect = b"\x10\x0d\x00\x04MQTT\x04\x00\x00\x3c\x00\x01d"
+    publish = b"\x06\x00\x01a\x00\x07"
+    received, release, complete = b"\x50\x02\x00\x07", b"\x62\x02\x00\x07", b"\x70\x02\x00\x07"
+    with Testbed() as bed:
+        for exchanges in [
+            [(connect, b"\x20\x02\x00\x00"), (b"\x34" + publish + b"1", received)],
+            [(connect, b"\x20\x02\x01\x00"), (b"\x3c" + publish + b"1", received), (release, complete)],
+            [(connect, b"\x20\x02\x01\x00"), (b"\x3c" + publish + b"2", received)],
+        ]:
+            with socket.create_connection(("127.0.0.1", bed.brokers[0].mqtt_port), LIMIT_SECONDS) as connection:
+                for packet, reply in exchanges:
+                    connection.sendall(packet)
+                    assert connection.makefile("rb").read(4) == reply
+        assert bed.values("mqtt") == [b"1", b"2"]
+
+
+def test_bad_packets_close_the_connection_and_write_nothing():
+    with Testbed(klamm_mqtt_packet_max_bytes=2048) as bed:
+        bed.create("mqtt")
+        for garbage in [b"GET / HTTP/1.1\r\n\r\n", b"\x10\xff\xff\xff\x7f", b"\x30\x04\x00\x01ax"]:
+            with socket.create_connection(("127.0.0.1", bed.brokers[0].mqtt_port), LIMIT_SECONDS) as connection:
+                connection.sendall(garbage)
+                assert connection.makefile("rb").read()[:4] != b"\x20\x02\x00\x00"
+        with Device(bed, "d") as device:
+            assert device.publish("a", "x" * 3000) == "closed: Packet too large"
+        with Device(bed, "d" * 300) as device:
+            assert device.reason == "Client identifier not valid"
+        assert bed.records("mqtt") == []

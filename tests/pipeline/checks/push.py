@@ -1,0 +1,180 @@
+"""Push delivery to web services that are slow, fail or disappear."""
+
+import json
+import threading
+
+from cloudevents.v1.http import from_dict, from_http
+from receivers import Receiver, Reply
+from standardwebhooks.webhooks import Webhook
+from testbed import Testbed, login
+
+from runner.programs import LIMIT_SECONDS, eventually
+
+KEYS = 50
+
+
+def produce(bed, numbers):
+    lines = "".join(json.dumps({"key": f"key-{n % KEYS}", "value": n}) + "\n" for n in numbers)
+    bed.klamm("produce", "t", "--format", "json", stdin=lines)
+
+
+def numbers_of(call):
+    body = call.json()
+    return [int(record["value"]) for record in body] if isinstance(body, list) else [body]
+
+
+def taken(receiver):
+    return [number for call in list(receiver.taken) for number in numbers_of(call)]
+
+
+def assert_in_order(numbers):
+    """A record may come again, but never for the first time after a later one of its key."""
+    firsts = list(dict.fromkeys(numbers))
+    for key in range(KEYS):
+        own = [number for number in firsts if number % KEYS == key]
+        assert own == sorted(own), key
+
+
+def test_calls_are_signed_cloudevents():
+    with Testbed() as bed, Receiver() as receiver:
+        bed.create("t")
+        produce(bed, [0])
+        secret = bed.push("single", "t", f"{receiver.url}/hook?a=b")
+        produce(bed, [1])
+        (call,) = receiver.wait_for(1)
+        assert (call.path, Webhook(secret).verify(call.body, call.headers)) == ("/hook?a=b", 1)
+        event = from_http(call.headers, call.body)
+        assert (event.data, event["partitionkey"], event["klammoffset"]) == (1, "key-1", "1")
+        status = bed.wait_for_push("single", lambda status: status["progress"]["delivered"] == 1)
+        assert status["state"] == "running" and status["delay_mean_ms"] is not None and "secret" not in status
+        assert bed.brokers[0].metric('klamm_push_delay_seconds_count{subscription="single"}') == 1
+
+        new = json.loads(bed.klamm("push", "rotate", "single", "--output", "json"))["secret"]
+
+        def is_signed_twice():
+            produce(bed, [2])
+            return " " in receiver.taken[-1].headers["webhook-signature"]
+
+        eventually("both secrets sign", is_signed_twice)
+        call = receiver.taken[-1]
+        assert [Webhook(one).verify(call.body, call.headers) for one in {secret, new}] == [2, 2]
+        bed.klamm("push", "delete", "single")
+
+        with Receiver() as other:
+            bed.push("batches", "t", other.url, "--from", "beginning", "--batch", 10, "--format", "cloudevents")
+            assert from_dict(other.wait_for(1)[0].json()[0]).data == 0
+
+
+def test_calls_outnumber_partitions_and_a_slow_key_holds_up_only_itself():
+    together, released = threading.Barrier(20), threading.Event()
+
+    def respond(call):
+        if call.json() < 20:
+            together.wait(LIMIT_SECONDS)
+        if call.json() == 7:
+            released.wait(LIMIT_SECONDS)
+        return Reply()
+
+    with Testbed() as bed, Receiver(respond) as receiver:
+        bed.create("t")
+        bed.push("p", "t", receiver.url, "--concurrency", 20, "--call-timeout", "5m")
+        produce(bed, range(1_000))
+        receiver.wait_for(980)
+        assert sorted(taken(receiver)) == [n for n in range(1_000) if n % KEYS != 7]
+        released.set()
+        receiver.wait_for(1_000)
+        assert_in_order(taken(receiver))
+        assert len(receiver.calls) == 1_000
+
+
+def test_bad_records_become_dead_letters_and_can_be_redriven():
+    bad = {333, 1_333}
+
+    def respond(call):
+        return Reply(422, b"no such customer") if bad & set(numbers_of(call)) else Reply()
+
+    with Testbed() as bed, Receiver(respond) as receiver:
+        bed.create("t", 2)
+        bed.create("dead")
+        produce(bed, range(3_000))
+        bed.push(
+            "p", "t", receiver.url, "--from", "beginning", "--batch", 100, "--dead-letters", "dead", "--attempts", 2
+        )
+        eventually("all others are delivered", lambda: len(taken(receiver)) == 2_998)
+        assert_in_order(taken(receiver))
+        letters = bed.wait_for_records("dead", 2)
+        assert sorted((one.key, one.value) for one in letters) == [(b"key-33", b"1333"), (b"key-33", b"333")]
+        assert letters[0].headers["klamm.error"].endswith(b"no such customer")
+        assert letters[0].headers["klamm.attempts"] == b"2"
+
+        bad.clear()
+        bed.klamm("push", "redrive", "p")
+        eventually("all are delivered", lambda: sorted(taken(receiver)) == list(range(3_000)))
+
+
+def test_an_outage_makes_no_dead_letters():
+    with Testbed() as bed, Receiver() as receiver:
+        bed.create("t", 3)
+        bed.create("dead")
+        bed.push("p", "t", receiver.url, "--dead-letters", "dead", "--attempts", 1)
+        produce(bed, range(100))
+        receiver.wait_for(100)
+        receiver.stop()
+        produce(bed, range(100, 1_000))
+        assert "refused" in bed.wait_for_push("p", lambda status: status["state"] == "failing")["reason"]
+        receiver.respond = lambda _: Reply(429, headers=(("Retry-After", 1),))
+        receiver.start()
+        bed.wait_for_push("p", lambda status: "429" in status["reason"])
+        receiver.respond = lambda _: Reply()
+        eventually("all are delivered", lambda: set(taken(receiver)) == set(range(1_000)))
+        assert_in_order(taken(receiver))
+        assert bed.records("dead") == []
+
+
+def test_410_pauses_and_resume_continues():
+    with Testbed() as bed, Receiver(lambda _: Reply(410)) as receiver:
+        bed.create("t")
+        bed.push("p", "t", receiver.url)
+        produce(bed, range(10))
+        assert "410" in bed.wait_for_push("p", lambda status: status["state"] == "paused")["reason"]
+        receiver.respond = lambda _: Reply()
+        bed.klamm("push", "resume", "p")
+        receiver.wait_for(10)
+        assert sorted(taken(receiver)) == list(range(10))
+
+
+def test_neither_a_redirect_nor_a_name_leads_to_a_destination_that_is_not_allowed():
+    with Receiver() as forbidden, Receiver(lambda _: Reply(307, headers=(("Location", forbidden.url),))) as allowed:
+        with Testbed(klamm_push_allow=f"127.0.0.1:{allowed.port},localhost") as bed:
+            bed.create("t")
+            refused = bed.cluster.try_klamm("push", "create", "p", "--topic", "t", "--to", forbidden.url)
+            assert refused.returncode == 1 and "klamm.push.allow" in refused.stderr
+            bed.push("redirected", "t", allowed.url)
+            bed.push("named", "t", f"http://localhost:{forbidden.port}")
+            produce(bed, [0])
+            bed.wait_for_push("redirected", lambda status: "redirects are not followed" in (status["reason"] or ""))
+            bed.wait_for_push("named", lambda status: "not allowed" in (status["reason"] or ""))
+        assert forbidden.calls == []
+
+
+def test_three_secured_brokers_deliver_everything_in_order_although_they_are_killed():
+    with Testbed(3, is_secured=True) as bed, Receiver() as receiver:
+        bed.create("t", 6)
+        bed.add_user("alice", "--cluster --allow alter,describe")
+        create = ["push", "create", "p", "--topic", "t", "--to", receiver.url, "--rate", 600]
+
+        def is_denied():
+            return "Read on" in (done := bed.cluster.try_klamm(*create, login=login("alice"))).stderr and done
+
+        assert 'topic "t"' in eventually("alice is denied", is_denied).stderr
+        bed.klamm("acl", "add", "--user", "alice", "--topic", "t", "--group", "klamm.push.p", "--consumer")
+        eventually("alice may", lambda: bed.cluster.try_klamm(*create, login=login("alice")).returncode == 0)
+        produce(bed, range(6_000))
+        for broker, count in zip(bed.brokers, [1_000, 3_000], strict=False):
+            receiver.wait_for(count)
+            broker.kill()
+            broker.start()
+        eventually("all are delivered", lambda: len(set(taken(receiver))) == 6_000)
+        assert_in_order(taken(receiver))
+        eventually("the change is logged", lambda: any("push subscription p" in str(one) for one in bed.audit()))
+        return f"{len(receiver.taken) - 6_000} of 6,000 records were delivered twice"

@@ -267,6 +267,23 @@ export interface Replay {
   progress: { position?: number; end?: number; copied: number; is_lower_bound?: boolean } | null;
 }
 
+export interface Subscription {
+  name: string;
+  state: string;
+  reason: string | null;
+  options: { topic: string; to: string; dead_letters: string | null };
+  progress: { delivered: number; dead: number; oldest_ms: number };
+  delay_p99_ms: number | null;
+}
+
+export interface DevicePort {
+  broker: number;
+  urls: string[];
+  connections: number;
+  records: number;
+  refusals: Record<string, number>;
+}
+
 export interface ArchiveTask {
   end: number;
   backlog_bytes: number;

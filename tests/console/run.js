@@ -19,6 +19,7 @@ import "./checks/messages.js";
 import "./checks/topics.js";
 import "./checks/groups.js";
 import "./checks/archive.js";
+import "./checks/push.js";
 import "./checks/permissions.js";
 import "./checks/brokers.js";
 import "./checks/content.js";

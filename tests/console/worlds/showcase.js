@@ -10,12 +10,13 @@ export const NOW = Date.parse("2025-03-12T09:30:00Z");
 
 const ORDERS = orders({ first: 4000, count: 1200, start: NOW - 1200 * 41_300, stepMs: 41_300, partitions: 3 });
 const ARCHIVED = { "remote.storage.enable": true, "klamm.table.enable": true, "klamm.table.flush.ms": 1000 };
+const DEVICES = { "klamm.mqtt.listeners": "127.0.0.1:0" };
 
 export async function showcase() {
-  const settings = { "klamm.balance": "off", "offsets.topic.num.partitions": 3 };
+  const settings = { "klamm.balance": "off", "offsets.topic.num.partitions": 3, ...DEVICES };
   const cluster = await Cluster.start({ size: 3, isSecured: true, hasStore: true, settings });
   await Promise.all([addOrders(cluster), addOtherTopics(cluster), addUsers(cluster)]);
-  await Promise.all([addGroups(cluster), addReplay(cluster)]);
+  await Promise.all([addGroups(cluster), addReplay(cluster), addSubscription(cluster)]);
   await cluster.archived("orders", ({ log, table, log_end }) => log?.end === log_end && table?.end === log_end);
   await eventually(() => cluster.klamm(["cluster", "health"]));
   return cluster;
@@ -56,4 +57,14 @@ async function addReplay(cluster) {
   await cluster.create("orders.again", { partitions: 3 });
   await cluster.klamm(["replay", "create", "orders", ...target, ...hour]);
   await eventually(async () => assert.equal((await cluster.json("replay", "status"))[0].state, "done"));
+}
+
+/** It begins at the end of its topic, so it calls nothing. */
+async function addSubscription(cluster) {
+  const route = ["--topic", "shipments", "--to", "https://tracking.invalid/events"];
+  await cluster.klamm(["push", "create", "tracking", ...route]);
+  await eventually(async () => assert.equal((await cluster.json("push", "status"))[0].state, "running"));
+  // Its group would show members that differ between runs.
+  await cluster.klamm(["push", "pause", "tracking"]);
+  await eventually(() => cluster.klamm(["group", "delete", "klamm.push.tracking"]));
 }

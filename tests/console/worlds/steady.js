@@ -20,6 +20,7 @@ const REPLACEMENTS = [
   [/^groups$/, ({ groups }) => groups.forEach(steadyGroup)],
   [/^groups\/[^/]+$/, steadyGroup],
   [/^cluster$/, steadyCluster],
+  [/^devices$/, ({ ports }) => ports.forEach((port) => replace(port, { urls: [`mqtt://kafka${port.broker}:1883`] }))],
   [/^latency$/, ({ brokers }) => brokers.forEach(steadyLatency)],
   [/^archive$/, ({ brokers }) => brokers.forEach(({ requests }) => replace(requests, { dollars_per_month: 0.61 }))],
 ];

@@ -31,6 +31,8 @@ export const PAGES = [
   { name: "group", address: "/groups/billing", reach: hasTables("Partitions", "Members") },
   { name: "brokers", address: "/brokers", reach: hasTables("Brokers") },
   { name: "latency", address: "/latency", reach: (page) => heading(page, /^Fsync/).waitFor() },
+  { name: "devices", address: "/devices", reach: hasTables("Ports") },
+  { name: "push", address: "/push", reach: hasTables("Subscriptions") },
   { name: "replays", address: "/replays", reach: (page) => link(page, "orders.again").waitFor() },
   { name: "tables", address: "/tables", reach: hasTables("Archived topics") },
   { name: "permissions", address: "/permissions", reach: hasTables("ACLs", "Users") },
@@ -55,6 +57,7 @@ export const DIALOGS = [
     await table(form, "Preview").waitFor();
   }),
   opened("/brokers", "Drain broker 2", (form) => fill(form, { Extent: "leaves" })),
+  opened("/push", "Create subscription"),
   opened("/replays", "Create replay"),
   opened("/tables", "Show DDL of orders", (form) => block(form, "DDL").waitFor()),
   opened("/permissions", "Add ACL"),

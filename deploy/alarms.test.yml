@@ -458,3 +458,38 @@ tests:
       - eval_time: 13m
         expr: *firing
         exp_samples: []
+
+  - name: a subscription fails, gives up a record, and devices are turned away
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="a", instance="b1"}'
+        values: 1x60
+      - series: 'klamm_push_failing{job="klamm", cluster="a", instance="b1", subscription="billing"}'
+        values: 1x6 0x53
+      - series: 'klamm_push_oldest_seconds{job="klamm", cluster="a", instance="b1", subscription="billing"}'
+        values: 0+60x12 0x47
+      - series: 'klamm_push_dead_total{job="klamm", cluster="a", instance="b1", subscription="billing"}'
+        values: 0x15 1x44
+      - series: 'klamm_ingest_refusals_total{job="klamm", cluster="a", instance="b1", reason="denied"}'
+        values: 0+5x60
+      - series: 'klamm_ingest_refusals_total{job="klamm", cluster="a", instance="b1", reason="unavailable"}'
+        values: 0x35 5+5x24
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammPushIsLate", cluster="a"}', value: 1}
+      - eval_time: 20m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammPushDeadLetters", cluster="a"}', value: 1}
+      - eval_time: 40m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 50m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammDevicesTurnedAway", cluster="a"}', value: 1}

@@ -144,3 +144,28 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.instance }} expires soon, has expired, or could not be replaced
           action: Renew the certificate that `klamm cluster status` names.
+
+      - alert: KlammPushIsLate
+        expr: |
+          max by (cluster, subscription) (klamm_push_oldest_seconds) > 300
+          or max by (cluster, subscription) (klamm_push_failing) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The subscription {{ $labels.subscription }} has failed or been late for 10 minutes
+          action: Run `klamm push status {{ $labels.subscription }}`, and tell the owner of its endpoint.
+
+      - alert: KlammPushDeadLetters
+        expr: sum by (cluster, subscription) (increase(klamm_push_dead_total[15m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The subscription {{ $labels.subscription }} has given up records
+          action: Read the header klamm.error of its dead letters, fix the cause, and run `klamm push redrive`.
+
+      - alert: KlammDevicesTurnedAway
+        expr: sum by (cluster) (increase(klamm_ingest_refusals_total{reason="unavailable"}[2m])) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: Records of devices have been refused for 10 minutes, through no fault of theirs
+          action: Run `klamm cluster status` and `klamm devices`. If the cluster is healthy, add a broker.

@@ -96,6 +96,7 @@ Resources:
                   klamm_controller|\
                   klamm_fetched_bytes_total|\
                   klamm_group_lag_records|\
+                  klamm_ingest_refusals_total|\
                   klamm_leaderless_partitions|\
                   klamm_log_dir_offline|\
                   klamm_log_dir_total_bytes|\
@@ -108,6 +109,9 @@ Resources:
                   klamm_partitions|\
                   klamm_peer_down_seconds|\
                   klamm_peer_up|\
+                  klamm_push_dead_total|\
+                  klamm_push_failing|\
+                  klamm_push_oldest_seconds|\
                   klamm_ready|\
                   klamm_recent_loss|\
                   klamm_unclean_elections_total|\
@@ -116,6 +120,9 @@ Resources:
               - action: drop
                 source_labels: [__name__, state]
                 regex: klamm_partitions;online
+              - action: drop
+                source_labels: [__name__, reason]
+                regex: klamm_ingest_refusals_total;(invalid|login|denied|no_destination|quota)
 
   # Two periods, because a single scrape can fall into an ordinary failover.
   PartitionsWithoutLeader:
@@ -590,6 +597,76 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  PushIsLate:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-PushIsLate
+      AlarmDescription: >-
+        ticket: A subscription has failed or been late for 10 minutes. `klamm push status` says which, and why.
+      Metrics:
+        - Id: result
+          Expression: IF(oldest > 300 OR failing > 0, 1, 0)
+        - Id: oldest
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_push_oldest_seconds
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
+        - Id: failing
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_push_failing
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 10
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  PushDeadLetters:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-PushDeadLetters
+      AlarmDescription: >-
+        ticket: A subscription has given up records. `klamm push status` says which.
+      Namespace: Klamm
+      MetricName: klamm_push_dead_total
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Sum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  DevicesTurnedAway:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-DevicesTurnedAway
+      AlarmDescription: >-
+        ticket: Records of devices have been refused for 10 minutes. Run `klamm cluster status` and `klamm devices`.
+      Namespace: Klamm
+      MetricName: klamm_ingest_refusals_total
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Sum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 10
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   # For deployments, which roll back if it fires. It leaves out the alarms that a new version does not cause, and sends
   # no messages of its own.
   Unhealthy:
@@ -624,6 +701,9 @@ Resources:
               "${DiskNearlyFull.Arn}",
               "${MoveStuck.Arn}",
               "${GroupFallsBehind.Arn}",
+              "${PushIsLate.Arn}",
+              "${PushDeadLetters.Arn}",
+              "${DevicesTurnedAway.Arn}",
               "${UpgradeNotFinalized.Arn}"
             ]}},
             {"type": "metric", "width": 8, "height": 6, "properties": {

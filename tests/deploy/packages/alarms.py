@@ -13,6 +13,8 @@ from service import installed
 SERIES = re.compile(r"\b(?:klamm|process)_\w+")
 # A single broker has no other brokers.
 ONLY_IN_CLUSTERS = {"klamm_peer_up", "klamm_peer_down_seconds"}
+# Without subscriptions and ports for devices, there are none of these.
+ONLY_IN_USE = ("klamm_push_", "klamm_ingest_")
 # Prometheus derives these from the history of each broker's series.
 ONLY_IN_CLOUDWATCH = {"klamm_not_ready_seconds", "klamm_peer_down_seconds", "klamm_recent_loss"}
 
@@ -108,7 +110,8 @@ def test_a_real_broker_has_all_series_and_causes_no_alert():
         eventually("the group's lag is measured", lambda: "\nklamm_group_lag_records{" in machine.get("/metrics"))
         samples = re.findall(r"^(\w+)(?:\{(.*)\})? (\S+)$", machine.get("/metrics"), re.MULTILINE)
     used = series_of_rules() | series_of_cloudwatch()
-    missing = used - ONLY_IN_CLUSTERS - {name for name, _, _ in samples}
+    expected = {name for name in used - ONLY_IN_CLUSTERS if not name.startswith(ONLY_IN_USE)}
+    missing = expected - {name for name, _, _ in samples}
     assert not missing, f"not in /metrics: {sorted(missing)}"
     assert ("klamm_partitions", 'state="offline"', "0") in samples
 

@@ -14,7 +14,7 @@ usage: cargo bench-kafka [OPTION…]
   --only klamm|kafka   measure only one of them
   --measure A,B,…      one broker: start, latency, throughput, highest-rate, scale, growth,
                        large-log (20 GiB of disk), compaction (all of these); handshakes (--tls);
-                       history; catch-up; groups; permissions, console (only Klamm); transactions (one broker, then three);
+                       history; catch-up; groups; permissions, console, devices (only Klamm); transactions (one broker, then three);
                        three brokers: replicated, failover, idle, moving (15 GiB of disk), bulk (--tls);
                        four brokers: draining (8 GiB of disk)
   --pairs N            number of alternating measurements of both (5)

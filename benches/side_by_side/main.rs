@@ -11,6 +11,7 @@
 //! - a large log, a compaction, and a reader that catches up;
 //! - transactions, also with three brokers;
 //! - consumer groups and share groups;
+//! - the ports for devices, and push delivery;
 //! - growth of costs with the number of partitions and groups, and with the history of the metadata.
 //!
 //! Measurements with three brokers:
@@ -48,6 +49,7 @@ mod compaction;
 mod connection;
 mod console;
 mod contestant;
+mod devices;
 mod draining;
 mod failover;
 mod filling;

@@ -12,9 +12,9 @@ use crate::latency::{self, Client, Load};
 use crate::machine;
 use crate::report::{Measurement, Report};
 use crate::{
-    bulk, compaction, console, draining, failover, groups, growth, handshakes, highest_rate,
-    history, idle, large_log, moving, permissions, replicated, scale, start, throughput,
-    transactions,
+    bulk, compaction, console, devices, draining, failover, groups, growth, handshakes,
+    highest_rate, history, idle, large_log, moving, permissions, replicated, scale, start,
+    throughput, transactions,
 };
 
 /// The options of a comparison.
@@ -81,6 +81,8 @@ pub(crate) enum Part {
     Transactions,
     /// Consumer groups and share groups.
     Groups,
+    /// HTTP and MQTT for devices, and push delivery.
+    Devices,
     /// Latency with three brokers.
     Replicated,
     /// Outages after killing leaders.
@@ -129,6 +131,7 @@ impl Part {
             Self::Console,
             Self::Transactions,
             Self::Groups,
+            Self::Devices,
         ]);
         of_one.chain(Self::OF_THREE).chain([Self::Draining])
     }
@@ -151,6 +154,7 @@ impl Part {
             Self::Console => "console",
             Self::Transactions => "transactions",
             Self::Groups => "groups",
+            Self::Devices => "devices",
             Self::Replicated => "replicated",
             Self::Failover => "failover",
             Self::Idle => "idle",
@@ -326,6 +330,7 @@ impl Plan {
                 Part::Console => console::run(contestant, setting)?,
                 Part::Transactions => transactions::run(contestant, setting)?,
                 Part::Groups => groups::run(contestant, setting)?,
+                Part::Devices => devices::run(contestant, setting)?,
                 Part::Replicated => self.measure_replicated(contestant, setting)?,
                 Part::Failover => failover::run(contestant, setting, self.kills)?,
                 Part::Idle => idle::run(contestant, setting)?,

@@ -16,6 +16,7 @@ use std::sync::LazyLock;
 
 use hyper::body::Incoming;
 use hyper::header::{ORIGIN, RETRY_AFTER};
+use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -119,32 +120,15 @@ async fn respond(
     activity: Rc<Activity>,
     request: Request<Incoming>,
 ) -> Response {
-    let (head, body) = request.into_parts();
-    let peer = match proxy::client(peer, &head.headers, &intake.config.trusted_proxies) {
-        Ok(client) => client,
-        Err(error) => return refuse(&Refusal::malformed(error)),
+    let (head, mut body) = request.into_parts();
+    let (peer, route, segments) = match find_route(&intake, peer, &head) {
+        Ok(found) => found,
+        Err(response) => {
+            body::discard(&head.headers, &mut body).await;
+            return *response;
+        }
     };
-    // A port may need no login, and any page can make a browser send a POST to it.
-    if head.headers.contains_key(ORIGIN) {
-        let text = "requests from web pages are rejected: leave out the header Origin";
-        return refuse(&Refusal::Denied(text.to_owned()));
-    }
-    let path = head.uri.path();
-    let path = path
-        .strip_suffix('/')
-        .filter(|rest| !rest.is_empty())
-        .unwrap_or(path);
-    let (route, segments) = match ROUTER.find(&head.method, path) {
-        Ok((route, segments)) => (*route, segments),
-        Err(missing) => return no_route(missing, path),
-    };
-    let segments = segments.into_iter().map(|(name, text)| {
-        (
-            name,
-            percent_decode_str(&text).decode_utf8_lossy().into_owned(),
-        )
-    });
-    let mut call = Call::new(intake, peer, activity, (head, body), segments.collect());
+    let mut call = Call::new(intake, peer, activity, (head, body), segments);
     let response = match route {
         Route::Health => {
             let view = call.intake.view().await;
@@ -169,6 +153,31 @@ async fn respond(
     };
     call.discard_body().await;
     response
+}
+
+/// The client of a request, its route, and the values of the route's placeholders.
+type Target = (Peer, Route, Vec<(&'static str, String)>);
+
+fn find_route(intake: &Intake, peer: &Peer, head: &Parts) -> Result<Target, Box<Response>> {
+    let client = proxy::client(peer, &head.headers, &intake.config.trusted_proxies);
+    let client = client.map_err(|error| refuse(&Refusal::malformed(error)))?;
+    // A port may need no login, and any page can make a browser send a POST to it.
+    if head.headers.contains_key(ORIGIN) {
+        let text = "requests from web pages are rejected: leave out the header Origin";
+        return Err(refuse(&Refusal::Denied(text.to_owned())).into());
+    }
+    let path = head.uri.path();
+    let path = path
+        .strip_suffix('/')
+        .filter(|rest| !rest.is_empty())
+        .unwrap_or(path);
+    let found = ROUTER.find(&head.method, path);
+    let (route, segments) = found.map_err(|missing| no_route(missing, path))?;
+    let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let segments = segments
+        .into_iter()
+        .map(|(name, text)| (name, decode(&text)));
+    Ok((client, *route, segments.collect()))
 }
 
 fn no_route(missing: NoRoute, path: &str) -> Response {

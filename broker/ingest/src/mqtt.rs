@@ -122,7 +122,7 @@ async fn first_packet(wire: &mut Wire) -> Option<Result<(Frame, Bytes), Violatio
     loop {
         wire.read().await.ok()?;
         if !Frame::begins_connect(wire.input()[0]) {
-            let text = "this is not MQTT, or it is MQTT with TLS or over WebSocket, which this port does not have";
+            let text = "this is not MQTT; a client may use TLS only if the port has it, and never WebSocket";
             return Some(Err(Violation {
                 reason: Reason::ProtocolError,
                 text,

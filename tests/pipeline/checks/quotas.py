@@ -2,10 +2,10 @@
 
 import time
 
-from bed import kafka
 from devices import Device
 from testbed import Testbed
 
+from bed import kafka
 from runner.programs import eventually
 
 LIMIT = 10_000

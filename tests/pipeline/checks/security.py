@@ -52,6 +52,9 @@ def test_mqtt_takes_passwords_and_certificates():
         run("curl", "--fail", "--cacert", bed.ca, "--cert", keystore, "--data", "x", bed.url(f"{PATH}?key=curl"))
         assert [one.key for one in bed.records("t")] == [b"alice", b"alice", b"sensor", b"curl"]
         assert bed.records("other") == []
+        # With HTTP/2, curl loses a response that arrives before it has sent its body.
+        for _ in range(20):
+            assert "no such path" in run("curl", "--cacert", bed.ca, "--data", "x", bed.url("/v1/topic/t/records"))
 
         with Device(bed, "d", user="alice") as device:
             bed.klamm("user", "delete", "alice")

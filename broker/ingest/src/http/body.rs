@@ -10,7 +10,7 @@ use flate2::bufread::MultiGzDecoder;
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
 use hyper::body::{Body, Incoming};
-use hyper::header::CONTENT_ENCODING;
+use hyper::header::{CONTENT_ENCODING, EXPECT};
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use tokio::time::timeout;
 
@@ -62,9 +62,9 @@ pub(super) async fn read(
     timeout(BODY_TIME, reading).await.map_err(late)?
 }
 
-/// Reads and drops the rest of a body, unless that takes long.
-pub(super) async fn discard(body: &mut Incoming) {
-    if !body.is_end_stream() {
+/// Reads and drops the rest of a body, unless that takes long or the client waits for a go-ahead.
+pub(super) async fn discard(headers: &HeaderMap, body: &mut Incoming) {
+    if !body.is_end_stream() && !headers.contains_key(EXPECT) {
         let reading = async { while let Ok(Some(_)) = next_chunk(body).await {} };
         timeout(Duration::from_secs(2), reading).await.ok();
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::http::request::Parts;
 use klamm_data_plane::counters::ingest::Protocol;
 use klamm_data_plane::tasks::AbortOnDrop;
@@ -183,9 +183,7 @@ impl Call {
     /// Reads the rest of the body. A client that is still sending would not see its response.
     pub(super) async fn discard_body(mut self) {
         drop(self.lease.split(usize::MAX));
-        if !self.head.headers.contains_key(EXPECT) {
-            body::discard(&mut self.body).await;
-        }
+        body::discard(&self.head.headers, &mut self.body).await;
     }
 }
 

@@ -190,7 +190,7 @@ impl Layout {
                 }
             };
             record.map_err(|problem| {
-                Refusal::malformed(format!("nothing was written: {problem} {unit}={number}"))
+                Refusal::malformed(format!("nothing was written: {unit} {number}: {problem}"))
             })
         };
         documents.some("records")?.into_iter().map(record).collect()
@@ -329,22 +329,17 @@ mod tests {
             let refusal = values(media_type, format, body).unwrap_err();
             assert!(refusal.contains(expected), "{refusal}");
         };
-        check(
-            JSON,
-            None,
-            r#"{"temperature": 1}"#,
-            "add ?format=value index=0",
-        );
+        check(JSON, None, r#"{"temperature": 1}"#, "add ?format=value");
         check(
             JSON,
             None,
             r#"[{"value": 1}, {"value": 1, "unit": 2}]"#,
-            "index=1",
+            "index 1:",
         );
         check(JSON, None, r#"{"value": 1, "timestamp": -1}"#, "negative");
         check(JSON, None, "[]", "no records");
         check(JSON, None, "", "invalid JSON");
-        check(LINES, Some("value"), "1\n\n{", "line=3");
+        check(LINES, Some("value"), "1\n\n{", "line 3:");
         check(LINES, None, "\n", "no records");
         check(
             LINES,

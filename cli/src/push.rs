@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use klamm_admin_api::UnreachableBroker;
-use klamm_admin_api::push::{Push as Subscription, Pushes};
+use klamm_admin_api::push::{Push as Subscription, PushState, Pushes};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -60,7 +60,7 @@ struct Create {
     /// offsets of the group if it has any, otherwise end]
     #[arg(long, value_name = "POSITION", value_parser = start, allow_hyphen_values = true)]
     from: Option<Value>,
-    /// Most calls at a time, of all brokers together [default: 16]
+    /// Most calls at a time, of all brokers together, but at least one for each [default: 16]
     #[arg(long, value_name = "N")]
     concurrency: Option<u32>,
     /// Most calls in a second, of all brokers together, such as 500 or 500/s [default: no limit]
@@ -185,6 +185,9 @@ fn post(admin: &Admin, path: &str, body: &str, sentence: &str) -> Result<(), Cli
     let push = BrokerResponse::<Subscription>::parse(&answer)?;
     let mut printer = Printer::new(admin.options.output);
     printer.say(&push.json, &format!("{} {sentence}", push.name))?;
+    if push.state == PushState::Paused && !path.ends_with("/pause") {
+        note("it delivers nothing until `klamm push resume`");
+    }
     let is_signed = push.options["to"]
         .as_str()
         .is_some_and(|to| to.starts_with("http"));

@@ -26,6 +26,8 @@ use crate::pushes::changes::{self, NewPush, PushError, definition_of};
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// How long the leaders may take to name offsets. A broker that has passed the request on waits longer.
 const LOOKUP_TIME: Duration = Duration::from_secs(6);
+/// How far the clock of a client may be ahead.
+const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// `GET /push`: all subscriptions, with the progress of all brokers.
 pub(super) async fn list(call: Call<'_>) -> Outcome {
@@ -64,6 +66,10 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
         needed
             .into_iter()
             .try_for_each(|permission| check(&broker, &client, permission))?;
+        // It would mean the end, and skip everything before.
+        if matches!(from, Landmark::Time(time) if time > broker.shard.clock.wall().millis() + CLOCK_SKEW_MS) {
+            return Err(malformed("from is in the future; times without a zone are UTC"));
+        }
         changes::check(&broker.controller, &options).map_err(failure)
     });
     checked.await??;
@@ -230,11 +236,18 @@ fn describe(image: &MetadataImage, name: &str, push: &PushImage, progress: PushP
     let partitions = image
         .topic(&options.topic)
         .map(|topic| topic.partitions.len() as u64);
+    let dead_letters = options.dead_letters.as_ref();
     let (state, reason) = match partitions {
         _ if push.pause.is_some() => (PushState::Paused, push.pause.clone()),
         None => (
             PushState::Failing,
             Some(format!("there is no topic {}", options.topic)),
+        ),
+        Some(_) if let Some(name) = dead_letters.filter(|name| image.topic(name).is_none()) => (
+            PushState::Failing,
+            Some(format!(
+                "there is no topic {name}, so bad records hold up their keys"
+            )),
         ),
         Some(_) if progress.is_failing => (PushState::Failing, progress.problem.clone()),
         Some(all) if progress.partitions < all => (

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use klamm_data_plane::entropy;
 use klamm_delivery::{Definition, Options};
 use klamm_metadata::controller::Decision;
-use klamm_metadata::{PushImage, Refusal};
+use klamm_metadata::{MetadataImage, PushImage, Refusal};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
 
@@ -50,6 +50,13 @@ pub(crate) fn definition_of(push: &PushImage) -> Definition {
     serde_json::from_str(&push.definition).unwrap_or_default()
 }
 
+/// Empty if there is no such topic.
+pub(super) fn dead_letter_topic_id(image: &MetadataImage, definition: &Definition) -> String {
+    let name = definition.options.dead_letters.as_ref();
+    let topic = name.and_then(|name| image.topic(name));
+    topic.map(|topic| topic.id.to_string()).unwrap_or_default()
+}
+
 /// Checks what a subscription needs from this cluster.
 pub(crate) fn check(controller: &Controller, options: &Options) -> Result<(), PushError> {
     let shard = &controller.shard;
@@ -85,6 +92,9 @@ pub(crate) async fn create(
             && old.user == new.user;
         return is_repeated.then(|| old.clone()).ok_or(PushError::Exists);
     }
+    if old.is_none() && new.replaces {
+        return Err(PushError::Missing);
+    }
     if old.is_none() {
         definition.secret = new_secret();
     }
@@ -94,9 +104,6 @@ pub(crate) async fn create(
             .map(|topic| topic.id.to_string());
         (definition.topic_id, definition.starts) = (topic.unwrap_or_default(), starts);
         (definition.id, definition.resets) = (entropy::seed(), new.has_start);
-    }
-    if definition.options.dead_letters != new.options.dead_letters {
-        definition.redrive_ends.clear();
     }
     definition.options = new.options;
     let push = PushImage {
@@ -139,7 +146,8 @@ pub(crate) async fn redrive(
     ends: Vec<i64>,
 ) -> Result<PushImage, PushError> {
     update(controller, name, |_, definition| {
-        definition.redrive_ends = ends
+        definition.redrive_topic_id = dead_letter_topic_id(&controller.shard.image(), definition);
+        definition.redrive_ends = ends;
     })
     .await
 }

@@ -9,7 +9,7 @@ use klamm_delivery::{Order, Subscription};
 use klamm_metadata::{MetadataImage, PushImage};
 use klamm_model::{Instant, Principal};
 
-use super::changes::definition_of;
+use super::changes::{dead_letter_topic_id, definition_of};
 use crate::jobs;
 
 /// How often an order is made although nothing has changed.
@@ -63,13 +63,11 @@ impl Orders {
         let (hosts, mut ports): (BTreeSet<_>, BTreeSet<_>) = addresses.unzip();
         let config = self.shard.config();
         ports.extend(config.listeners.iter().map(|listener| listener.port));
-        ports.extend(
-            self.own_ports
-                .iter()
-                .chain([&self.shard.advertised(self.shard.internal_listener()).port]),
-        );
+        let advertised = self.shard.advertised(self.shard.internal_listener());
+        ports.extend(self.own_ports.iter().chain([&advertised.port]));
         let order = Order {
             cluster: image.cluster_id().unwrap_or_default().to_owned(),
+            address: format!("{}:{}", advertised.host, advertised.port),
             allow: config.push.allow_entries.clone(),
             lambda_endpoint: config.push.lambda_endpoint.clone(),
             broker_hosts: hosts.into_iter().collect(),
@@ -94,6 +92,9 @@ impl Orders {
         if definition.topic_id != topic.id.to_string() {
             (definition.topic_id, definition.starts) = (topic.id.to_string(), Vec::new());
         }
+        if definition.redrive_topic_id != dead_letter_topic_id(image, &definition) {
+            definition.redrive_ends.clear();
+        }
         let made = self.properties.entry(push.user.clone());
         let made = made.or_insert_with(|| {
             (
@@ -107,6 +108,8 @@ impl Orders {
             jobs::bootstrap(&self.shard)?,
         );
         properties.insert("client.id".to_owned(), "klamm-push".to_owned());
+        // A machine that has vanished closes no connection, and the default is a minute.
+        properties.insert("socket.timeout.ms".to_owned(), "5000".to_owned());
         Ok(Some(Subscription {
             definition,
             partitions: topic.partitions.len(),

@@ -8,6 +8,7 @@ use klamm_delivery::{Commit, Definition, GROUP_PREFIX, Progress, Source, Subscri
 use parking_lot::Mutex;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use rdkafka::topic_partition_list::TopicPartitionListElem;
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientConfig, ClientContext, Message, Offset, TopicPartitionList};
 use tokio::sync::{mpsc, oneshot};
@@ -125,10 +126,30 @@ impl Consumer {
         self.0.commit(&list, CommitMode::Sync)
     }
 
+    /// When the last successful call of any member began, according to their commits.
+    pub(crate) fn last_success(&self, partitions: usize) -> Option<i64> {
+        let mut list = TopicPartitionList::new();
+        list.add_partition_range(&self.0.context().topic, 0, partitions as i32 - 1);
+        let committed = self.0.committed_offsets(list, LOOKUP_TIME).ok()?;
+        let entries = committed.elements();
+        entries
+            .iter()
+            .filter_map(|entry| commit_of(entry)?.success())
+            .max()
+    }
+
     /// Stops or continues reading a partition.
     pub(crate) fn set_paused(&self, source: Source, is_paused: bool) -> KafkaResult<()> {
         set_paused(&self.0, source, is_paused)
     }
+}
+
+fn commit_of(entry: &TopicPartitionListElem<'_>) -> Option<Commit> {
+    let Offset::Offset(offset) = entry.offset() else {
+        return None;
+    };
+    let metadata = entry.metadata().to_owned();
+    Some(Commit { offset, metadata })
 }
 
 fn set_paused(consumer: &BaseConsumer<Member>, source: Source, is_paused: bool) -> KafkaResult<()> {
@@ -261,15 +282,8 @@ impl Member {
         let mut starts = TopicPartitionList::new();
         for entry in self.committed(consumer, list)?.elements() {
             let source = self.source(entry.topic(), entry.partition());
-            let commit = match entry.offset() {
-                Offset::Offset(offset) => Some(Commit {
-                    offset,
-                    metadata: entry.metadata().to_owned(),
-                }),
-                _ => None,
-            };
             self.started.lock().remove(&source);
-            let progress = self.progress(source, commit);
+            let progress = self.progress(source, commit_of(&entry));
             starts.add_partition_offset(
                 entry.topic(),
                 entry.partition(),

@@ -117,7 +117,6 @@ impl Endpoint {
             policy,
         });
         let mut client = Client::builder(TokioExecutor::new());
-        let bootstrap = context.subscription.properties.get("bootstrap.servers");
         Ok(Self {
             client: client
                 .pool_timer(TokioTimer::new())
@@ -130,7 +129,8 @@ impl Endpoint {
             definition: definition.clone(),
             labels: Labels {
                 cluster: context.cluster.clone(),
-                bootstrap: bootstrap.cloned().unwrap_or_default(),
+                topic_id: definition.topic_id.clone(),
+                bootstrap: context.address.clone(),
             },
         })
     }
@@ -163,7 +163,7 @@ impl Endpoint {
             .client
             .request(request)
             .await
-            .map_err(|error| root_cause(&error))?;
+            .map_err(|error| with_advice(root_cause(&error)))?;
         let ((head, mut incoming), mut body) = (response.into_parts(), Vec::new());
         while body.len() <= RESPONSE_BYTES_MAX
             && let Some(frame) = incoming.frame().await
@@ -172,6 +172,17 @@ impl Endpoint {
             body.extend(frame.data_ref().into_iter().flatten());
         }
         Ok(Answer::of(&head, &body, records, self.function.is_some()))
+    }
+}
+
+/// The errors of TLS are nested in those of IO, where only their texts tell them apart.
+fn with_advice(cause: String) -> String {
+    if cause.contains("UnknownIssuer") {
+        format!("{cause}; start the brokers with its CA in SSL_CERT_FILE")
+    } else if cause.contains("corrupt message") {
+        format!("{cause}; the port may have no TLS")
+    } else {
+        cause
     }
 }
 

@@ -127,6 +127,7 @@ fn reconcile(
         let context = subscription::Context {
             name: name.clone(),
             cluster: order.cluster.clone(),
+            address: order.address.clone(),
             subscription: subscription.clone(),
             clients: clients.clone(),
             reports: reports.clone(),

@@ -17,11 +17,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use self::status::Status;
-use crate::Reports;
 use crate::consumer::{Consumer, Event};
 use crate::dead_letters::DeadLetters;
 use crate::endpoint::{Answer, Clients, Endpoint};
 use crate::record::Record;
+use crate::{Reports, clock};
 
 /// How often progress is committed, and so how many deliveries a crash repeats.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,6 +33,7 @@ const BUFFER_BYTES: (usize, usize) = (32 << 20, 256 << 10);
 pub(crate) struct Context {
     pub(crate) name: String,
     pub(crate) cluster: String,
+    pub(crate) address: String,
     pub(crate) subscription: Subscription,
     pub(crate) clients: Rc<Clients>,
     pub(crate) reports: Rc<Reports>,
@@ -40,9 +41,12 @@ pub(crate) struct Context {
 
 /// The end of something that runs in the background.
 enum Completion {
-    Call(CallId, Answer),
+    /// With the time at which it began.
+    Call(CallId, Answer, i64),
     Burial(CallId, Result<(), String>),
     Commit(Vec<(Source, Commit)>, Result<(), String>),
+    /// When the last successful call of any member began.
+    Success(Option<i64>),
 }
 
 /// The state of one membership in the group.
@@ -56,6 +60,9 @@ struct Delivery<'a> {
     running: FuturesUnordered<LocalBoxFuture<'static, Completion>>,
     committed: BTreeMap<Source, Commit>,
     is_committing: bool,
+    /// By partition: when its last successful call began.
+    successes: BTreeMap<i32, i64>,
+    is_asking: bool,
     paused: BTreeSet<Source>,
     started: Instant,
 }
@@ -89,6 +96,8 @@ async fn join(
         running: FuturesUnordered::new(),
         committed: BTreeMap::new(),
         is_committing: false,
+        successes: BTreeMap::new(),
+        is_asking: false,
         paused: BTreeSet::new(),
         started: Instant::now(),
     };
@@ -125,6 +134,7 @@ impl Delivery<'_> {
                 _ = &mut *stopped => return Ok(()),
                 _ = ticks.tick() => {
                     self.commit();
+                    self.ask_other_members();
                     self.regulate();
                     self.status.publish(&self.dispatcher);
                 }
@@ -152,9 +162,9 @@ impl Delivery<'_> {
         while !self.status.is_gone() {
             match self.dispatcher.poll(self.now()) {
                 Ok(call) => {
-                    let endpoint = self.endpoint.clone();
+                    let (endpoint, begun) = (self.endpoint.clone(), clock::wall().millis());
                     let calling = async move {
-                        Completion::Call(call.id, endpoint.call(&call.records).await)
+                        Completion::Call(call.id, endpoint.call(&call.records).await, begun)
                     };
                     self.running.push(calling.boxed_local());
                 }
@@ -195,9 +205,12 @@ impl Delivery<'_> {
 
     fn complete(&mut self, completion: Completion) {
         match completion {
-            Completion::Call(id, answer) => {
+            Completion::Call(id, answer, begun) => {
                 let (finished, burials) = self.dispatcher.called(self.now(), id, &answer.verdict);
                 self.status.note_call(&answer, &finished);
+                let delivered = finished.iter().filter(|record| !record.is_redriven);
+                self.successes
+                    .extend(delivered.map(|record| (record.partition, begun)));
                 burials
                     .into_iter()
                     .for_each(|burial| self.bury(burial, &answer.text));
@@ -213,6 +226,17 @@ impl Delivery<'_> {
                     spawn_blocking(|| drop(failed));
                 }
                 self.status.note_burial(result);
+            }
+            Completion::Success(begun) => {
+                self.is_asking = false;
+                let age = begun.map(|begun| clock::wall().millis().saturating_sub(begun).max(0));
+                let at = age.and_then(|age| {
+                    self.started
+                        .elapsed()
+                        .checked_sub(Duration::from_millis(age as u64))
+                });
+                self.dispatcher
+                    .succeeded_elsewhere(klamm_model::Instant::after_start(at.unwrap_or_default()));
             }
             Completion::Commit(commits, result) => {
                 self.is_committing = false;
@@ -256,10 +280,10 @@ impl Delivery<'_> {
     /// Commits the progress that has changed, unless a commit is running.
     fn commit(&mut self) {
         let id = self.context.subscription.definition.id;
-        let commits = self
-            .dispatcher
-            .sources()
-            .map(|(source, progress, _)| (source, progress.commit(id)));
+        let commits = self.dispatcher.sources().map(|(source, progress, _)| {
+            let success = self.successes.get(&source.partition).copied();
+            (source, progress.commit(id, success.unwrap_or_default()))
+        });
         let commits: Vec<_> = commits
             .filter(|(source, commit)| self.committed.get(source) != Some(commit))
             .collect();
@@ -277,6 +301,17 @@ impl Delivery<'_> {
                 .map(|done| done.expect("committing does not panic"))
                 .boxed_local(),
         );
+    }
+
+    /// Looks up whether the endpoint takes the records of other members, while it takes none of ours.
+    fn ask_other_members(&mut self) {
+        if !self.dispatcher.is_in_doubt() || std::mem::replace(&mut self.is_asking, true) {
+            return;
+        }
+        let (consumer, partitions) = (self.consumer.clone(), self.context.subscription.partitions);
+        let asking = spawn_blocking(move || consumer.last_success(partitions));
+        let asking = asking.map(|done| Completion::Success(done.ok().flatten()));
+        self.running.push(asking.boxed_local());
     }
 
     /// Pauses the partitions that have too many unfinished records, and resumes them at half of that.

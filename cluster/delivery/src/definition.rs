@@ -62,6 +62,8 @@ pub struct Definition {
     pub starts: Vec<i64>,
     /// By partition of the dead-letter topic: the offset below which its records are sent again.
     pub redrive_ends: Vec<i64>,
+    /// The id of the topic that `redrive_ends` are for.
+    pub redrive_topic_id: String,
     /// Signs the calls.
     pub secret: String,
     /// The secret before it, and until when it signs too.
@@ -73,6 +75,8 @@ pub struct Definition {
 pub struct Order {
     /// The id of the cluster.
     pub cluster: String,
+    /// The broker's address for Kafka clients.
+    pub address: String,
     /// `klamm.push.allow`.
     pub allow: Vec<String>,
     /// `klamm.push.lambda.endpoint`.
@@ -88,7 +92,7 @@ pub struct Order {
 /// A subscription that runs. If anything in it changes, it is stopped and started again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
-    /// Without `starts` if the topic has been created again.
+    /// Without `starts` or `redrive_ends` if their topic has been created again.
     pub definition: Definition,
     /// The number of the topic's partitions.
     pub partitions: usize,
@@ -242,7 +246,7 @@ mod tests {
         let stored = concat!(
             r#"{"options":{"topic":"t","to":"u","format":"json","batch":2,"wait_ms":3,"concurrency":4,"rate":5,"#,
             r#""timeout_ms":6,"attempts":7,"patience_ms":8,"dead_letters":"d"},"id":9,"resets":true,"topic_id":"i","#,
-            r#""starts":[1],"redrive_ends":[2],"secret":"s","previous_secret":["p",3]}"#
+            r#""starts":[1],"redrive_ends":[2],"redrive_topic_id":"r","secret":"s","previous_secret":["p",3]}"#
         );
         let definition: Definition = serde_json::from_str(stored).unwrap();
         assert_eq!(serde_json::to_string(&definition).unwrap(), stored);

@@ -6,7 +6,7 @@
 //! Invariants:
 //! - At most one call has records of a lane, and a record leaves its lane only after those before it.
 //! - A record is given up only if the endpoint has taken others since it first refused this one, or
-//!   when the patience has run out.
+//!   when the patience has run out. A redriven record needs neither: it only returns to where it was.
 
 mod lanes;
 #[cfg(test)]
@@ -89,6 +89,9 @@ pub struct Dispatcher<T> {
     next_id: CallId,
     /// When a record was last given up for lack of patience.
     impatient_at: Instant,
+    /// When the last successful call of another member began.
+    success_elsewhere: Instant,
+    is_in_doubt: bool,
 }
 
 struct RunningCall {
@@ -96,6 +99,8 @@ struct RunningCall {
     lanes: Vec<Option<LaneId>>,
     /// The newest success when the call began.
     witness: Option<CallId>,
+    /// The same of other members.
+    success_elsewhere: Instant,
 }
 
 /// What follows from the result of a call: the records that are finished, and new dead letters.
@@ -113,6 +118,8 @@ impl<T: Clone> Dispatcher<T> {
             burials: BTreeMap::new(),
             next_id: CallId(0),
             impatient_at: Instant::START,
+            success_elsewhere: Instant::START,
+            is_in_doubt: false,
         }
     }
 
@@ -199,6 +206,16 @@ impl<T: Clone> Dispatcher<T> {
         self.pacer.is_failing()
     }
 
+    /// Whether a record has used up its attempts, but may not be the one to blame.
+    pub fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt
+    }
+
+    /// Notes when a successful call of another member began.
+    pub fn succeeded_elsewhere(&mut self, at: Instant) {
+        self.success_elsewhere = self.success_elsewhere.max(at);
+    }
+
     /// The next call. If there is none yet, the error says when to ask again at the latest.
     pub fn poll(&mut self, now: Instant) -> Result<Call<T>, Option<Instant>> {
         let woken_at = self.lanes.wake(now);
@@ -221,7 +238,14 @@ impl<T: Clone> Dispatcher<T> {
             .map(|(lane, record)| (Some(lane), record))
             .unzip();
         let (id, witness) = (self.new_id(), self.pacer.last_success);
-        self.calls.insert(id, RunningCall { lanes, witness });
+        self.calls.insert(
+            id,
+            RunningCall {
+                lanes,
+                witness,
+                success_elsewhere: self.success_elsewhere,
+            },
+        );
         self.pacer.began(now, id);
         Ok(Call { id, records })
     }
@@ -241,7 +265,10 @@ impl<T: Clone> Dispatcher<T> {
             Verdict::Rejected | Verdict::Unavailable { .. } => false,
         };
         match *verdict {
-            _ if has_success => self.pacer.succeeded(id),
+            _ if has_success => {
+                self.is_in_doubt = false;
+                self.pacer.succeeded(id);
+            }
             Verdict::Unavailable {
                 retry_after,
                 is_throttled,
@@ -265,6 +292,7 @@ impl<T: Clone> Dispatcher<T> {
             // A call with a success is itself the proof that the endpoint works.
             proof_from: if has_success { id } else { self.next_id },
             witness: if has_success { Some(id) } else { call.witness },
+            success_elsewhere: call.success_elsewhere,
         };
         let (mut finished, mut burials) = (Vec::new(), Vec::new());
         for (lane, indexes) in indexes {
@@ -309,7 +337,10 @@ impl<T: Clone> Dispatcher<T> {
         let (now, options) = (failure.now, &self.options);
         let suspicion: &mut Suspicion = self.lanes.suspicions(lane, 1).next()?;
         suspicion.note(failure.proof_from).batch_max = 1;
-        let is_proven = suspicion.is_proven(failure.witness);
+        let refused_at = *suspicion.refused_at.get_or_insert(now);
+        let is_proven = suspicion.is_proven(failure.witness)
+            || failure.success_elsewhere > refused_at
+            || lane.0.is_redrive;
         suspicion.refusals = suspicion.refusals.saturating_add(1);
         suspicion.attempts = if is_proven {
             suspicion.attempts.saturating_add(1)
@@ -321,12 +352,11 @@ impl<T: Clone> Dispatcher<T> {
         } else {
             suspicion.refusals
         };
-        let waited = now.since(
-            self.impatient_at
-                .max(*suspicion.refused_at.get_or_insert(now)),
-        );
+        let waited = now.since(self.impatient_at.max(refused_at));
         let is_hopeless = is_proven || waited >= Duration::from_millis(options.patience_ms);
-        if options.dead_letters.is_none() || failures < options.attempts || !is_hopeless {
+        let is_due = options.dead_letters.is_some() && failures >= options.attempts;
+        self.is_in_doubt = !is_hopeless && (is_due || self.is_in_doubt);
+        if !is_due || !is_hopeless {
             self.lanes
                 .release(lane, Some(now + backoff(failures, failure.call)));
             return None;
@@ -366,4 +396,5 @@ struct Failure {
     proof_from: CallId,
     /// The newest success that is known to have preceded the call's answer.
     witness: Option<CallId>,
+    success_elsewhere: Instant,
 }

@@ -3,17 +3,18 @@
 //! A commit has the first unfinished offset. Its metadata lists the finished ones after it:
 //!
 //! ```text
-//! klamm.push/ID/OFFSET/GAP,LENGTH,GAP,LENGTH…
+//! klamm.push/ID/OFFSET/GAP,LENGTH,GAP,LENGTH…/SUCCESS
 //! ```
 //!
 //! `ID` is that of the subscription. Each gap is a number of unfinished offsets, and each length a number
-//! of finished ones.
+//! of finished ones. `SUCCESS` is the time at which the partition's last successful call began, from which
+//! other members learn that the endpoint works.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 const MARK: &str = "klamm.push/";
-/// Below the default of `offset.metadata.max.bytes`, with room for one more run.
+/// Below the default of `offset.metadata.max.bytes`, with room for one more run and the time.
 const METADATA_BYTES_MAX: usize = 4_000;
 
 /// A committed offset with its metadata.
@@ -42,10 +43,15 @@ impl Commit {
         self.fields()?[0].parse().ok()
     }
 
-    fn fields(&self) -> Option<[&str; 3]> {
+    /// When the last successful call began, in milliseconds since 1970.
+    pub fn success(&self) -> Option<i64> {
+        self.fields()?[3].parse().ok()
+    }
+
+    fn fields(&self) -> Option<[&str; 4]> {
         let fields: Vec<_> = self.metadata.strip_prefix(MARK)?.split('/').collect();
         // A tool may change the offset and keep the metadata.
-        <[&str; 3]>::try_from(fields)
+        <[&str; 4]>::try_from(fields)
             .ok()
             .filter(|fields| fields[1].parse() == Ok(self.offset))
     }
@@ -126,7 +132,7 @@ impl Progress {
     ///
     /// If there are too many runs, the last ones are left out, and delivered again after a handover.
     /// Leaving out a run in the middle could repeat an old record of a key and not the newer one.
-    pub fn commit(&self, id: u64) -> Commit {
+    pub fn commit(&self, id: u64, success: i64) -> Commit {
         let offset = self
             .unfinished
             .keys()
@@ -151,6 +157,7 @@ impl Progress {
             metadata += &format!("{comma}{},{}", run.start - end, run.end - run.start);
             end = run.end;
         }
+        metadata += &format!("/{success}");
         Commit { offset, metadata }
     }
 }
@@ -179,24 +186,27 @@ mod tests {
         run(&mut progress, 10..20, |offset| {
             ![12, 13, 17].contains(&offset)
         });
-        let commit = progress.commit(7);
+        let commit = progress.commit(7, 9);
         assert_eq!(
             (commit.offset, &*commit.metadata),
-            (12, "klamm.push/7/12/2,3,1,2")
+            (12, "klamm.push/7/12/2,3,1,2/9")
         );
-        assert_eq!(commit.subscription(), Some(7));
+        assert_eq!(
+            (commit.subscription(), commit.success()),
+            (Some(7), Some(9))
+        );
         let mut progress = Progress::resume(&commit);
         assert_eq!(run(&mut progress, 12..15, |offset| offset == 13), [12, 13]);
-        let mut progress = Progress::resume(&progress.commit(7));
+        let mut progress = Progress::resume(&progress.commit(7, 9));
         assert_eq!(run(&mut progress, 12..21, |_| true), [12, 17, 20]);
-        assert_eq!(progress.commit(7).offset, 21);
+        assert_eq!(progress.commit(7, 9).offset, 21);
     }
 
     #[test]
     fn too_many_runs_cost_only_the_last_ones() {
         let mut progress = Progress::at(0);
         run(&mut progress, 0..300_000, |offset| offset % 100 != 0);
-        let commit = progress.commit(u64::MAX);
+        let commit = progress.commit(u64::MAX, i64::MAX);
         assert!(commit.metadata.len() <= 4_096);
         let again = run(&mut Progress::resume(&commit), 0..300_000, |_| true);
         let first_repeated = again.iter().position(|offset| offset % 100 != 0).unwrap();
@@ -213,9 +223,9 @@ mod tests {
     fn foreign_metadata_skips_nothing() {
         for metadata in [
             "",
-            "klamm.push/7/4/0,9",
-            "klamm.push/7/5/x,9",
-            "klamm.push/7/5/0,18446744073709551615",
+            "klamm.push/7/4/0,9/0",
+            "klamm.push/7/5/x,9/0",
+            "klamm.push/7/5/0,18446744073709551615/0",
         ] {
             let commit = Commit {
                 offset: 5,
@@ -230,6 +240,6 @@ mod tests {
         let mut progress = Progress::at(0);
         run(&mut progress, 0..5, |offset| offset != 3);
         assert_eq!(run(&mut progress, 2..6, |_| true), [2, 3, 4, 5]);
-        assert_eq!(progress.commit(1).offset, 3);
+        assert_eq!(progress.commit(1, 0).offset, 3);
     }
 }

@@ -112,6 +112,60 @@ def test_bad_records_become_dead_letters_and_can_be_redriven():
         eventually("all are delivered", lambda: sorted(taken(receiver)) == list(range(3_000)))
 
 
+def test_a_record_is_given_up_once_the_endpoint_takes_one_from_another_broker():
+    with Testbed(3) as bed, Receiver(lambda call: Reply(400 if call.json() < 0 else 200)) as receiver:
+
+        def send(value, partition):
+            assert bed.post("/v1/topics/t/records", {"value": value, "partition": partition}).status == 200
+
+        def give_up(value):
+            send(value, 0)
+            bed.wait_for_push("p", lambda status: "--patience" in (status["reason"] or ""))
+            assert bed.records("dead") == []
+            send(0, 1)
+            assert bed.wait_for_records("dead", 1)[0].value == b"%d" % value
+
+        bed.create("t", 3)
+        bed.create("dead")
+        bed.push("p", "t", receiver.url, "--dead-letters", "dead", "--attempts", 2)
+        give_up(-1)
+        bed.klamm("push", "redrive", "p")
+        assert [one.value for one in bed.wait_for_records("dead", 2)] == [b"-1"] * 2
+
+        # The redrive does not apply to a new topic with this name.
+        bed.klamm("topic", "delete", "dead")
+        bed.wait_for_push("p", lambda status: "no topic dead" in (status["reason"] or ""))
+        bed.create("dead")
+        give_up(-2)
+        described = json.loads(bed.klamm("group", "describe", "klamm.push.p", "--output", "json"))
+        assert {one["topic"] for one in described["partitions"] if one["member"]} == {"t"}
+
+
+def test_the_records_of_a_new_topic_with_the_same_name_have_new_ids():
+    with Testbed() as bed, Receiver() as receiver:
+        bed.create("t", retention_ms=-1)
+        bed.push("p", "t", receiver.url)
+        for count in [1, 2]:
+            bed.post("/v1/topics/t/records", {"value": count, "timestamp": 7})
+            receiver.wait_for(count)
+            bed.klamm("topic", "delete", "t")
+            bed.create("t", retention_ms=-1)
+        assert len({call.headers["webhook-id"] for call in receiver.taken}) == 2
+
+
+def test_mistakes_create_no_subscription():
+    with Testbed() as bed, Receiver() as receiver:
+        bed.create("t")
+        for options, expected in [
+            (["--from", "2999-01-01"], "in the future"),
+            (["--replace"], "no subscription"),
+            (["--dead-letters", "missing"], "no topic missing"),
+        ]:
+            done = bed.cluster.try_klamm("push", "create", "p", "--topic", "t", "--to", receiver.url, *options)
+            assert done.returncode != 0 and expected in done.stderr, done.stderr
+        assert bed.klamm("push", "status", "--output", "json") == ""
+
+
 def test_an_outage_makes_no_dead_letters():
     with Testbed() as bed, Receiver() as receiver:
         bed.create("t", 3)
@@ -155,6 +209,20 @@ def test_neither_a_redirect_nor_a_name_leads_to_a_destination_that_is_not_allowe
             bed.wait_for_push("redirected", lambda status: "redirects are not followed" in (status["reason"] or ""))
             bed.wait_for_push("named", lambda status: "not allowed" in (status["reason"] or ""))
         assert forbidden.calls == []
+
+
+def test_deliveries_continue_when_a_leader_hangs():
+    with Testbed(3) as bed, Receiver() as receiver:
+        bed.create("t", 3)
+        bed.push("p", "t", receiver.url)
+        produce(bed, range(100))
+        receiver.wait_for(100)
+        leader = bed.cluster.leader("t")
+        leader.process.halt()
+        other = bed.cluster.leader("t", other_than=leader)
+        assert bed.post("/v1/topics/t/records", {"value": 100, "partition": 0}, broker=other).status == 200
+        # By default, librdkafka would wait a minute for the old leader.
+        eventually("the record is delivered", lambda: 100 in taken(receiver), 40)
 
 
 def test_three_secured_brokers_deliver_everything_in_order_although_they_are_killed():

@@ -28,6 +28,7 @@ const HEADERS_MAX: usize = 80;
 /// What a call says about the cluster.
 pub(super) struct Labels {
     pub(super) cluster: String,
+    pub(super) topic_id: String,
     pub(super) bootstrap: String,
 }
 
@@ -43,14 +44,20 @@ struct Event<'a> {
 }
 
 impl Labels {
-    /// The same in each attempt. It has no dot, which separates the parts of a signature.
+    /// The same in each attempt. It has no dot, which separates the parts of a signature. Offsets are
+    /// used again by a new topic with the same name, and after a loss of records.
     fn id_of(&self, record: &Record) -> String {
-        let topic = percent_encode(record.topic.as_bytes(), RESERVED);
+        let Record {
+            partition,
+            offset,
+            timestamp,
+            ..
+        } = record;
         format!(
-            "{}:{topic}:{}:{}",
-            self.cluster, record.partition, record.offset
+            "{}:{partition}:{offset}:{}",
+            self.topic_id,
+            timestamp.unwrap_or(-1)
         )
-        .replace('.', "~")
     }
 
     /// The id of a call: the same for the same records.
@@ -271,6 +278,7 @@ mod tests {
     fn request_of(format: Format, value: &[u8], headers: &[(&str, &[u8])]) -> Request<Bytes> {
         let labels = Labels {
             cluster: "c".to_owned(),
+            topic_id: "t".to_owned(),
             bootstrap: "b:1".to_owned(),
         };
         request(
@@ -302,7 +310,7 @@ mod tests {
         );
         assert_eq!(
             [header("ce-id"), header("ce-partitionkey")],
-            ["c:orders~eu:2:7", "k%201"]
+            ["t:2:7:1000", "k%201"]
         );
         assert_eq!(request.headers().len(), 11);
         assert!(

@@ -16,12 +16,15 @@ use crate::{Reports, clock};
 const MEMORY: Duration = Duration::from_secs(60);
 /// How long an error of the Kafka client counts as a failure.
 const OBSTRUCTION_TIME: Duration = Duration::from_secs(15);
+const DOUBT: &str =
+    "; the record becomes a dead letter once the endpoint has taken another, or after --patience";
 
 pub(super) struct Status {
     name: String,
     reports: Rc<Reports>,
     progress: PushProgress,
     problem_at: Instant,
+    is_in_doubt: bool,
     obstructed_until: Instant,
     /// The recent delays are these two halves of [`MEMORY`].
     halves: [Delays; 2],
@@ -36,6 +39,7 @@ impl Status {
             reports,
             progress: PushProgress::default(),
             problem_at: now,
+            is_in_doubt: false,
             obstructed_until: now,
             halves: Default::default(),
             half_since: now,
@@ -99,6 +103,7 @@ impl Status {
             self.halves = [std::mem::take(&mut self.halves[1]), Delays::default()];
             self.half_since = now;
         }
+        self.is_in_doubt = dispatcher.is_in_doubt();
         let progress = &mut self.progress;
         progress.partitions = dispatcher
             .sources()
@@ -120,11 +125,15 @@ impl Status {
     }
 
     fn send(&self) {
+        let mut progress = self.progress.clone();
+        if let Some(problem) = progress.problem.as_mut().filter(|_| self.is_in_doubt) {
+            problem.push_str(DOUBT);
+        }
         let earlier = self
             .reports
             .by_name
             .borrow_mut()
-            .insert(self.name.clone(), self.progress.clone());
+            .insert(self.name.clone(), progress);
         let state = |one: &PushProgress| (one.partitions, one.is_failing, one.is_gone);
         if earlier.as_ref().map(state) != Some(state(&self.progress)) {
             self.reports.urgent.notify_one();

@@ -63,7 +63,7 @@ impl World {
             options,
             now: Instant::START,
             logs: vec![Vec::new(); partitions],
-            commits: vec![Progress::at(0).commit(1); partitions],
+            commits: vec![Progress::at(0).commit(1, 0); partitions],
             running: BTreeMap::new(),
             finished: Vec::new(),
             dead: Vec::new(),
@@ -112,7 +112,7 @@ impl World {
 
     fn commit(&mut self) {
         for (source, progress, _) in self.dispatcher.sources() {
-            self.commits[source.partition as usize] = progress.commit(1);
+            self.commits[source.partition as usize] = progress.commit(1, 0);
         }
     }
 
@@ -465,4 +465,16 @@ fn the_calls_of_a_lost_partition_do_not_finish_the_records_of_its_next_assignmen
     world.assign(0);
     world.run(seconds(1), accept);
     assert_eq!((world.calls, world.check_order()), (2, 0));
+}
+
+#[test]
+fn the_success_of_another_member_counts_if_it_follows_the_refusal() {
+    let mut world = World::new(options(1, 4), 1, 0);
+    world.append(1, 1);
+    world.dispatcher.succeeded_elsewhere(world.now);
+    world.run(seconds(300), |_| Verdict::Rejected);
+    assert!(world.dead.is_empty() && world.dispatcher.is_in_doubt());
+    world.dispatcher.succeeded_elsewhere(world.now);
+    world.run(seconds(90), |_| Verdict::Rejected);
+    assert!(world.dead.len() == 1 && !world.dispatcher.is_in_doubt());
 }

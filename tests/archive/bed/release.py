@@ -93,6 +93,7 @@ def write(world, name):
     fill(one)
     fill_typed_tables(one, schemas)
     fill_groups(one)
+    fill_push(one)
     three = world.cluster(world.no_store(), size=3, **WITH_PERMISSIONS)
     create = ["topic", "create", "three", "--partitions", 3, "--replication", 3]
     eventually("there are three brokers", lambda: three.try_klamm(*create).returncode == 0)
@@ -165,6 +166,14 @@ def fill_groups(cluster):
     records.produce(cluster, "jobs", range(5))
 
 
+def fill_push(cluster):
+    """Creates a paused subscription. Its topic is empty, so nothing is ever called."""
+    cluster.klamm("topic", "create", "pushed")
+    options = ["--to", "https://example.invalid/hook", "--batch", 7, "--dead-letters", "jobs"]
+    cluster.klamm("push", "create", "hook", "--topic", "pushed", *options)
+    cluster.klamm("push", "pause", "hook")
+
+
 def fill_typed_tables(cluster, schemas):
     """Creates a table with an Avro schema from the registry, and one with a JSON schema in its settings."""
     table = {"klamm_table_enable": "true", "klamm_table_flush_ms": 1000}
@@ -209,6 +218,7 @@ def survey(world, cluster, store=None):
     # The lag of the classic group that uses transactions depends on whether the open one has timed out.
     modern = [group for group in listed(cluster, "group") if group["type"] != "classic"]
     found["lags"] = {group["group"]: [group["type"], group["lag"]] for group in modern}
+    found["pushes"] = {one["name"]: [one["state"], one["user"], one["options"]] for one in listed(cluster, "push")}
     found["acls"] = {" ".join(acl.values()): "exists" for acl in listed(cluster, "acl")}
     brokers = json.loads(cluster.klamm("cluster", "status", "--output", "json"))["brokers"]
     found["duties"] = {str(one["broker"]): [one["duty"], one["duty_reason"]] for one in brokers}

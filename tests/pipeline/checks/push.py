@@ -6,7 +6,7 @@ import threading
 from cloudevents.v1.http import from_dict, from_http
 from receivers import Receiver, Reply
 from standardwebhooks.webhooks import Webhook
-from testbed import Testbed, login
+from testbed import Testbed, basic, login
 
 from runner.programs import LIMIT_SECONDS, eventually
 
@@ -211,18 +211,19 @@ def test_neither_a_redirect_nor_a_name_leads_to_a_destination_that_is_not_allowe
         assert forbidden.calls == []
 
 
-def test_deliveries_continue_when_a_leader_hangs():
-    with Testbed(3) as bed, Receiver() as receiver:
+def test_deliveries_continue_while_a_broker_hangs():
+    with Testbed(3, is_secured=True) as bed, Receiver() as receiver:
         bed.create("t", 3)
         bed.push("p", "t", receiver.url)
-        produce(bed, range(100))
-        receiver.wait_for(100)
-        leader = bed.cluster.leader("t")
-        leader.process.halt()
-        other = bed.cluster.leader("t", other_than=leader)
-        assert bed.post("/v1/topics/t/records", {"value": 100, "partition": 0}, broker=other).status == 200
-        # By default, librdkafka would wait a minute for the old leader.
-        eventually("the record is delivered", lambda: 100 in taken(receiver), 40)
+        for number, broker in enumerate(bed.brokers):
+            bed.wait_for_push("p", lambda status: status["state"] == "running")
+            broker.process.halt()
+            records = [{"value": 3 * number + partition, "partition": partition} for partition in range(3)]
+            response = bed.post("/v1/topics/t/records", records, headers=basic("admin"), broker=bed.brokers[number - 1])
+            assert response.status == 200
+            # By default, librdkafka would wait a minute for the old leader.
+            eventually("all are delivered", lambda number=number: len(set(taken(receiver))) == 3 * number + 3, 40)
+            broker.process.go_on()
 
 
 def test_three_secured_brokers_deliver_everything_in_order_although_they_are_killed():

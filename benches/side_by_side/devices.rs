@@ -22,7 +22,9 @@ const WARM_UP: Duration = Duration::from_secs(2);
 const MEASURED: Duration = Duration::from_secs(5);
 const DEVICES: usize = 10_000;
 /// The rates that devices try, until the p99 of their acknowledgements exceeds the limit.
-const MQTT_RATES: [u64; 7] = [10_000, 20_000, 30_000, 40_000, 50_000, 60_000, 73_800];
+const MQTT_RATES: [u64; 9] = [
+    5_000, 10_000, 15_000, 20_000, 30_000, 40_000, 50_000, 60_000, 73_800,
+];
 const MQTT_P99_MS: f64 = 15.0;
 /// How often a Kafka client is measured for a second with and without devices.
 const ROUNDS: usize = 20;

@@ -16,7 +16,7 @@ const VALUE_BYTES: usize = 200;
 
 #[derive(Clone, Copy)]
 pub(super) enum Protocol {
-    /// Each request has one key. Its values are the time at which it is sent, in [`micros`].
+    /// The records have 10,000 keys. Each value is the time at which it is sent, in [`micros`].
     Http { records: usize },
     /// Version 3.1.1, with QoS 1.
     Mqtt,
@@ -110,9 +110,13 @@ impl Protocol {
     ) -> io::Result<()> {
         let is_acknowledged = match self {
             Self::Http { records } => {
-                let body = format!("\"{:<1$}\"\n", micros(), VALUE_BYTES - 2).repeat(records);
+                let value = format!("{:<VALUE_BYTES$}", micros());
+                let keys = (number * records..).take(records).map(|key| key % 10_000);
+                let lines =
+                    keys.map(|key| format!("{{\"key\":\"{key}\",\"value\":\"{value}\"}}\n"));
+                let body = lines.collect::<Vec<_>>().concat();
                 let request = format!(
-                    "POST /v1/topics/t/records?format=value&key={number} HTTP/1.1\r\nHost: klamm\r\n\
+                    "POST /v1/topics/t/records HTTP/1.1\r\nHost: klamm\r\n\
                      Content-Type: application/x-ndjson\r\nContent-Length: {}\r\n\r\n{body}",
                     body.len()
                 );

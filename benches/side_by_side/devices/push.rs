@@ -13,6 +13,8 @@ use crate::contestant::Setting;
 use crate::statistics::Latencies;
 
 const RATE: u64 = 5_000;
+/// Records in each request of the devices. Single ones would take half of two cores.
+const BATCH: u64 = 10;
 const CALL_TIME: Duration = Duration::from_millis(20);
 /// The subscription has reached the rate when this time has had its share of calls.
 const WINDOW_US: u64 = 100_000;
@@ -33,8 +35,8 @@ pub(super) fn run(broker: &Broker, setting: &Setting) -> Result<Figures, String>
     let address = listener.local_addr().map_err(|error| error.to_string())?;
     runtime.spawn(accept(listener, arrivals.clone()));
 
-    let mut fleet = broker.http_fleet(100, 1)?;
-    let (backlog, _) = fleet.send(Some(2 * RATE), MEASURED)?;
+    let mut fleet = broker.http_fleet(100, BATCH as usize)?;
+    let backlog = fleet.send(Some(2 * RATE / BATCH), MEASURED)?.0 * BATCH as usize;
     let created = micros();
     let create =
         format!("push create p --topic t --to http://{address} --concurrency 200 --from beginning");
@@ -55,9 +57,9 @@ pub(super) fn run(broker: &Broker, setting: &Setting) -> Result<Figures, String>
         windows.find_map(|times| times.last().filter(|last| *last - times[0] <= WINDOW_US));
     let rate = backlog as f64 * 1e6 / (times[backlog - 1] - times[0]) as f64;
 
-    fleet.send(Some(RATE), WARM_UP)?;
+    fleet.send(Some(RATE / BATCH), WARM_UP)?;
     let begun = micros();
-    fleet.send(Some(RATE), MEASURED)?;
+    fleet.send(Some(RATE / BATCH), MEASURED)?;
     std::thread::sleep(WARM_UP);
     let arrivals = arrivals.lock();
     let delays = arrivals.iter().filter(|(_, sent)| *sent >= begun);
@@ -87,9 +89,7 @@ async fn accept(listener: TcpListener, arrivals: Arrivals) {
 async fn serve(mut connection: BufReader<TcpStream>, arrivals: Arrivals) -> std::io::Result<()> {
     loop {
         let (_, body) = read_http(&mut connection).await?;
-        let sent = String::from_utf8_lossy(&body)
-            .trim_matches(['"', ' '])
-            .parse();
+        let sent = String::from_utf8_lossy(&body).trim().parse();
         arrivals
             .lock()
             .push((micros(), sent.map_err(std::io::Error::other)?));

@@ -121,7 +121,8 @@ impl Consumer {
             let mut entry =
                 list.add_partition(self.0.context().topic_of(*source), source.partition);
             entry.set_offset(Offset::Offset(commit.offset))?;
-            entry.set_metadata(&commit.metadata);
+            let topic_id = self.0.context().topic_id_of(*source);
+            entry.set_metadata(format!("{}@{topic_id}", commit.metadata));
         }
         self.0.commit(&list, CommitMode::Sync)
     }
@@ -134,7 +135,7 @@ impl Consumer {
         let entries = committed.elements();
         entries
             .iter()
-            .filter_map(|entry| commit_of(entry)?.success())
+            .filter_map(|entry| self.0.context().commit_of(entry)?.success())
             .max()
     }
 
@@ -142,14 +143,6 @@ impl Consumer {
     pub(crate) fn set_paused(&self, source: Source, is_paused: bool) -> KafkaResult<()> {
         set_paused(&self.0, source, is_paused)
     }
-}
-
-fn commit_of(entry: &TopicPartitionListElem<'_>) -> Option<Commit> {
-    let Offset::Offset(offset) = entry.offset() else {
-        return None;
-    };
-    let metadata = entry.metadata().to_owned();
-    Some(Commit { offset, metadata })
 }
 
 fn set_paused(consumer: &BaseConsumer<Member>, source: Source, is_paused: bool) -> KafkaResult<()> {
@@ -227,6 +220,33 @@ impl Member {
             .unwrap_or(&self.topic)
     }
 
+    fn topic_id_of(&self, source: Source) -> &str {
+        if source.is_redrive {
+            &self.definition.redrive_topic_id
+        } else {
+            &self.definition.topic_id
+        }
+    }
+
+    /// A commit names its topic, so the last one for a deleted topic can arrive late, and would skip
+    /// records of a new topic with that name. The id at the end of its metadata tells them apart.
+    fn commit_of(&self, entry: &TopicPartitionListElem<'_>) -> Option<Commit> {
+        let Offset::Offset(offset) = entry.offset() else {
+            return None;
+        };
+        let own = self.topic_id_of(self.source(entry.topic(), entry.partition()));
+        let (metadata, topic_id) = entry
+            .metadata()
+            .rsplit_once('@')
+            .unwrap_or((entry.metadata(), own));
+        let commit = Commit {
+            offset,
+            metadata: metadata.to_owned(),
+        };
+        // An operator's reset has any metadata.
+        (topic_id == own || commit.subscription().is_none()).then_some(commit)
+    }
+
     /// The offset from which the records of a source are not delivered.
     fn end_of(&self, source: Source) -> i64 {
         let end = self.definition.redrive_ends.get(source.partition as usize);
@@ -283,7 +303,7 @@ impl Member {
         for entry in self.committed(consumer, list)?.elements() {
             let source = self.source(entry.topic(), entry.partition());
             self.started.lock().remove(&source);
-            let progress = self.progress(source, commit_of(&entry));
+            let progress = self.progress(source, self.commit_of(&entry));
             starts.add_partition_offset(
                 entry.topic(),
                 entry.partition(),

@@ -4,6 +4,8 @@ import json
 import threading
 
 from cloudevents.v1.http import from_dict, from_http
+from confluent_kafka import ConsumerGroupTopicPartitions
+from confluent_kafka.admin import AdminClient
 from receivers import Receiver, Reply
 from standardwebhooks.webhooks import Webhook
 from testbed import Testbed, basic, login
@@ -141,16 +143,27 @@ def test_a_record_is_given_up_once_the_endpoint_takes_one_from_another_broker():
         assert {one["topic"] for one in described["partitions"] if one["member"]} == {"t"}
 
 
-def test_the_records_of_a_new_topic_with_the_same_name_have_new_ids():
+def test_a_new_topic_with_the_same_name_has_its_own_position_and_ids():
     with Testbed() as bed, Receiver() as receiver:
-        bed.create("t", retention_ms=-1)
-        bed.push("p", "t", receiver.url)
-        for count in [1, 2]:
-            bed.post("/v1/topics/t/records", {"value": count, "timestamp": 7})
-            receiver.wait_for(count)
-            bed.klamm("topic", "delete", "t")
+        admin, group = AdminClient({"bootstrap.servers": bed.cluster.addresses}), "klamm.push.p"
+
+        def fill_topic():
             bed.create("t", retention_ms=-1)
-        assert len({call.headers["webhook-id"] for call in receiver.taken}) == 2
+            assert bed.post("/v1/topics/t/records", {"value": 1, "timestamp": 7}).status == 200
+
+        fill_topic()
+        bed.push("p", "t", receiver.url, "--from", "beginning")
+        receiver.wait_for(1)
+        bed.klamm("push", "pause", "p")
+        eventually("the group is empty", lambda: not admin.describe_consumer_groups([group])[group].result().members)
+        committed = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result()
+        assert committed.topic_partitions[0].offset == 1
+        bed.klamm("topic", "delete", "t")
+        fill_topic()
+        # The last commit for the old topic arrives late.
+        admin.alter_consumer_group_offsets([committed])[group].result()
+        bed.klamm("push", "resume", "p")
+        assert len({call.headers["webhook-id"] for call in receiver.wait_for(2)}) == 2
 
 
 def test_mistakes_create_no_subscription():

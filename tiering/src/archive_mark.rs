@@ -13,6 +13,9 @@ use crate::partition_archive::create;
 /// Size limit for reading the mark.
 const MARK_BYTES_MAX: u64 = 64 << 10;
 
+/// How often a replacement is tried while other tasks replace the mark.
+const ATTEMPTS_MAX: u32 = 5;
+
 /// The reason why this cluster cannot use an archive location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveMarkError {
@@ -166,17 +169,24 @@ pub async fn raise_generation(
     .await
 }
 
-/// Replaces the mark with the result of `change`, unless that is `None`.
+/// Replaces the mark with the result of `change`, unless that is `None`. If another task replaces
+/// it first, `change` is applied to that task's mark.
 async fn replace(
     store: &dyn ObjectStore,
-    change: impl FnOnce(ArchiveMark) -> Option<ArchiveMark>,
+    change: impl Fn(ArchiveMark) -> Option<ArchiveMark>,
 ) -> Result<(), ArchiveMarkError> {
     let key = mark_key();
-    let tag = store.head(&key).await?.tag;
-    if let Some(changed) = change(read(store).await?) {
-        store.put_if_match(&key, &tag, encode(&changed)).await?;
+    let mut attempts = 1;
+    loop {
+        let tag = store.head(&key).await?.tag;
+        let Some(changed) = change(read(store).await?) else {
+            return Ok(());
+        };
+        match store.put_if_match(&key, &tag, encode(&changed)).await {
+            Err(StoreError::ConditionFailed(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
+            replaced => return Ok(replaced.map(drop)?),
+        }
     }
-    Ok(())
 }
 
 fn encode(mark: &ArchiveMark) -> Bytes {

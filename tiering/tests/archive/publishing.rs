@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use klamm_model::{LeaderEpoch, Offset};
 use klamm_tiering::layout::{head_key, mark_key};
 use klamm_tiering::{
-    ArchiveMarkError, ManifestHead, ObjectStore, PublishError, claim_archive, founder_of_archive,
-    give_back_archive, take_over_archive,
+    ArchiveMarkError, ManifestHead, ObjectStore, PublishError, archive_mark, claim_archive,
+    founder_of_archive, give_back_archive, raise_generation, take_over_archive,
 };
 use tokio::task::JoinSet;
 
@@ -202,4 +202,25 @@ fn a_location_belongs_to_one_cluster() {
         world.replace(&mark_key(), "{}").await;
         assert_eq!(claim("one").await, Err(ArchiveMarkError::Unreadable));
     });
+}
+
+#[test]
+fn two_tasks_raise_the_generation_at_once() {
+    for (first, second) in [(1, 2), (2, 1)] {
+        block_on(async {
+            let world = World::new();
+            let store = &*world.store;
+            claim_archive(store, "one").await.unwrap();
+            // Both learn the mark's tag before either can replace it.
+            store.set_open(false);
+            let (first, second, ()) = tokio::join!(
+                biased;
+                raise_generation(store, "one", first),
+                raise_generation(store, "one", second),
+                async { store.set_open(true) },
+            );
+            assert_eq!((first, second), (Ok(()), Ok(())));
+            assert_eq!(archive_mark(store).await.unwrap().unwrap().generation, 2);
+        });
+    }
 }

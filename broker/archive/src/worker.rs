@@ -258,7 +258,11 @@ async fn publish(
 ) -> Result<(), StepError> {
     let (state, epoch) = {
         let driver = partition.driver();
-        (driver.archive(), driver.leader_epoch())
+        // After a handover, the epoch is that of the next leader, which would be locked out.
+        (
+            driver.archive().filter(|_| driver.is_leader()),
+            driver.leader_epoch(),
+        )
     };
     let Some(state) = state else {
         return Ok(());

@@ -8,6 +8,11 @@ Parameters:
     Type: String
     AllowedPattern: "[a-z][a-z0-9-]{0,18}[a-z0-9]"
     Description: The same name in all stacks of a cluster.
+  GlueDatabase:
+    Type: String
+    Default: klamm
+    AllowedPattern: "[a-z0-9_]{1,255}"
+    Description: The database in Glue in which the brokers may register tables. The stack does not create it.
 
 Resources:
   Key:
@@ -84,6 +89,13 @@ Resources:
             Condition:
               StringEquals:
                 kms:ViaService: !Sub s3.${AWS::Region}.amazonaws.com
+          # For topics with klamm.table.catalog=glue:DATABASE. Brokers never delete a table.
+          - Effect: Allow
+            Action: [glue:GetTable, glue:CreateTable, glue:UpdateTable]
+            Resource:
+              - !Sub arn:${AWS::Partition}:glue:${AWS::Region}:${AWS::AccountId}:catalog
+              - !Sub arn:${AWS::Partition}:glue:${AWS::Region}:${AWS::AccountId}:database/${GlueDatabase}
+              - !Sub arn:${AWS::Partition}:glue:${AWS::Region}:${AWS::AccountId}:table/${GlueDatabase}/*
 
 Outputs:
   Bucket:

@@ -18,6 +18,7 @@ mod cluster;
 mod devices;
 mod forwarding;
 mod gathering;
+mod iceberg;
 mod latency;
 mod openapi;
 mod pushes;

@@ -19,7 +19,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
-use klamm_model::TopicPartition;
+use klamm_model::{Offset, TopicPartition};
 use klamm_storage::{
     AppendError, CleanableRange, CleanedGroup, CleanerConfig, Compaction, CompactionError,
     CompactionRule,
@@ -160,14 +160,21 @@ fn rule_of(config: &TopicConfig) -> Option<CompactionRule> {
 }
 
 /// Returns the part of a log that can be compacted. Entries that a leader may still truncate and
-/// open transactions are excluded.
+/// open transactions are excluded, and so are records that the archive or the table has yet to get.
 fn cleanable(
     cleaner: &Cleaner,
     partition: &Partition,
     rule: &CompactionRule,
 ) -> Option<CleanableRange> {
     let mut driver = partition.driver_mut();
-    let bound = driver.decided_offset();
+    let mut bound = driver.decided_offset();
+    let (state, has_table) = (driver.archive(), partition.config().table.is_enabled);
+    if driver.log().config().keeps_until_archived {
+        bound = bound.min(state.map_or(Offset::ZERO, |state| state.end()));
+    }
+    if has_table {
+        bound = bound.min(state.map_or(Offset::ZERO, |state| state.table_end()));
+    }
     // An offline log has already been reported.
     let now = cleaner.shard.checked_wall();
     driver.log_mut().cleanable(rule, now, bound).ok()?

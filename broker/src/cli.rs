@@ -17,7 +17,7 @@ use klamm_settings::{BrokerConfig, SettingsError, Sources, process_environment, 
 use klamm_table::FirehoseImport;
 use rustix::process::Signal;
 
-use crate::{bucket, https};
+use crate::{bucket, catalog_client, https};
 
 /// The parsed command line of the process.
 #[derive(Debug, Parser)]
@@ -137,6 +137,7 @@ impl Cli {
 const OUTSIDE: BinaryHooks = BinaryHooks {
     open_bucket: bucket::open,
     get: https::get,
+    connect_catalog: catalog_client::connect,
     replay: klamm_cli::replay_arguments,
 };
 

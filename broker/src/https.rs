@@ -6,16 +6,19 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, LOCATION};
 use hyper::{Request, Response, Uri};
-use hyper_rustls::HttpsConnectorBuilder;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use klamm_broker::server::{ResponseFuture, WebAnswer, WebRequest};
 use klamm_settings::{ClientTls, read_store};
 use rustls::time_provider::DefaultTimeProvider;
+
+pub(crate) type HttpClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// Timeout for the whole request and response.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -107,11 +110,20 @@ async fn send(
         request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
     }
     let request = request
-        .body(Empty::<Bytes>::new())
+        .body(Full::default())
         .map_err(|error| error.to_string())?;
-    let system = match url.scheme_str() {
-        Some("https") => || rustls_native_certs::load_native_certs().certs,
-        _ => Vec::new,
+    let client = client(tls, url.scheme_str() == Some("https"))?;
+    client
+        .request(request)
+        .await
+        .map_err(|error| with_causes(&error))
+}
+
+/// A client that keeps its connections. Without `needs_tls`, the system's certificates are not read.
+pub(crate) fn client(tls: &ClientTls, needs_tls: bool) -> Result<HttpClient, String> {
+    let system = match needs_tls {
+        true => || rustls_native_certs::load_native_certs().certs,
+        false => Vec::new,
     };
     let config = tls.build(read_store, system, Arc::new(DefaultTimeProvider));
     let connector = HttpsConnectorBuilder::new()
@@ -119,15 +131,11 @@ async fn send(
         .https_or_http()
         .enable_http1()
         .build();
-    let client = Client::builder(TokioExecutor::new()).build(connector);
-    client
-        .request(request)
-        .await
-        .map_err(|error| with_causes(&error))
+    Ok(Client::builder(TokioExecutor::new()).build(connector))
 }
 
 /// Formats an error together with its causes.
-fn with_causes(error: &dyn std::error::Error) -> String {
+pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
     let causes = causes.map(|error| format!(": {error}"));
     std::iter::once(error.to_string()).chain(causes).collect()

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod bucket;
+mod catalog_client;
 mod cli;
 mod https;
 

@@ -23,7 +23,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-pub use klamm_archive::http_client::{ResponseFuture, WebAnswer, WebClient, WebRequest};
+pub use klamm_archive::http_client::{
+    CatalogConnector, ResponseFuture, WebAnswer, WebClient, WebRequest,
+};
 pub use klamm_archive::{BucketOpener, OpeningBucket};
 use klamm_data_plane::background::{self, Background};
 use klamm_data_plane::clock::Clock;
@@ -203,6 +205,8 @@ pub struct BinaryHooks {
     pub open_bucket: BucketOpener,
     /// Sends HTTP requests to schema registries and identity providers.
     pub get: WebClient,
+    /// Creates the client for the catalogues of tables.
+    pub connect_catalog: CatalogConnector,
     /// Returns the command that runs a replay.
     pub replay: ReplayProgram,
 }

@@ -192,7 +192,7 @@ impl Admin {
         let begin = format!("{path}?topic={topic}");
         let mut rows: Vec<BrokerResponse<PartitionResult<T>>> = Vec::new();
         for port in &self.ports()? {
-            let report = self.run_job(port, path, &begin)?;
+            let report = self.run_job(port, path, &begin, "")?;
             rows.extend(BrokerResponse::<Vec<_>>::of(report)?.into_fields());
         }
         rows.sort_by_key(|row| row.partition);
@@ -215,9 +215,15 @@ impl Admin {
     }
 
     /// Starts a job on a broker, and waits for its report.
-    fn run_job(&self, port: &str, path: &str, begin: &str) -> Result<Value, CliError> {
+    pub(crate) fn run_job(
+        &self,
+        port: &str,
+        path: &str,
+        begin: &str,
+        body: &str,
+    ) -> Result<Value, CliError> {
         self.check_answers(port)?;
-        let begun = self.read(port, self.post(port, begin, "")?)?;
+        let begun = self.read(port, self.post(port, begin, body)?)?;
         self.await_job(port, path, &begun)
     }
 
@@ -249,6 +255,11 @@ impl Admin {
     /// Sends a GET request to the first port that answers.
     pub(crate) fn get(&self, path: &str) -> Result<String, CliError> {
         self.first(|port| self.get_from(port, path))
+    }
+
+    /// Sends a POST request that can be repeated to the first port that answers.
+    pub(crate) fn post_to_any(&self, path: &str, body: &str) -> Result<String, CliError> {
+        self.first(|port| self.read(port, self.post(port, path, body)?))
     }
 
     /// Like [`get`](Self::get), but a broker that cannot answer at the moment counts as unreachable.

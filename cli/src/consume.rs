@@ -140,18 +140,7 @@ impl Consume {
                 why: format!("it has no partition {unknown}"),
             });
         }
-        let chosen: Vec<Partition> = chosen.iter().map(|id| (self.topic.clone(), *id)).collect();
-        let mut begin_at = TopicPartitionList::new();
-        for ((topic, id), offset) in chosen.iter().zip(self.from.offsets(cluster, &chosen)?) {
-            begin_at
-                .add_partition_offset(topic, *id, Offset::Offset(offset))
-                .map_err(|error| cluster.failed("offsets", &error))?;
-        }
-        let consumer: BaseConsumer<Watch> = cluster::client(&self.properties(cluster))?;
-        consumer
-            .assign(&begin_at)
-            .map_err(|error| cluster.failed(format!("topic {}", self.topic), &error))?;
-        Ok(consumer)
+        reader(cluster, &self.topic, chosen, &self.from)
     }
 
     /// A consumer that joins the group.
@@ -165,7 +154,7 @@ impl Consume {
                 )));
             }
         };
-        let mut config = self.properties(cluster);
+        let mut config = properties(cluster);
         for (key, value) in [
             ("group.id", group),
             ("auto.offset.reset", otherwise),
@@ -180,25 +169,6 @@ impl Consume {
             .subscribe(&[&self.topic])
             .map_err(|error| cluster.failed(format!("group {group}"), &error))?;
         Ok(consumer)
-    }
-
-    fn properties(&self, cluster: &Cluster) -> rdkafka::ClientConfig {
-        let mut config = cluster.config();
-        config.set("enable.partition.eof", "true");
-        config.set("enable.auto.commit", "false");
-        config.set("allow.auto.create.topics", "false");
-        let defaults = [
-            // librdkafka requires a group id even of a consumer that joins no group.
-            ("group.id", "klamm-consume"),
-            // Continue with the oldest record if retention has deleted the next one.
-            ("auto.offset.reset", "earliest"),
-        ];
-        for (key, value) in defaults {
-            if config.get(key).is_none() {
-                config.set(key, value);
-            }
-        }
-        config
     }
 
     fn read(&self, reading: &mut ReadProgress<'_>, interrupt: &Interrupt) -> Result<(), CliError> {
@@ -246,6 +216,46 @@ impl Consume {
         }
         Ok(())
     }
+}
+
+/// A consumer of some partitions that belongs to no group. It reports the end of each.
+pub(crate) fn reader(
+    cluster: &Cluster,
+    topic: &str,
+    chosen: &[i32],
+    from: &Position,
+) -> Result<BaseConsumer<Watch>, CliError> {
+    let chosen: Vec<Partition> = chosen.iter().map(|id| (topic.to_owned(), *id)).collect();
+    let mut begin_at = TopicPartitionList::new();
+    for ((topic, id), offset) in chosen.iter().zip(from.offsets(cluster, &chosen)?) {
+        begin_at
+            .add_partition_offset(topic, *id, Offset::Offset(offset))
+            .map_err(|error| cluster.failed("offsets", &error))?;
+    }
+    let consumer: BaseConsumer<Watch> = cluster::client(&properties(cluster))?;
+    consumer
+        .assign(&begin_at)
+        .map_err(|error| cluster.failed(format!("topic {topic}"), &error))?;
+    Ok(consumer)
+}
+
+fn properties(cluster: &Cluster) -> rdkafka::ClientConfig {
+    let mut config = cluster.config();
+    config.set("enable.partition.eof", "true");
+    config.set("enable.auto.commit", "false");
+    config.set("allow.auto.create.topics", "false");
+    let defaults = [
+        // librdkafka requires a group id even of a consumer that joins no group.
+        ("group.id", "klamm-consume"),
+        // Continue with the oldest record if retention has deleted the next one.
+        ("auto.offset.reset", "earliest"),
+    ];
+    for (key, value) in defaults {
+        if config.get(key).is_none() {
+            config.set(key, value);
+        }
+    }
+    config
 }
 
 /// Progress of reading.

@@ -30,6 +30,7 @@ mod consume;
 mod demo;
 mod devices;
 mod dump;
+mod erase;
 mod error;
 mod files;
 mod group;
@@ -102,9 +103,11 @@ pub enum Command {
     Recover(recover::Recover),
     /// Restores a deleted topic from the archive (Klamm only).
     Undelete(recover::Undelete),
-    /// Prints table definitions for query engines, and retries records that failed to become rows
-    /// (Klamm only).
+    /// Creates tables, prints their definitions for query engines, and retries records that failed to become
+    /// rows (Klamm only).
     Table(table::Table),
+    /// Erases records from the disks, the archive and the table of a topic (Klamm only).
+    Erase(erase::Erase),
     /// Checks the archive of a topic for damage (Klamm only).
     Archive(archive::Archive),
     /// Shows how far topics are archived, what is waiting, and what it costs (Klamm only).
@@ -166,6 +169,7 @@ impl Command {
             Self::Recover(recover) => recover.run(),
             Self::Undelete(undelete) => undelete.run(),
             Self::Table(table) => table.run(outside.import_firehose),
+            Self::Erase(erase) => erase.run(),
             Self::Archive(archive) => archive.run(),
             Self::Tier(tier) => tier.run(),
             Self::Bench(bench) => bench.run(),

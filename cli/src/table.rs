@@ -1,12 +1,15 @@
-//! `klamm table`: defines the tables of topics in query engines.
+//! `klamm table`: creates the tables of topics, and defines them in query engines.
+
+mod create;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use klamm_admin_api::job::{PartitionResult, Redrive};
+use serde_json::json;
 
-use crate::admin::Admin;
+use crate::admin::{Admin, encoded};
 use crate::error::CliError;
 use crate::files;
 use crate::output::{Printer, TypedColumn, cell, note};
@@ -25,7 +28,8 @@ pub struct Table {
 }
 
 const EXAMPLES: &str = "Examples:\n  \
-    klamm config set topic orders remote.storage.enable=true klamm.table.enable=true\n  \
+    klamm table create orders\n  \
+    klamm table create orders --catalog glue:telemetry\n  \
     klamm table ddl orders --engine athena\n  \
     klamm table ddl orders --engine duckdb --errors\n  \
     klamm table redrive orders\n  \
@@ -36,6 +40,8 @@ const EXAMPLES: &str = "Examples:\n  \
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// Gives a topic an Iceberg table, with columns for the fields of its recent records.
+    Create(create::Create),
     /// Prints the definition of a topic's table for a query engine.
     Ddl {
         /// The topic
@@ -46,6 +52,20 @@ enum Action {
         /// Define the table of records that could not be converted to rows
         #[arg(long)]
         errors: bool,
+        /// Also define a view with the latest row of each key, without deleted keys
+        #[arg(long, conflicts_with = "errors")]
+        latest: bool,
+    },
+    /// Adds a topic's Iceberg tables to the catalogue in klamm.table.catalog: after they were dropped there,
+    /// or to move them from another one.
+    Register {
+        /// The topic
+        topic: String,
+    },
+    /// Prints the IAM policy with which brokers register tables in Glue. Needs no broker.
+    Policy {
+        /// The database in Glue
+        database: String,
     },
     /// Retries records that could not be converted to rows, after the cause was fixed.
     Redrive {
@@ -68,6 +88,7 @@ enum Engine {
     Cloudformation,
     Duckdb,
     Glue,
+    Spark,
     Trino,
 }
 
@@ -83,6 +104,24 @@ fn redrive(admin: &Admin, topic: &str) -> Result<(), CliError> {
         let none = "these brokers lead no partition that has a table";
         Printer::new(admin.options.output).rows(COLUMNS, &rows, none)
     })
+}
+
+/// The permissions for one database. Brokers never delete a table.
+fn policy(database: &str) -> String {
+    let resources = [
+        "catalog".to_owned(),
+        format!("database/{database}"),
+        format!("table/{database}/*"),
+    ];
+    let statement = json!({
+        "Effect": "Allow",
+        "Action": ["glue:GetTable", "glue:CreateTable", "glue:UpdateTable"],
+        "Resource": resources.map(|resource| format!("arn:aws:glue:*:*:{resource}")),
+    });
+    format!(
+        "{:#}\n",
+        json!({"Version": "2012-10-17", "Statement": [statement]})
+    )
 }
 
 /// Prints warnings to standard error, too, if standard output is redirected. They are comments
@@ -101,6 +140,7 @@ impl Engine {
             Self::Cloudformation => "cloudformation",
             Self::Duckdb => "duckdb",
             Self::Glue => "glue",
+            Self::Spark => "spark",
             Self::Trino => "trino",
         }
     }
@@ -109,14 +149,22 @@ impl Engine {
 impl Table {
     pub(crate) fn run(self, import_firehose: Import) -> Result<(), CliError> {
         let answer = match self.action {
+            Action::Create(create) => return create.run(&self.admin),
+            Action::Register { topic } => self.admin.post_to_any(
+                &format!("/iceberg/registration?topic={}", encoded(&topic)),
+                "",
+            )?,
+            Action::Policy { database } => policy(&database),
             Action::Redrive { topic } => return redrive(&self.admin, &topic),
             Action::Ddl {
                 topic,
                 engine,
                 errors,
+                latest,
             } => {
                 let engine = engine.name();
-                let path = format!("/tables/{topic}?engine={engine}&errors={errors}");
+                let path =
+                    format!("/tables/{topic}?engine={engine}&errors={errors}&latest={latest}");
                 self.admin.get(&path)?
             }
             Action::FromFirehose { file, glue_table } => {

@@ -6,13 +6,14 @@ import { klamm } from '../lib/command.js';
 import { UNKNOWN, atLeast, count, duration, size, sum } from '../lib/format.js';
 import { useResource } from '../lib/resource.js';
 import { link } from '../lib/route.js';
-import { Checkbox, Field, useFields } from '../parts/controls.js';
+import { Button, Checkbox, Field, useFields } from '../parts/controls.js';
 import { Command, Copy } from '../parts/copy.js';
 import { Dialog, openDialog } from '../parts/dialog.js';
 import { LoadState, Notice } from '../parts/notices.js';
 import { Empty, Facts, Page } from '../parts/page.js';
 import { Table, numbers } from '../parts/table.js';
 import { badge, text } from '../parts/text.js';
+import { CreateTable } from './tables/create.js';
 
 /**
  * @import { Archive, ArchiveTask, ArchivedPartition } from '../lib/types.js'
@@ -24,6 +25,7 @@ const ENGINES = [
   ['duckdb', 'DuckDB'],
   ['athena', 'Athena'],
   ['trino', 'Trino'],
+  ['spark', 'Spark'],
   ['glue', 'Glue'],
   ['cloudformation', 'CloudFormation'],
 ];
@@ -57,16 +59,18 @@ export default function Tables() {
   const brokers = resource.data?.brokers ?? [];
   const rows = byTopic(brokers.flatMap(({ partitions }) => partitions), !resource.data?.unreachable.length);
   const place = brokers.find(({ archive }) => archive)?.archive;
-  const settings = ['remote.storage.enable=true', 'klamm.table.enable=true'];
+  const taken = rows.filter(({ tables }) => tables.length).map(({ topic }) => topic);
+  const create = html`
+    <${Button} kind="primary" onClick=${() => openDialog(CreateTable, { taken })}>Create table<//>`;
   return html`
-    <${Page} title="Tables">
+    <${Page} title="Tables" actions=${create}>
       <${LoadState} of=${resource} />
       ${brokers.map(({ broker, trouble }) => trouble && html`
         <${Notice} tone="bad"><b>Broker ${broker} cannot use the archive:</b> ${text(trouble)}<//>`)}
       ${rows.length > 0 && html`
         <${Facts} of=${{
           'Archived topics': count(rows.length),
-          'Tables': count(rows.filter(({ tables }) => tables.length).length),
+          'Tables': count(taken.length),
           "Requests at S3's prices": `$${sum(brokers, (one) => one.requests.dollars_per_month).toFixed(2)} a month`,
           'Archive': text(place ?? 'none'),
         }} />
@@ -76,10 +80,10 @@ export default function Tables() {
       ${resource.data && !rows.length && html`
         <${Empty} title="No archived topics">
           <p>
-            Brokers can copy a topic to S3 or a directory, and keep it there as a Parquet table for DuckDB, Athena and
+            Brokers can copy a topic to S3 or a directory, and keep it there as an Iceberg table for DuckDB, Athena and
             Trino. ${!place && 'First set klamm.archive.url on all brokers. '}To enable both for a topic:
           </p>
-          <${Command} line=${klamm('config set topic', ['TOPIC', ...settings])} />
+          <${Command} line=${klamm('table create', ['TOPIC'])} />
         <//>`}
     <//>`;
 }

@@ -23,7 +23,7 @@ const SIGNED_HEADERS_MAX: usize = 64;
 pub struct Request<'a> {
     /// The method.
     pub method: &'a str,
-    /// The path as it is sent. There is no query.
+    /// The path as it is sent. The parameters of a query have to be sorted, and fully encoded.
     pub path: &'a str,
     /// The headers, with names in lower case.
     pub headers: &'a [(&'a str, &'a [u8])],
@@ -198,15 +198,16 @@ fn signature(
 
 fn canonical(request: Request<'_>, names: &str) -> Vec<u8> {
     let mut text = format!("{}\n", request.method).into_bytes();
+    let (path, query) = request.path.split_once('?').unwrap_or((request.path, ""));
     // Services other than S3 encode the path a second time.
-    for &byte in request.path.as_bytes() {
+    for &byte in path.as_bytes() {
         if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
             text.push(byte);
         } else {
             text.extend(format!("%{byte:02X}").bytes());
         }
     }
-    text.extend(b"\n\n");
+    text.extend(format!("\n{query}\n").bytes());
     for name in names.split(';') {
         let headers = request.headers.iter().filter(|header| header.0 == name);
         let values = headers.map(|(_, value)| {

@@ -16,6 +16,7 @@
 //! segment ends at the same offset and damage at its end can be distinguished from compaction; and
 //! the last batch of each live producer, because its sequence number is recovered from it.
 
+mod batches;
 mod filter;
 mod offset_map;
 mod output;
@@ -24,12 +25,13 @@ mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use klamm_model::{Offset, ProducerEpoch, ProducerId, Timestamp};
+use klamm_model::{Offset, ProducerEpoch, ProducerId, RecordBatch, Timestamp};
 
 use crate::DiskError;
 use crate::log::{Damage, LogLocation};
 use crate::producer_state::AbortedTransaction;
 use crate::segment::CleanedCopy;
+pub use batches::BatchCompaction;
 use filter::{Filter, KeptPart};
 use offset_map::OffsetMap;
 use output::Output;
@@ -110,7 +112,8 @@ pub(crate) struct Plan {
     pub(crate) sources: Vec<Source>,
     pub(crate) first_dirty: Offset,
     pub(crate) now: Timestamp,
-    pub(crate) delete_retention_ms: i64,
+    /// `None` if tombstones and markers are kept.
+    pub(crate) delete_retention_ms: Option<i64>,
     pub(crate) segment_bytes: u64,
     pub(crate) segment_index_bytes: u64,
     pub(crate) index_interval_bytes: u32,
@@ -221,12 +224,7 @@ impl Compaction {
             let map = &mut self.map;
             source.walk(&self.plan.place, |batch| {
                 throttle(pace, batch.size_bytes() as u64)?;
-                let discarded = transactions.observe(batch);
-                let header = batch.header();
-                match header.is_control() || discarded {
-                    true => map.skip_to(header.last_offset()),
-                    false => map.add_keys(batch, first_dirty, INFLATED_BYTES_MAX),
-                }
+                map_batch(map, &mut transactions, batch, first_dirty);
                 Ok(())
             })?;
         }
@@ -301,6 +299,19 @@ impl Compaction {
         }
         throttle(pace, output.length())?;
         output.finish().map(Some)
+    }
+}
+
+/// Adds the keys of a batch from `first_dirty` on, unless it is aborted.
+fn map_batch(
+    map: &mut OffsetMap,
+    transactions: &mut CleanedTransactions,
+    batch: &RecordBatch,
+    first_dirty: Offset,
+) {
+    match transactions.observe(batch) || batch.header().is_control() {
+        true => map.skip_to(batch.last_offset()),
+        false => map.add_keys(batch, first_dirty, INFLATED_BYTES_MAX),
     }
 }
 

@@ -38,7 +38,8 @@ mod segment;
 mod testing;
 
 pub use compaction::{
-    CleanedGroup, CleanerConfig, Compaction, CompactionError, CompactionStats, Pace,
+    BatchCompaction, CleanedGroup, CleanerConfig, Compaction, CompactionError, CompactionStats,
+    Pace,
 };
 pub use copy::{
     CopiedSegment, CopyEnd, CopyError, LogCopy, LogManifest, MalformedManifest, ManifestError,

@@ -171,7 +171,13 @@ impl ArchiveView {
             return;
         };
         let range = first.base()..last.end();
-        if self.sealed.iter().all(|list| list.range != range) {
+        // Objects may have been replaced while their list was read.
+        let bytes: u64 = objects.iter().map(|object| object.bytes).sum();
+        if self
+            .sealed
+            .iter()
+            .all(|list| list.range != range || list.bytes != bytes)
+        {
             return;
         }
         self.lists.retain(|(kept, _)| *kept != range);
@@ -198,6 +204,16 @@ impl ArchiveView {
                 *list = objects.into();
             }
         }
+    }
+
+    /// Puts these objects in the place of those up to `end`. They begin where a sealed list does, or ends.
+    pub(crate) fn replace(&mut self, mut objects: Vec<ArchivedObject>, end: Offset) {
+        objects.extend(self.recent.drain(..).filter(|object| object.base() >= end));
+        self.recent = objects;
+        let first = self.recent.first().map_or(end, ArchivedObject::base);
+        self.sealed.retain(|list| list.range.end <= first);
+        self.lists.retain(|(range, _)| range.end <= first);
+        self.forget_below(self.start);
     }
 
     /// Replaces the oldest recent objects with a sealed list.

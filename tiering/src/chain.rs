@@ -105,6 +105,13 @@ impl ObjectList {
         plans.max().unwrap_or(0)
     }
 
+    /// All objects, with the size of their batches if that file exists.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (ObjectName, Option<u64>)> {
+        self.objects
+            .iter()
+            .map(|(name, halves)| (*name, halves.log_bytes))
+    }
+
     /// The first offset of all complete objects.
     pub(crate) fn start(&self) -> Option<Offset> {
         self.whole().map(|(name, _)| name.base()).next()

@@ -8,6 +8,7 @@
 //! manifest/<topic id>/<partition>/<base>-<end>.json                   a sealed list of older objects
 //! schemas/<topic id>/<version>.json                                   the columns of a topic's table
 //! schemas/counts/<topic id>/<partition>.json                          the numbers of rows and errors in that table
+//! schemas/iceberg/<topic id>/<rows or errors>                         the catalogue of an Iceberg table; `klamm-lake` has its other keys
 //! lost/<key>                                                          a table's file that a recovery has moved away
 //! lost/<topic id>/<partition>/<base>-<end>-<epoch>-<plan>.json        number of files of a plan that a recovery has found incomplete
 //! deleted/<topic id>.json                                             a deleted topic whose archive is kept for a while
@@ -212,7 +213,8 @@ pub fn is_lost(key: &ObjectKey) -> bool {
     key.as_str().starts_with(LOST_PREFIX)
 }
 
-const LOST_PREFIX: &str = "lost/";
+/// The start of the keys of all these files.
+pub const LOST_PREFIX: &str = "lost/";
 
 /// The key of an object by which two brokers find out whether they have the same location.
 pub fn token_key(token: TopicId) -> ObjectKey {

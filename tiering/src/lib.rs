@@ -13,6 +13,7 @@ mod archive_mark;
 mod archive_view;
 mod archived_object;
 mod body;
+mod catalog_settings;
 mod chain;
 mod checksum;
 mod chunk_cache;
@@ -37,6 +38,7 @@ pub use archive_mark::{
 };
 pub use archived_object::{ArchivedObject, ObjectDetails};
 pub use body::{ObjectBody, PIECE_BYTES, pieces, read_piece};
+pub use catalog_settings::{CatalogSettings, RestLogin, RestSettings};
 pub use checksum::{Crc64Nvme, Crc64NvmeDigest, holds};
 pub use chunk_cache::{ChunkCacheConfig, ChunkCacheStats};
 pub use dir::DirStore;
@@ -48,8 +50,8 @@ pub use object_store::{
     StoreError,
 };
 pub use partition_archive::{
-    ArchiveError, ExpiredObjects, PartitionArchive, PublishError, RemovedObjects, RetentionLimits,
-    SequenceError, Survivor,
+    ArchiveError, BatchFilter, ExpiredObjects, ObjectBatches, PartitionArchive, PublishError,
+    RemovedObjects, RetentionLimits, Revision, RewriteError, SequenceError, Survivor,
 };
 pub use placeholder::{PLACEHOLDER_OFFSETS_MAX, placeholder};
 pub use probe::{ProbeError, probe};

@@ -115,8 +115,14 @@ pub trait ObjectStore: fmt::Debug + Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    /// Whether the store keeps earlier versions of objects that are replaced or deleted; `None` if it does
+    /// not tell.
+    fn keeps_versions(&self) -> Completion<'_, Option<bool>> {
+        Box::pin(async { Ok(Some(false)) })
+    }
+
     /// Replaces the object if its tag is still `tag`; otherwise [`StoreError::ConditionFailed`].
-    /// Meant for small objects.
+    /// The body is sent in one request.
     ///
     /// As above, the existing content may be the same one, if the response to an earlier attempt
     /// was lost.

@@ -13,6 +13,8 @@ mod publish;
 mod recovery;
 mod requests;
 mod retention;
+mod revision;
+mod rewriting;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,6 +36,8 @@ pub use recovery::Survivor;
 use requests::list_of;
 pub(crate) use requests::{create, index_of};
 pub use retention::{ExpiredObjects, RemovedObjects, RetentionLimits};
+pub use revision::Revision;
+pub use rewriting::{BatchFilter, ObjectBatches, RewriteError};
 
 /// The archive of one partition.
 #[derive(Debug)]

@@ -112,6 +112,18 @@ impl SegmentIndex {
         &self.open
     }
 
+    /// The aborted transactions that overlap the object, in the order of their markers.
+    pub fn all_aborted(&self) -> &[AbortedTransaction] {
+        &self.aborted
+    }
+
+    /// Sorts the aborted transactions of several objects by their markers. Each object lists all that overlap it.
+    pub fn each_once(mut aborted: Vec<AbortedTransaction>) -> Vec<AbortedTransaction> {
+        aborted.sort_unstable_by_key(|transaction| transaction.last_offset);
+        aborted.dedup();
+        aborted
+    }
+
     /// The state of all producers at the end of the object, in the format of the log's `.snapshot`
     /// files; may be empty.
     pub fn producers(&self) -> &Bytes {

@@ -40,21 +40,22 @@ const MAY_USE: &[(&str, &str)] = &[
     ("records/search", "coordinator model schema view"),
     ("records/view", ""),
     ("tiering", "model storage"),
-    ("tiering/s3", "tiering"),
+    ("tiering/lake", "model table tiering"),
+    ("tiering/s3", "identity model tiering"),
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
     ("cli", "admin-api coordinator identity model properties storage view"),
-    ("cli/push", "admin-api delivery identity model view"),
+    ("cli/push", "admin-api delivery identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.
     ("broker/settings", "delivery identity metadata model mqtt properties tiering"),
     ("broker/data-plane", "identity metadata model partition protocol replication settings storage"),
-    ("broker/archive", "admin-api data-plane metadata model partition protocol settings storage table tiering"),
+    ("broker/archive", "admin-api data-plane lake metadata model partition protocol settings storage table tiering"),
     // These use the data plane's sockets and frames, but never its state.
     ("broker/client", "data-plane model protocol"),
     ("broker/http", "data-plane metadata model"),
     ("broker/gateway", "client data-plane http identity metadata model protocol search settings view"),
     ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
-    ("broker", "admin-api archive cli client coordinator data-plane delivery gateway http identity ingest metadata \
+    ("broker", "admin-api archive cli client coordinator data-plane delivery gateway http identity ingest lake metadata \
                 model operations partition protocol push replication s3 settings storage table tiering"),
 ];
 
@@ -65,7 +66,7 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest cli/push tiering tiering/s3"),
+    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest cli/push tiering tiering/lake tiering/s3"),
     ("socket2", "broker broker/data-plane broker/gateway broker/ingest"),
     ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push"),
     ("matchit", "broker/http"),
@@ -73,10 +74,9 @@ const HOMES: &[(&str, &str)] = &[
     ("clap", "broker cli"),
     ("rdkafka hdrhistogram", "cli cli/push"),
     ("openssl-src", ""),
-    ("parquet", "tiering/table"),
+    ("parquet", "tiering/lake tiering/table"),
     ("prost prost-types protox-parse", "records/schema"),
-    ("aws-sdk-s3 aws-smithy-types", "tiering/s3"),
-    ("aws-config aws-credential-types aws-smithy-http-client", "cli/push tiering/s3"),
+    ("aws-config aws-credential-types aws-sdk-s3 aws-smithy-http-client aws-smithy-types", "tiering/s3"),
 ];
 
 /// Crates that must not be linked with synchronous crates, not even indirectly.

@@ -63,7 +63,9 @@ pub(super) async fn copy(
         true => Segment::without_records(name, previous.as_ref()),
         false => {
             // Transactions that are open at the end of the previous object.
-            let open = previous.map_or_else(Vec::new, |index| index.open_transactions().to_vec());
+            let open = previous
+                .as_ref()
+                .map_or_else(Vec::new, |index| index.open_transactions().to_vec());
             let pace = Pace {
                 throttle: archiver.throttle.clone(),
                 runtime: archive.runtime.clone(),
@@ -71,6 +73,7 @@ pub(super) async fn copy(
             let records = archive.export(partition, range).await?;
             let made = archive.run_blocking(move || Segment::make(name, records, &open, pace));
             made.await?
+                .unwrap_or_else(|| Segment::without_records(name, previous.as_ref()))
         }
     };
     let (store, objects) = (archive.store.clone(), objects.clone());
@@ -108,13 +111,13 @@ struct Segment {
 }
 
 impl Segment {
-    /// Checks and indexes the records. Blocks on the disk.
+    /// Checks and indexes the records; `None` if compaction has left no batch. Blocks on the disk.
     fn make(
         name: ObjectName,
         records: ExportReader,
         open: &[OpenTransaction],
         pace: Pace,
-    ) -> Result<Self, CopyError> {
+    ) -> Result<Option<Self>, CopyError> {
         let mut index = SegmentIndexBuilder::new(name.base(), INTERVAL_BYTES, open);
         let mut checksum = Crc64NvmeDigest::default();
         let mut is_in_order = Ok(());
@@ -127,12 +130,12 @@ impl Segment {
         })?;
         is_in_order?;
         let (aborted, producers) = (records.aborted().to_vec(), records.producers().clone());
-        Ok(Self {
+        Ok((index.bytes() > 0).then(|| Self {
             name,
             index: index.finish(name.end(), aborted, producers),
             records: Arc::new(PacedBody { records, pace }),
             checksum: checksum.finish(),
-        })
+        }))
     }
 
     /// The segment in place of records that were deleted before they were archived.

@@ -76,6 +76,10 @@ impl ObjectStore for CountingStore {
         self.store.warnings()
     }
 
+    fn keeps_versions(&self) -> Completion<'_, Option<bool>> {
+        self.store.keeps_versions()
+    }
+
     fn put_if_match<'a>(
         &'a self,
         key: &'a ObjectKey,

@@ -2,8 +2,11 @@
 //! does not link one.
 
 use std::pin::Pin;
+use std::sync::Arc;
 
-use klamm_settings::ClientTls;
+use klamm_data_plane::clock::Clock;
+use klamm_lake::CatalogClient;
+use klamm_settings::{ArchiveConfig, ClientTls};
 
 /// A `GET` request.
 #[derive(Clone, Default)]
@@ -30,3 +33,6 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<WebAnswer, String>>
 
 /// Sends a request, and follows redirects. Always completes, because there is a timeout.
 pub type WebClient = fn(WebRequest) -> ResponseFuture;
+
+/// Creates the client for the catalogues of tables. It keeps its connections, and signs requests to AWS.
+pub type CatalogConnector = fn(&ArchiveConfig, Clock) -> Arc<dyn CatalogClient>;

@@ -5,7 +5,7 @@
 //! needs it. The content of a partition's archive is agreed on in the partition's group
 //! ([`agreement`]). [`next`] decides the leader's next step, and [`worker`] takes it: [`copying`]
 //! writes an object, [`table`] writes the same records as Parquet, [`removing`] deletes expired
-//! objects. [`reading`] and [`lookup`] serve consumers, and [`pressure`] handles disks that are
+//! objects. [`compaction`] and [`erasure`] replace objects with smaller ones. [`reading`] and [`lookup`] serve consumers, and [`pressure`] handles disks that are
 //! nearly full. [`location`] and [`reconciling`] check that archive and disks belong together.
 //!
 //! The store's futures run on low-priority threads of their own. The data plane only waits for
@@ -14,10 +14,12 @@
 
 mod agreement;
 mod bill;
+mod compaction;
 pub mod completeness;
 mod copying;
 mod counting_store;
 pub mod deleting;
+pub mod erasure;
 pub mod http_client;
 pub mod job;
 pub(crate) mod local_state;
@@ -29,6 +31,7 @@ pub mod pressure;
 pub mod reading;
 pub mod reconciling;
 mod removing;
+mod revising;
 pub mod status;
 mod step_error;
 pub mod table;
@@ -56,7 +59,7 @@ use klamm_tiering::{ArchiveReader, ObjectStore};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 
-use crate::http_client::WebClient;
+use crate::http_client::{CatalogConnector, WebClient};
 
 use bill::Hours;
 use job::Job;
@@ -64,6 +67,7 @@ use local_state::ArchivedPartition;
 pub use opening::{BucketOpener, OpeningBucket};
 use pressure::Pressures;
 use table::Registry;
+use table::iceberg::Lakes;
 
 /// Objects that a broker writes at the same time. Each needs a thread to read and check it, and
 /// memory for a few parts.
@@ -97,6 +101,8 @@ pub struct Archiver {
     partitions: RefCell<BTreeMap<GroupId, Rc<ArchivedPartition>>>,
     turns: Semaphore,
     table_turns: Semaphore,
+    /// What the Iceberg tables and catalogues of all topics share.
+    lakes: Lakes,
     /// The schema registry.
     pub registry: Arc<Registry>,
     throttle: Arc<Throttle>,
@@ -109,6 +115,10 @@ pub struct Archiver {
     pub verification: Job,
     /// Runs that retry the errors of a topic's table.
     pub redriving: Job,
+    /// Runs that find or erase records.
+    pub erasure: Job,
+    /// One compaction at a time, because each needs memory for the keys of its partition.
+    compaction_turns: Semaphore,
 }
 
 /// An archive that belongs to this cluster and passed the checks.
@@ -131,7 +141,7 @@ impl Archiver {
     pub fn new(
         shard: Rc<Shard>,
         open_bucket: BucketOpener,
-        http_client: WebClient,
+        (http_client, connect_catalog): (WebClient, CatalogConnector),
         runtime: Handle,
     ) -> Self {
         let clock = shard.clock;
@@ -151,6 +161,7 @@ impl Archiver {
             trouble: RefCell::default(),
             turns: Semaphore::new(COPIES_MAX),
             table_turns: Semaphore::new(TABLES_MAX),
+            lakes: Lakes::new(connect_catalog),
             registry: Arc::new(registry),
             throttle: Arc::new(Throttle::new(clock)),
             read_throttle: Throttle::new(clock),
@@ -159,6 +170,8 @@ impl Archiver {
             checked_at: Cell::default(),
             verification: Job::default(),
             redriving: Job::default(),
+            erasure: Job::default(),
+            compaction_turns: Semaphore::new(1),
         }
     }
 

@@ -13,11 +13,13 @@ use klamm_table::TableSchema;
 use klamm_tiering::{ArchiveError, ArchiveOwner, PartitionArchive};
 
 use super::OpenArchive;
+use super::compaction::LastCompaction;
 use super::completeness::Moments;
 use super::reading::FailedReads;
 use super::task_status::TaskStatus;
 use crate::table::counts::CountsCache;
 use crate::table::earlier::OwnPlan;
+use crate::table::iceberg::LakeState;
 
 /// What only this broker knows about one partition's archive.
 #[derive(Debug, Default)]
@@ -32,10 +34,22 @@ pub struct LocalState {
     pub(super) differs: Cell<bool>,
     /// Status of archiving the log.
     pub log: TaskStatus,
+    /// Status of compacting the archive.
+    pub(super) compaction: TaskStatus,
+    /// The last compaction by this broker.
+    pub(super) compacted: Cell<Option<LastCompaction>>,
+    /// Held while objects are replaced.
+    pub(super) revising: tokio::sync::Mutex<()>,
+    /// Records below this offset are archived and become rows without waiting for others.
+    pub(super) urgent_end: Cell<Option<Offset>>,
     /// Log end offsets at some earlier times.
     pub moments: Moments,
     /// Status of writing the table.
     pub table: TaskStatus,
+    /// Status of merging and registering the topic's table, if this is its partition 0.
+    pub(super) keeper: TaskStatus,
+    /// The Iceberg tables of the topic.
+    pub lake: LakeState,
     /// The numbers of rows and errors in the table.
     pub(super) counts: CountsCache,
     /// Columns for typed values, as far as this broker knows them.
@@ -74,11 +88,35 @@ pub(super) struct PublishedManifest {
 }
 
 impl LocalState {
+    /// Why records are not archived, or the archive is not compacted.
+    pub fn log_trouble(&self) -> Option<String> {
+        self.log.trouble().or_else(|| self.compaction.trouble())
+    }
+
+    /// Why the table gets no rows, or is not merged or registered.
+    pub fn table_trouble(&self) -> Option<String> {
+        self.table.trouble().or_else(|| self.keeper.trouble())
+    }
+
     /// Forgets what was read from the archive.
     pub(super) fn unload(&self) {
         self.objects.take();
         self.published.take();
         self.matched_in.take();
+    }
+
+    /// Forgets the objects, which the leader may have replaced.
+    pub(super) fn forget_objects(&self) {
+        self.objects.take();
+    }
+
+    /// Call this after `objects` have published a manifest. Others that were loaded meanwhile would take it
+    /// for another leader's, so they are forgotten. Returns whether `objects` are still the current ones.
+    pub(super) async fn keep_only(&self, objects: &Arc<PartitionArchive>) -> bool {
+        let _turn = self.loading.lock().await;
+        let mut current = self.objects.borrow_mut();
+        current.take_if(|(_, current)| !Arc::ptr_eq(current, objects));
+        current.is_some()
     }
 
     /// Counts a review, and returns how many there were before.

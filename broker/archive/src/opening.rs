@@ -87,6 +87,7 @@ impl Archiver {
     /// Stops using the archive, until it can be opened again.
     pub(crate) fn close(self: &Rc<Self>, error: &OpenError) {
         if self.opened.take().is_some() {
+            self.lakes.clear();
             self.report(error);
             self.open_when_needed();
         }

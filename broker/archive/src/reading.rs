@@ -16,8 +16,8 @@ use klamm_model::record_batch::without_empty_batches;
 use klamm_protocol::ErrorCode;
 use klamm_storage::AbortedTransaction;
 use klamm_tiering::{
-    ArchiveError, ArchiveReadError, ArchivedRecords, ObjectStore, PartitionArchive, StoreError,
-    archive_mark,
+    ArchiveError, ArchiveReadError, ArchivedRecords, ObjectStore, PartitionArchive, SegmentIndex,
+    StoreError, archive_mark,
 };
 
 use super::OpenArchive;
@@ -111,6 +111,11 @@ pub async fn read(
         }
         Err(error) => error,
     };
+    if matches!(error, ReadError::Records(ArchiveReadError::Missing { .. }))
+        && !partition.driver().is_leader()
+    {
+        partition.local().forget_objects();
+    }
     // Credentials may expire for a moment, so a single denial says nothing yet.
     let times = failed.count(wanted.from);
     let is_persistent = times > FAILURES_UNTOLD_MAX;
@@ -253,8 +258,5 @@ pub(super) async fn aborted(
         }
         at = object.end();
     }
-    // Each object lists the transactions that overlap it.
-    transactions.sort_unstable_by_key(|transaction| transaction.last_offset);
-    transactions.dedup();
-    Ok(transactions)
+    Ok(SegmentIndex::each_once(transactions))
 }

@@ -108,7 +108,11 @@ fn limits(config: &TopicConfig, now: Timestamp, bytes_beyond: u64) -> RetentionL
 }
 
 /// Deletes objects once no reader can be using them.
-fn delete_later(archiver: &Rc<Archiver>, partition: &Rc<ArchivedPartition>, keys: Vec<ObjectKey>) {
+pub(super) fn delete_later(
+    archiver: &Rc<Archiver>,
+    partition: &Rc<ArchivedPartition>,
+    keys: Vec<ObjectKey>,
+) {
     if keys.is_empty() {
         return;
     }

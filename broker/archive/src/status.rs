@@ -86,9 +86,15 @@ fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> Partition
         start: driver.earliest_offset().get(),
         local_start: driver.log_start_offset().get(),
         log_end: driver.high_watermark().get(),
-        log: progress(&local.log, end),
+        log: TaskProgress {
+            trouble: local.log_trouble(),
+            ..progress(&local.log, end)
+        },
         table: table::is_wanted(partition).then(|| TableProgress {
-            task: progress(&local.table, table::end(&driver)),
+            task: TaskProgress {
+                trouble: local.table_trouble(),
+                ..progress(&local.table, table::end(&driver))
+            },
             counts: table::counts::current(partition).map(row_counts),
         }),
         reading: local.unreadable(driver.earliest_offset()),

@@ -4,6 +4,9 @@
 //! their keys and bytes ([`files`]). Records that are no longer on the disk are read from the
 //! archive ([`records`]), so a table that is enabled late also contains older records. All
 //! partitions of a topic share the columns for typed values ([`columns`]).
+//!
+//! The files of an [`iceberg`] table are also listed there before a plan is complete. The [`keeper`] merges
+//! them, and registers tables in catalogues.
 
 mod columns;
 pub mod counts;
@@ -12,39 +15,46 @@ mod definition;
 pub(crate) mod earlier;
 mod files;
 mod first_file;
+pub mod iceberg;
+pub(crate) mod keeper;
 mod occupied;
 pub mod orphans;
-mod places;
+pub(crate) mod places;
 mod plans;
+pub mod proposing;
 mod records;
 pub mod redriving;
 mod registry;
+mod settings;
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::tasks;
+use klamm_lake::LakeError;
 use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{ExportError, ReadError};
-use klamm_table::{Audit, InvalidJsonSchema, InvalidPrefix, InvalidTableSchema, TableCounts};
+use klamm_table::{
+    Audit, InvalidJsonSchema, InvalidPrefix, InvalidTableSchema, NoDefinition, TableCounts,
+};
 use klamm_tiering::{ObjectKey, StoreError};
 
-pub use self::definition::definition;
+pub use self::definition::{DefinitionRequest, definition};
 use self::earlier::OwnPlan;
 use self::files::PlanOutput;
-pub use self::files::TABLE_CHECKS;
 pub(super) use self::files::aborted;
-use self::files::config as config_of;
 pub use self::places::record as record_prefixes;
 pub(super) use self::plans::plans_of;
 pub use self::plans::{Plans, plans};
 pub(super) use self::records::batches;
 pub use self::registry::Registry;
 use self::registry::RegistryError;
+pub use self::settings::TABLE_CHECKS;
+use self::settings::config as config_of;
 use super::OpenArchive;
 use super::agreement::{agree, is_settled};
 use super::task_status::{TaskGuard, TaskStatus};
@@ -59,6 +69,12 @@ pub(super) const FILE_BYTES_MAX: u64 = 4 << 30;
 /// Why a table's files were not written. Every failure is retried.
 #[derive(Debug, thiserror::Error)]
 pub enum TableError {
+    /// A new table would have the name of this topic's.
+    #[error(
+        "the topic {0} has a table of the same name: with klamm.table.format=iceberg for both, each name ends \
+         with a part of its topic's id"
+    )]
+    NameTaken(klamm_model::TopicName),
     /// The log could not be read to plan the next files.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -86,6 +102,15 @@ pub enum TableError {
     /// The partition's archived objects or their indexes cannot be read.
     #[error(transparent)]
     Objects(#[from] klamm_tiering::ArchiveError),
+    /// An Iceberg table or a catalogue cannot be read or changed.
+    #[error(transparent)]
+    Lake(#[from] LakeError),
+    /// `klamm.table.catalog` names a catalogue that this broker does not have.
+    #[error("klamm.table.catalog needs klamm.catalog.rest.uri on all brokers")]
+    NoCatalog,
+    /// The table cannot be defined in Glue.
+    #[error(transparent)]
+    Definition(#[from] NoDefinition),
     /// The schema registry did not return a schema that values refer to.
     #[error(transparent)]
     Registry(#[from] RegistryError),
@@ -140,7 +165,7 @@ pub(super) fn tend_when_due(
     partition: &Rc<ArchivedPartition>,
 ) {
     let now = archiver.shard.clock.now();
-    let is_due = is_due(partition, now);
+    let is_due = is_due(partition, now) || iceberg::is_out_of_step(archiver, partition);
     let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
     if !(is_due || needs_counts) || duty(partition).is_put_off(now) {
         return;
@@ -167,6 +192,8 @@ fn is_due(partition: &ArchivedPartition, now: Instant) -> bool {
     // Records that are no longer on the disk have waited for long enough, and nobody knows how long
     // those of earlier leaders have.
     is_planned
+        || config.is_iceberg && !counts::has_plans(partition)
+        || Some(end) < partition.local().urgent_end.get()
         || end < driver.log_start_offset().max(driver.epoch_start())
         || driver.log().size_bytes_after(end) >= config.flush_bytes
         || duty(partition).waits_for(now) >= Duration::from_millis(config.flush_ms)
@@ -179,9 +206,9 @@ async fn tend(
     is_due: bool,
     _tended: TaskGuard,
 ) {
-    let _turn = archiver.table_turns.acquire().await;
     let caught_up = async {
         if counts::needs_loading(&partition) {
+            let _turn = archiver.table_turns.acquire().await;
             counts::load(&archive, &partition).await?;
         }
         if is_due {
@@ -201,7 +228,9 @@ async fn catch_up(
 ) -> Result<(), TableError> {
     let wanted = partition.driver().decided_offset();
     duty(partition).planned(archiver.shard.clock.now());
-    while is_wanted(partition) && end(&partition.driver()) < wanted {
+    let is_behind =
+        || end(&partition.driver()) < wanted || iceberg::is_out_of_step(archiver, partition);
+    while is_wanted(partition) && is_behind() {
         if !advance(archiver, archive, partition).await? {
             return Ok(());
         }
@@ -221,12 +250,21 @@ async fn advance(
     if !is_settled(partition).await {
         return Ok(false);
     }
+    if iceberg::is_out_of_step(archiver, partition) {
+        return iceberg::synchronize(archiver, archive, partition).await;
+    }
+    let turn = archiver.table_turns.acquire().await;
+    if !is_settled(partition).await {
+        return Ok(false);
+    }
     let known = partition.driver().archive();
     let planned = known.and_then(|state| Some((state, state.table_plan()?)));
     let Some((state, part)) = planned else {
-        occupied::check(archive, partition).await?;
-        if !orphans::remove(archiver, archive, partition).await? {
-            return Ok(false);
+        if !partition.config().table.is_iceberg {
+            occupied::check(archive, partition).await?;
+            if !orphans::remove(archiver, archive, partition).await? {
+                return Ok(false);
+            }
         }
         let end = records::end_of_next(archiver, partition).await?;
         let at = records::time_of(archiver, partition, end).await?;
@@ -247,13 +285,19 @@ async fn advance(
     };
     location::confirm(archiver, archive).await?;
     match files::write(archiver, archive, partition, state, part).await? {
-        PlanOutput::Files(name, audit, last_error) => {
+        PlanOutput::Files(name, audit, last_error, listing) => {
+            // A slow catalogue must not hold up other tables, and partitions can share a commit.
+            drop(turn);
             let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
             counts::change(archive, partition, name.base(), add).await?;
             location::confirm(archiver, archive).await?;
-            Ok(note_written(archiver, partition, state, part, audit).await)
+            let note = note_written(archiver, partition, state, part, audit);
+            match listing {
+                Some(listing) => listing.commit(archive, partition, name, note).await,
+                None => Ok(note.await),
+            }
         }
-        PlanOutput::LeadsNoMore => Ok(false),
+        PlanOutput::Outdated => Ok(false),
         PlanOutput::NeedsColumns(schema) => Ok(plan(archiver, partition, |epoch| TablePart {
             epoch,
             schema,

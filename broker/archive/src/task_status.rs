@@ -64,6 +64,11 @@ impl TaskStatus {
             .is_some_and(|trouble| now < trouble.retry_at)
     }
 
+    /// Forgets the last failure, because the task is no longer this broker's.
+    pub(super) fn forget_trouble(&self) {
+        self.trouble.take();
+    }
+
     /// Ends the pause after a failure.
     pub(super) fn retry_now(&self) {
         if let Some(trouble) = &mut *self.trouble.borrow_mut() {

@@ -21,7 +21,8 @@ use klamm_tiering::{
 use serde_json::Value;
 
 use super::job::{self, JobStartError};
-use super::table::{Plans, cut_plans};
+use super::table::iceberg::verifying::{self, ListedRows};
+use super::table::{Plans, TableError, cut_plans};
 use super::{OpenArchive, led_partitions, reading, report_on_led, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
@@ -47,6 +48,14 @@ enum VerificationError {
     Records(#[from] ArchiveReadError),
     #[error(transparent)]
     Store(#[from] StoreError),
+    #[error(transparent)]
+    Table(#[from] TableError),
+}
+
+/// The part of a table that belongs to one partition.
+enum TableFiles {
+    Folders(Plans),
+    Iceberg(ListedRows),
 }
 
 /// Starts to verify the partitions of a topic that are led here. Fails if a verification is
@@ -87,7 +96,7 @@ async fn tables(
     archiver: &Archiver,
     archive: &OpenArchive,
     topic: &str,
-) -> Result<BTreeMap<PartitionIndex, (Offset, Plans)>, VerificationError> {
+) -> Result<BTreeMap<PartitionIndex, (Offset, TableFiles)>, VerificationError> {
     let partitions =
         led_partitions(archiver, topic).filter(|partition| table::is_wanted(partition));
     // Take the table ends before listing the files: every file up to a table end then exists when
@@ -97,10 +106,24 @@ async fn tables(
         (partition, end)
     });
     let ends: Vec<_> = ends.collect();
-    let mut plans = table::plans_of(archive, ends.first().map(|(partition, _)| partition)).await?;
+    let first = ends.first().map(|(partition, _)| partition);
+    let (mut plans, mut listed) = (BTreeMap::new(), BTreeMap::new());
+    match first.filter(|first| first.config().table.is_iceberg) {
+        Some(first) => {
+            let lake = archiver.lake_of(archive, first)?;
+            let partitions = ends.iter().map(|(it, _)| it.id().partition).collect();
+            let read = archive.run(async move { verifying::read(&lake, partitions).await });
+            listed = read.await.map_err(TableError::from)?;
+        }
+        None => plans = table::plans_of(archive, first).await?,
+    }
     let tables = ends.into_iter().map(|(partition, end)| {
         let index = partition.id().partition;
-        (index, (end, plans.remove(&index).unwrap_or_default()))
+        let files = match listed.remove(&index) {
+            Some(rows) => TableFiles::Iceberg(rows),
+            None => TableFiles::Folders(plans.remove(&index).unwrap_or_default()),
+        };
+        (index, (end, files))
     });
     Ok(tables.collect())
 }
@@ -126,7 +149,7 @@ async fn of_partition(
     archive: &OpenArchive,
     reader: &Arc<ArchiveReader>,
     partition: &Rc<ArchivedPartition>,
-    table: Option<(Offset, Plans)>,
+    table: Option<(Offset, TableFiles)>,
 ) -> Result<Verification, VerificationError> {
     let state = partition.driver().archive();
     let range = state.map_or(Offset::ZERO..Offset::ZERO, |state| {
@@ -170,17 +193,24 @@ async fn of_partition(
     });
     let (mut found, pieces) = read.await?;
     let mut audit = None;
-    if let Some((end, plans)) = table {
+    if let Some((end, files)) = table {
         let (store, reader) = (archive.store.clone(), reader.clone());
         let group = partition.group();
         let looked = archive.run(async move {
-            let mut table = read_table(&*store, group, plans, end).await?;
+            let (mut table, listed) = match files {
+                TableFiles::Folders(plans) => (read_table(&*store, group, plans, end).await?, None),
+                TableFiles::Iceberg(mut rows) => (of_listed(&mut rows, end), Some(rows)),
+            };
+            let is_row = |batch: &RecordBatch| listed.as_ref().is_some_and(|rows| rows.has(batch));
             for hole in std::mem::take(&mut table.holes) {
                 for objects in &pieces {
                     let Range { start, end } = objects.range();
                     let archived = hole.start.max(start)..hole.end.min(end);
-                    if let Some(offset) = find_row(&reader, objects, archived).await {
-                        table.damages.push(missing(offset));
+                    if let Some(offset) = find_missing_row(&reader, objects, archived, is_row).await {
+                        table.damages.push(match listed {
+                            Some(_) => format!("rows are missing from the table, unless an engine has deleted them from={offset}"),
+                            None => missing(offset),
+                        });
                         break;
                     }
                 }
@@ -188,7 +218,7 @@ async fn of_partition(
             Ok::<_, VerificationError>(table)
         });
         let table = looked.await?;
-        audit = Some(table.audit.to_string());
+        audit = Some(table.audit);
         found.damages.extend(table.damages);
     }
     found.damages.truncate(DAMAGES_MAX);
@@ -325,12 +355,21 @@ async fn read_all(
 }
 
 /// Content of a partition's table, according to its files.
-#[derive(Default)]
 struct Table {
-    audit: Audit,
+    audit: String,
     damages: Vec<String>,
     /// Offsets missing between the files. Plans without a record for the table have no files.
     holes: Vec<Range<Offset>>,
+}
+
+/// An Iceberg table does not know its plans, so each archived batch has to be looked up in it.
+fn of_listed(rows: &mut ListedRows, end: Offset) -> Table {
+    let all = rows.start().unwrap_or(Offset::ZERO)..end;
+    Table {
+        audit: rows.audit(end),
+        damages: std::mem::take(&mut rows.damages),
+        holes: vec![all],
+    }
 }
 
 fn missing(from: Offset) -> String {
@@ -344,12 +383,7 @@ async fn read_table(
     plans: Plans,
     end: Offset,
 ) -> Result<Table, VerificationError> {
-    let mut table = Table::default();
-    let Table {
-        audit,
-        damages,
-        holes,
-    } = &mut table;
+    let (mut audit, mut damages, mut holes) = (Audit::default(), Vec::new(), Vec::new());
     // Earlier files may have been deleted on purpose.
     let mut next = plans.keys().next().map_or(end, ObjectName::base);
     for (plan, files) in plans.into_iter().filter(|(plan, _)| plan.end() <= end) {
@@ -369,7 +403,7 @@ async fn read_table(
             }
         }
         if let Some(note) = note {
-            *audit += note.audit;
+            audit += note.audit;
             let count = files.own.len() as u64;
             if note.files != count && cut_plans::noted(store, group, &plan).await? != Some(count) {
                 damages.push(missing(plan.base()));
@@ -386,15 +420,21 @@ async fn read_table(
         }
     }
     holes.push(next..end);
-    Ok(table)
+    let audit = audit.to_string();
+    Ok(Table {
+        audit,
+        damages,
+        holes,
+    })
 }
 
-/// Finds the first record in a range of the archive that belongs in a table. Also returns `None` if
-/// damaged objects hide the answer; those are reported already.
-async fn find_row(
+/// Finds the first record in a range of the archive that belongs in a table, and is not there. Also
+/// returns `None` if damaged objects hide the answer; those are reported already.
+async fn find_missing_row(
     reader: &Arc<ArchiveReader>,
     objects: &PartitionArchive,
     range: Range<Offset>,
+    is_in_table: impl Fn(&RecordBatch) -> bool,
 ) -> Option<Offset> {
     if range.is_empty() {
         return None;
@@ -403,10 +443,10 @@ async fn find_row(
         .await
         .ok()?;
     let aborted: Vec<_> = aborted.iter().map(table::aborted).collect();
-    let is_row = |batch: &RecordBatch| {
+    let is_missing = |batch: &RecordBatch| {
         let is_aborted = aborted.iter().any(|aborted| aborted.has_written(batch));
         let has_records = batch.header().record_count() > 0 && !batch.header().is_control();
-        range.contains(&batch.base_offset()) && has_records && !is_aborted
+        range.contains(&batch.base_offset()) && has_records && !is_aborted && !is_in_table(batch)
     };
     let mut at = range.start;
     while at < range.end {
@@ -414,7 +454,7 @@ async fn find_row(
         let read = reader.read(objects.group(), &object, at, READ_BYTES).await;
         let read = read.ok()?;
         let batches = table::batches(read.records, at).ok()?;
-        if let Some(batch) = batches.into_iter().find(is_row) {
+        if let Some(batch) = batches.into_iter().find(is_missing) {
             return Some(batch.base_offset());
         }
         at = read.next_offset;

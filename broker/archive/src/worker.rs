@@ -15,7 +15,7 @@ use super::local_state::PublishedManifest;
 use super::next::{Situation, Step};
 use super::step_error::StepError;
 use super::task_status::{TaskGuard, TaskStatus};
-use super::{OpenArchive, location, opening, pressure, removing, table};
+use super::{OpenArchive, compaction, location, opening, pressure, removing, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
@@ -51,10 +51,13 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
             return;
         };
         if !partition.driver().is_leader() {
+            table::keeper::resign(archiver, &partition);
             continue;
         }
         let partition = archiver.partition(&partition);
         table::tend_when_due(archiver, &archive, &partition);
+        table::keeper::tend_when_due(archiver, &archive, &partition);
+        compaction::tend_when_due(archiver, &archive, &partition);
         note_waiting(&partition, now);
         note_end(archiver, &partition);
         if log(&partition).is_put_off(now) || is_idle(archiver, &partition) {
@@ -123,7 +126,9 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
         is_enabled: config.remote.is_enabled,
         copy_disabled: config.remote.copy_disabled,
         // Nobody knows how long the records of earlier leaders have waited.
-        is_due: waits_for >= interval || end < driver.epoch_start(),
+        is_due: waits_for >= interval
+            || end < driver.epoch_start()
+            || Some(end) < partition.local().urgent_end.get(),
     };
     situation.next()
 }
@@ -270,9 +275,12 @@ async fn publish(
     let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
         return Ok(());
     };
-    archive
-        .run(async move { objects.publish(epoch).await })
-        .await?;
+    let publishing = objects.clone();
+    let result = archive
+        .run(async move { publishing.publish(epoch).await })
+        .await;
+    partition.local().keep_only(&objects).await;
+    result?;
     partition.local().published.set(Some(PublishedManifest {
         at: archiver.shard.clock.now(),
         epoch,

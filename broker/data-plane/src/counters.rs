@@ -89,6 +89,12 @@ pub struct Counters {
     pub table_mismatches: Count,
     /// Bytes of table files.
     pub table_bytes: Count,
+    /// Files of Iceberg tables that were replaced by merged ones.
+    pub table_merged_files: Count,
+    /// Bytes of these files.
+    pub table_merged_bytes: Count,
+    /// Files of Iceberg tables that were deleted because no snapshot had them.
+    pub table_deleted_files: Count,
     /// Bytes that consumers read from the archive.
     pub archive_read_bytes: Count,
     /// Requests to the archive's object store.
@@ -314,6 +320,9 @@ impl Default for Counters {
             table_errors: Count::default(),
             table_mismatches: Count::default(),
             table_bytes: Count::default(),
+            table_merged_files: Count::default(),
+            table_merged_bytes: Count::default(),
+            table_deleted_files: Count::default(),
             archive_read_bytes: Count::default(),
             archive_requests: Arc::default(),
             archive_dropped_records: Count::default(),

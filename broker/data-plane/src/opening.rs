@@ -365,6 +365,7 @@ pub(crate) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         true => topic.segment_ms.min(topic.max_compaction_lag_ms),
         false => topic.segment_ms,
     };
+    let keeps_until_archived = topic.remote.is_enabled && !topic.remote.copy_disabled;
     LogConfig {
         segment_bytes: topic.segment_bytes,
         segment_ms: signed(segment_ms),
@@ -373,8 +374,9 @@ pub(crate) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         index_interval_bytes: topic.index_interval_bytes,
         retention_ms: or_unlimited(topic.local_retention_ms()),
         retention_bytes: or_unlimited(topic.local_retention_bytes()),
-        keeps_until_archived: topic.remote.is_enabled && !topic.remote.copy_disabled,
-        delete_old_segments: topic.cleanup_policy.delete,
+        keeps_until_archived,
+        is_compacted_with_archive: topic.cleanup_policy.compact && topic.remote.is_enabled,
+        delete_old_segments: topic.cleanup_policy.delete || keeps_until_archived,
         flush_messages: topic.flush_messages.map_or(i64::MAX, signed),
         flush_ms: topic.flush_ms.map_or(i64::MAX, signed),
         flush_bytes: broker.log.flush_bytes,

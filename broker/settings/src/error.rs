@@ -255,6 +255,14 @@ pub enum SettingsConflict {
         /// The reason.
         reason: &'static str,
     },
+    /// A setting of the catalogues is invalid. Its value may contain a password.
+    #[error("{reason} setting=klamm.catalog.{setting}")]
+    Catalog {
+        /// The end of the setting's name.
+        setting: &'static str,
+        /// The reason.
+        reason: &'static str,
+    },
     /// Only one half of the S3 access key is given.
     #[error(
         "klamm.archive.s3.access.key.id and klamm.archive.s3.secret.access.key go together, give both or neither"

@@ -67,7 +67,8 @@ pub(super) fn resolve_with(
     let archive = r.archive()?;
     let topic_defaults = TopicConfig::defaults(&layers)
         .with_remote_storage(archive.place.is_some())
-        .with_schema_registry(archive.registry.is_some());
+        .with_schema_registry(archive.registry.is_some())
+        .with_rest_catalog(archive.catalogs.rest.is_some());
     Ok(BrokerConfig {
         settings: settings.clone(),
         identity: r.identity()?,

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_identity::cluster::ClusterSecrets;
+use klamm_identity::tls::ClientTls;
 use klamm_metadata::{GroupDefaults, TopicConfig};
 use klamm_model::BrokerId;
-use klamm_tiering::S3Settings;
+use klamm_tiering::{CatalogSettings, S3Settings};
 
 use super::registry::RegistryConfig;
 use super::{AuthorizerConfig, InitialUsers, SecurityConfig, Settings, TlsConfig, TokenConfig};
@@ -321,6 +322,10 @@ pub struct ArchiveConfig {
     pub lookup_limit: Duration,
     /// `klamm.schema.registry.url`; `None` if there is none.
     pub registry: Option<RegistryConfig>,
+    /// `klamm.catalog.*`.
+    pub catalogs: CatalogSettings,
+    /// `klamm.catalog.ssl.*`.
+    pub catalog_tls: ClientTls,
     /// `klamm.archive.lost.cluster`.
     pub lost_cluster: LostClusterPolicy,
 }

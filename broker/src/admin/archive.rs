@@ -3,11 +3,17 @@
 use std::rc::Rc;
 
 use hyper::StatusCode;
+use klamm_admin_api::job::ErasureRequest;
+use klamm_admin_api::table::Sample;
+use klamm_admin_api::to_json;
 use klamm_archive::Archiver;
+use klamm_archive::erasure::{self, Selection};
 use klamm_archive::job::JobStartError;
-use klamm_archive::table::{self, redriving};
+use klamm_archive::table::{self, DefinitionRequest, proposing, redriving};
 use klamm_archive::{status, verification};
+use klamm_data_plane::shard::Shard;
 use klamm_http::Parameters;
+use klamm_lake::Side;
 use klamm_model::{Timestamp, TopicId};
 use klamm_table::{Engine, FirehoseImport};
 use serde_json::Value;
@@ -23,8 +29,11 @@ pub(super) const RECOVERY: StateOf = |broker, number| recovery::state(&broker.re
 pub(super) const VERIFICATION: StateOf =
     |broker, number| broker.archiver.verification.state(number);
 pub(super) const REDRIVING: StateOf = |broker, number| broker.archiver.redriving.state(number);
+pub(super) const ERASURE: StateOf = |broker, number| broker.archiver.erasure.state(number);
 
-/// The largest body of a request. Descriptions of streams have a few kilobytes.
+/// The largest body with keys to erase.
+const ERASURE_BYTES_MAX: usize = 16 << 20;
+/// The largest body of other requests. Descriptions of streams have a few kilobytes.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// `GET /archive`: the archive status of the partitions that this broker leads.
@@ -83,6 +92,39 @@ pub(super) async fn redrive(call: Call<'_>) -> Outcome {
     begin(call, redriving::begin).await
 }
 
+/// `POST /archive/erasure`: starts a step of erasing records. The keys are in the body, which is not logged.
+pub(super) async fn erase(mut call: Call<'_>) -> Outcome {
+    let body = call.read_body(ERASURE_BYTES_MAX).await?;
+    // The parser's message could quote a key.
+    let request: ErasureRequest = serde_json::from_slice(&body).map_err(|_| {
+        malformed("the body must be a JSON object with topic, step, and keys or offsets")
+    })?;
+    let selection = Selection::of(&request).map_err(malformed)?;
+    let begun = call.ask(
+        async move |broker| match broker.shard.image().topic(&request.topic) {
+            Some(_) => erasure::begin(&broker.archiver, request, selection),
+            None => Err(JobStartError::NoTopic(request.topic)),
+        },
+    );
+    job_response(begun.await?)
+}
+
+/// `POST /table-proposals/<topic>`: the settings of a table for the records in the body.
+pub(super) async fn propose(mut call: Call<'_>) -> Outcome {
+    let sample: Sample =
+        serde_json::from_slice(&call.read_body(Sample::BYTES_MAX).await?).map_err(malformed)?;
+    let records = proposing::records_of(&sample)
+        .ok_or_else(|| malformed("keys and values have to be in Base64"))?;
+    let topic = call.name.clone();
+    let proposed =
+        call.ask(async move |broker| proposing::propose(&broker.archiver, &topic, records).await);
+    let proposal = proposed.await?.map_err(|error| match error {
+        table::TableError::NameTaken(_) => Failure::new(StatusCode::CONFLICT, error),
+        _ => Failure::new(StatusCode::SERVICE_UNAVAILABLE, error),
+    })?;
+    Ok(json(&to_json(&proposal)))
+}
+
 /// Starts a job for a topic, and does not wait for it.
 async fn begin(
     call: Call<'_>,
@@ -120,16 +162,33 @@ fn job_response(begun: Result<Value, JobStartError>) -> Outcome {
 }
 
 /// `GET /tables/<topic>?engine=athena`: the table's definition for a query engine. `&errors=true`
-/// selects the table of the topic's errors.
+/// selects the table of the topic's errors, and `&latest=true` adds a view of each key's latest row.
 pub(super) async fn define(call: Call<'_>) -> Outcome {
-    const USAGE: &str = "?engine= must be one of athena, cloudformation, duckdb, glue, trino";
+    const USAGE: &str =
+        "?engine= must be one of athena, cloudformation, duckdb, glue, spark, trino";
     let given = Parameters::literal(call.query);
     let Some(engine) = given.first("engine").and_then(Engine::parse) else {
         return Err(malformed(USAGE));
     };
-    let (topic, is_of_errors) = (call.name.clone(), given.first("errors") == Some("true"));
+    let is_set = |name| given.first(name) == Some("true");
+    let side = if is_set("errors") {
+        Side::Errors
+    } else {
+        Side::Rows
+    };
+    let (has_latest, topic, origin) = (is_set("latest"), call.name.clone(), call.origin.clone());
     let defined = call.ask(async move |broker| {
-        table::definition(&broker.archiver, &topic, engine, is_of_errors).await
+        let catalog_url = format!(
+            "{}/iceberg",
+            origin.unwrap_or_else(|| admin_url(&broker.shard))
+        );
+        let wanted = DefinitionRequest {
+            engine,
+            side,
+            has_latest,
+            catalog_url,
+        };
+        table::definition(&broker.archiver, &topic, wanted).await
     });
     match defined.await? {
         Ok(definition) => Ok(text(StatusCode::OK, format!("{}\n", definition.trim_end()))),
@@ -143,6 +202,22 @@ pub(super) async fn import(mut call: Call<'_>) -> Outcome {
     let body = call.read_body(BODY_BYTES_MAX).await?;
     let import = FirehoseImport::read(&String::from_utf8_lossy(&body), None).map_err(malformed)?;
     Ok(text(StatusCode::OK, import.to_string()))
+}
+
+/// The URL of the admin port, for a client that has reached the broker at another port.
+fn admin_url(shard: &Shard) -> String {
+    let Some(admin) = shard.config().admin.clone() else {
+        return "http://ADMIN-PORT".to_owned();
+    };
+    let host = match admin.host.as_str() {
+        "" | "0.0.0.0" | "::" => shard.advertised(0).host.to_string(),
+        host => host.to_owned(),
+    };
+    let scheme = if admin.tls.is_some() { "https" } else { "http" };
+    match host.contains(':') {
+        true => format!("{scheme}://[{host}]:{}", admin.port),
+        false => format!("{scheme}://{host}:{}", admin.port),
+    }
 }
 
 #[cfg(test)]

@@ -20,6 +20,8 @@ pub(super) struct Call<'a> {
     /// The part of the path for the route's placeholder; empty if it has none.
     pub(super) name: String,
     pub(super) query: &'a str,
+    /// The URL at which the client has reached this port, without a path; `None` if the request was relayed.
+    pub(super) origin: Option<String>,
     /// `Right` if the request was relayed, and has not arrived at this port.
     pub(super) body: Body,
 }

@@ -1,7 +1,7 @@
 //! The OpenAPI document for all routes: those of the admin port, and those under `/v1` on the port of
 //! the console.
 //!
-//! It is put together from four files. What many routes have in common is added here: errors, the
+//! It is put together from five files. What many routes have in common is added here: errors, the
 //! header for changes, and the routes that the console passes on to the admin port.
 
 use serde_json::{Map, Value, json};
@@ -12,11 +12,14 @@ const CLUSTER: &str = include_str!("openapi.json");
 const BROKER: &str = include_str!("openapi/broker.json");
 /// Those for devices and push delivery.
 const PUSH: &str = include_str!("openapi/push.json");
+/// Those for Iceberg tables and erasure.
+const LAKE: &str = include_str!("openapi/lake.json");
 /// The console's own routes.
 const CONSOLE: &str = include_str!("openapi/console.json");
 
 /// The beginnings of the paths that are also served under `/v1`.
-const RELAYED: [&str; 6] = [
+const RELAYED: [&str; 7] = [
+    "/table-proposals",
     "/cluster",
     "/replays",
     "/devices",
@@ -34,9 +37,11 @@ const DESCRIPTION: &str = "Paths under /v1 are served on the port of the console
     1970, and null means unknown.";
 
 pub(super) fn document() -> Value {
-    let [mut document, mut broker, push, mut console] = [CLUSTER, BROKER, PUSH, CONSOLE]
-        .map(|text| serde_json::from_str::<Value>(text).expect("a test reads the document"));
+    let [mut document, mut broker, push, lake, mut console] =
+        [CLUSTER, BROKER, PUSH, LAKE, CONSOLE]
+            .map(|text| serde_json::from_str::<Value>(text).expect("a test reads the document"));
     merge(&mut broker, push);
+    merge(&mut broker, lake);
     for (_, operation) in operations(&mut broker) {
         let text = json!({"text/plain": {"schema": {"type": "string"}}});
         for status in ["400", "401", "403", "503"] {

@@ -10,10 +10,10 @@ use klamm_metadata::acl::{Operation, Resource};
 
 use self::Rule::{Alter, Describe, DescribeTopic, Open};
 use self::Service::{Cluster, Controller, Metrics, Own};
-use super::archive::{RECOVERY, REDRIVING, VERIFICATION};
+use super::archive::{ERASURE, RECOVERY, REDRIVING, VERIFICATION};
 use super::call::{Call, Outcome};
 use super::cluster::ClusterRoute;
-use super::{acls, archive, cluster, devices, latency, pushes, replays, routes};
+use super::{acls, archive, cluster, devices, iceberg, latency, pushes, replays, routes};
 
 /// The handlers themselves check permissions that depend on the body.
 #[rustfmt::skip]
@@ -32,6 +32,8 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("GET /archive", Describe, Own(|call| Box::pin(archive::show(call)))),
     ("GET /archive/verification", Describe, Own(|call| Box::pin(archive::state(call, VERIFICATION)))),
     ("POST /archive/verification", Alter, Own(|call| Box::pin(archive::verify(call)))),
+    ("GET /archive/erasure", Describe, Own(|call| Box::pin(archive::state(call, ERASURE)))),
+    ("POST /archive/erasure", Alter, Own(|call| Box::pin(archive::erase(call)))),
     ("GET /recovery", Describe, Controller(|call| Box::pin(archive::state(call, RECOVERY)))),
     ("POST /recovery", Alter, Controller(|call| Box::pin(archive::recover(call)))),
     ("GET /replays", Describe, Controller(|call| Box::pin(replays::list(call)))),
@@ -45,6 +47,11 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("POST /tables/redriving", Alter, Own(|call| Box::pin(archive::redrive(call)))),
     ("POST /tables/firehose", Alter, Own(|call| Box::pin(archive::import(call)))),
     ("GET /tables/{*TOPIC}", DescribeTopic, Own(|call| Box::pin(archive::define(call)))),
+    ("POST /table-proposals/{TOPIC}", DescribeTopic, Own(|call| Box::pin(archive::propose(call)))),
+    ("GET /iceberg/v1/config", Describe, Own(|_| Box::pin(iceberg::config()))),
+    ("GET /iceberg/v1/namespaces", Describe, Own(|call| Box::pin(iceberg::namespaces(call)))),
+    ("GET /iceberg/v1/namespaces/{*PATH}", Describe, Own(|call| Box::pin(iceberg::within_namespace(call)))),
+    ("POST /iceberg/registration", Alter, Own(|call| Box::pin(iceberg::register(call)))),
 
     ("GET /cluster", Describe, Cluster(ClusterRoute::Status)),
     ("GET /cluster/brokers", Describe, Cluster(ClusterRoute::Brokers)),

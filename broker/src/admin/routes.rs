@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use hyper::header::AUTHORIZATION;
-use hyper::{Request, StatusCode};
+use hyper::header::{AUTHORIZATION, HOST};
+use hyper::{HeaderMap, Request, StatusCode};
 use klamm_data_plane::health::HealthProblem;
 use klamm_data_plane::process::ProcessStats;
 use klamm_http::response::{self, JSON, Response};
@@ -30,6 +30,8 @@ GET /archive/verification\n\
 \x20                   result of the verification\n\
 POST /archive/verification?topic=NAME\n\
 \x20                   verifies a topic's archive, for the partitions that this broker leads\n\
+POST /archive/erasure\n\
+\x20                   takes one step of `klamm erase` on this broker; GET shows the result\n\
 GET /replays        all replays, with their progress\n\
 POST /replays       creates a replay, which copies records again; the body is a JSON object with the options of\n\
 \x20                   `klamm replay create`, with `_` instead of `-`\n\
@@ -42,8 +44,15 @@ GET /recovery       progress of the recovery, and the lost cluster that can be r
 POST /recovery      restores the archive's topics to this new cluster; ?trial=true changes nothing, ?fresh=true\n\
 \x20                   starts without them, ?topic=NAME restores a deleted topic, ?deleted=true lists deleted topics,\n\
 \x20                   ?keep_disks=true lets the archive follow the disks\n\
-GET /tables/TOPIC?engine=athena|cloudformation|duckdb|glue|trino\n\
-\x20                   statements that register a topic's table there; &errors=true: its error table\n\
+GET /tables/TOPIC?engine=athena|cloudformation|duckdb|glue|spark|trino\n\
+\x20                   statements that register a topic's table there; &errors=true: its error table;\n\
+\x20                   &latest=true: also a view of each key's latest row\n\
+POST /table-proposals/TOPIC\n\
+\x20                   the settings and columns of a table for the records in the body\n\
+GET /iceberg/v1/config, /iceberg/v1/namespaces/...\n\
+\x20                   all Iceberg tables, as a read-only catalogue with Iceberg's REST API\n\
+POST /iceberg/registration?topic=NAME\n\
+\x20                   adds a topic's Iceberg tables to its catalogue, after they were dropped or from another one\n\
 POST /tables/redriving?topic=NAME\n\
 \x20                   retries records that could not become rows; GET shows the result\n\
 POST /tables/firehose\n\
@@ -105,6 +114,7 @@ impl Routes {
                 .await?,
             name,
             query: head.uri.query().unwrap_or_default(),
+            origin: origin(&head.headers, peer),
             body,
         };
         match route.service {
@@ -164,6 +174,20 @@ impl Routes {
         }
         self.survey.borrow().clone()
     }
+}
+
+/// The URL of this port. It appears in statements, so a `Host` with other characters than a host's is ignored.
+fn origin(headers: &HeaderMap, peer: &Peer) -> Option<String> {
+    let is_host = |host: &&str| {
+        host.chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c))
+    };
+    let host = headers
+        .get(HOST)
+        .and_then(|host| host.to_str().ok())
+        .filter(is_host);
+    let scheme = if peer.has_tls { "https" } else { "http" };
+    host.map(|host| format!("{scheme}://{host}"))
 }
 
 fn no_route(missing: NoRoute) -> Response {

@@ -395,6 +395,27 @@ const BROKER: &[Metric] = &[
         to.add(&[], from.counters.table_bytes.get());
     })
     .says("Size of the files written to tables (Firehose's `DeliveryToS3.Bytes`)."),
+    gauge("klamm_table_files", |from, to| {
+        for (topic, table) in &from.survey.archive.tables {
+            if let Some(files) = table.files {
+                to.add(&[topic.as_str()], files);
+            }
+        }
+    })
+    .labels(&["topic"])
+    .says("Data files in each Iceberg table whose partition 0 is led here."),
+    counter("klamm_table_merged_files_total", |from, to| {
+        to.add(&[], from.counters.table_merged_files.get());
+    })
+    .says("Small files of Iceberg tables that were merged into larger ones."),
+    counter("klamm_table_merged_bytes_total", |from, to| {
+        to.add(&[], from.counters.table_merged_bytes.get());
+    })
+    .says("Size of these files."),
+    counter("klamm_table_deleted_files_total", |from, to| {
+        to.add(&[], from.counters.table_deleted_files.get());
+    })
+    .says("Files of Iceberg tables that were deleted because no snapshot has them, including metadata."),
     gauge("klamm_archive_failing_partitions", |from, to| {
         to.add(&[], from.survey.archive.failing);
     })

@@ -7,12 +7,15 @@
 //! - If it has none of the plan's records, they stay in the table.
 //! - Otherwise these records become rows again, and the files are moved to `lost/`. They are not
 //!   deleted, because later records may exist only there.
+//!
+//! An Iceberg table ends where its counts do, or one plan earlier. Its leaders find that out, so a recovery
+//! does not need its catalogue.
 
 use std::sync::Arc;
 
-use klamm_archive::table::{Plans, cut_plans, orphans, plans};
+use klamm_archive::table::{Plans, counts, cut_plans, orphans, plans};
 use klamm_metadata::TopicConfig;
-use klamm_model::PartitionIndex;
+use klamm_model::{LeaderEpoch, PartitionIndex};
 use klamm_storage::GroupId;
 use klamm_table::{PlanNote, TableFileName};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
@@ -24,6 +27,9 @@ use super::survey::{AT_ONCE, FoundRows, FoundTopic};
 
 /// Maximum number of bytes to read from a file.
 const BYTES_MAX: u64 = 4 << 30;
+
+/// Stands for the number of an Iceberg table's plans, until its leaders have read it from the table.
+const RECOVERED_PLANS: u64 = 1;
 
 /// The files of interrupted plans.
 #[derive(Clone, Debug, Default)]
@@ -54,8 +60,38 @@ pub(super) async fn find_rows(
     }
     while let Some(looked) = looking.join_next().await {
         let (number, found) = looked.expect("nothing there panics");
-        for (index, plans) in found? {
-            note_plans(&**store, &mut topics[number], index, plans).await?;
+        let (topic, mut found) = (&mut topics[number], found?);
+        if defaults.with(&topic.configs).table.is_iceberg {
+            note_counts(&**store, topic).await?;
+            let is_counted = |index: i32| {
+                topic
+                    .partitions
+                    .get(index as usize)
+                    .is_some_and(|it| it.rows.is_some())
+            };
+            found.retain(|index, _| !is_counted(index.0));
+        }
+        for (index, plans) in found {
+            note_plans(&**store, topic, index, plans).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Notes how far the partitions of an Iceberg table were counted.
+async fn note_counts(store: &dyn ObjectStore, topic: &mut FoundTopic) -> Result<(), StoreError> {
+    for (index, partition) in (0..).zip(&mut topic.partitions) {
+        let group = GroupId {
+            topic_id: topic.id,
+            partition: PartitionIndex(index),
+        };
+        if let Some(end) = counts::counted_end(store, group).await? {
+            partition.skip_to(end);
+            partition.rows = Some(FoundRows {
+                end,
+                plans: RECOVERED_PLANS,
+                epoch: LeaderEpoch(0),
+            });
         }
     }
     Ok(())

@@ -118,6 +118,7 @@ fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
     let outside = BinaryHooks {
         open_bucket,
         get: |_| Box::pin(std::future::pending()),
+        connect_catalog: |_, _| unreachable!("a simulation has no catalogues"),
         replay: |_, _| Err("a simulation starts no processes".to_owned()),
     };
     let runtime = Handle::current();

@@ -176,7 +176,7 @@ pub(super) async fn start(
         Rc::new(Archiver::new(
             shard.clone(),
             outside.open_bucket,
-            outside.get,
+            (outside.get, outside.connect_catalog),
             archive_runtime,
         )),
         Rc::new(Cleaner::new(shard.clone(), cleaner)),

@@ -10,6 +10,7 @@ mod payload;
 mod webhook;
 
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,12 +24,12 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use klamm_delivery::{AllowList, Definition, Destination, Order};
+use klamm_s3::Signer;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, RootCertStore};
 
 pub(crate) use self::answer::Answer;
 use self::connector::{Connector, Policy, SystemNetwork};
-use self::lambda::{Credentials, Function};
 use self::payload::Labels;
 use crate::clock;
 use crate::record::Record;
@@ -46,19 +47,30 @@ pub(crate) struct Clients {
     policy: Arc<Mutex<Arc<Policy>>>,
     lambda_endpoint: RefCell<Option<String>>,
     tls: OnceCell<ClientConfig>,
-    credentials: Rc<Credentials>,
+    /// One for each region.
+    signers: RefCell<BTreeMap<String, Rc<Signer>>>,
 }
 
 /// The destination of one subscription.
 pub(crate) struct Endpoint {
     client: Client<HttpsConnector<Connector<SystemNetwork>>, Full<Bytes>>,
     uri: Uri,
-    function: Option<Function>,
+    /// `Some` for a Lambda function.
+    signer: Option<Rc<Signer>>,
     definition: Definition,
     labels: Labels,
 }
 
 impl Clients {
+    fn signer(&self, region: String) -> Rc<Signer> {
+        let new = |region: &String| Rc::new(Signer::new(Some(region.clone()), None, clock::wall));
+        self.signers
+            .borrow_mut()
+            .entry(region)
+            .or_insert_with_key(new)
+            .clone()
+    }
+
     pub(crate) fn follow(&self, order: &Order) {
         *self.policy.lock() = Arc::new(Policy {
             // The broker has checked it. An empty list allows nothing.
@@ -92,7 +104,7 @@ impl Endpoint {
             .allow
             .check(&destination)
             .map_err(|denial| denial.to_string())?;
-        let (url, function) = match destination {
+        let (url, signer) = match destination {
             Destination::Http { .. } => (definition.options.to.clone(), None),
             Destination::Lambda { region, function } => (
                 lambda::url(
@@ -100,14 +112,11 @@ impl Endpoint {
                     &region,
                     &function,
                 ),
-                Some(Function {
-                    region,
-                    credentials: clients.credentials.clone(),
-                }),
+                Some(clients.signer(region)),
             ),
         };
         // Lambda's host is not the user's choice, and has a private address behind a VPC endpoint.
-        let policy = function.is_none().then(|| clients.policy.clone());
+        let policy = signer.is_none().then(|| clients.policy.clone());
         let connector = HttpsConnectorBuilder::new()
             .with_tls_config(clients.tls())
             .https_or_http()
@@ -125,7 +134,7 @@ impl Endpoint {
             uri: url
                 .parse()
                 .map_err(|error| format!("the destination is no URL: {error}"))?,
-            function,
+            signer,
             definition: definition.clone(),
             labels: Labels {
                 cluster: context.cluster.clone(),
@@ -146,8 +155,8 @@ impl Endpoint {
     async fn send(&self, records: &[Rc<Record>]) -> Result<Answer, String> {
         let mut request = payload::request(self.definition.options.format, records, &self.labels);
         (*request.method_mut(), *request.uri_mut()) = (Method::POST, self.uri.clone());
-        match &self.function {
-            Some(function) => function.sign(&mut request).await?,
+        match &self.signer {
+            Some(signer) => signer.sign(&mut request, "lambda").await?,
             None => webhook::sign(
                 &mut request,
                 &self.labels.id_of_all(records),
@@ -171,7 +180,7 @@ impl Endpoint {
             let frame = frame.map_err(|error| root_cause(&error))?;
             body.extend(frame.data_ref().into_iter().flatten());
         }
-        Ok(Answer::of(&head, &body, records, self.function.is_some()))
+        Ok(Answer::of(&head, &body, records, self.signer.is_some()))
     }
 }
 

@@ -57,7 +57,7 @@ pub(crate) struct HttpOptions {
 
 impl HttpOptions {
     /// The same options for Kafka's protocol.
-    pub(super) fn connection(&self) -> Connection {
+    pub(crate) fn connection(&self) -> Connection {
         let (file, property) = (self.client_config.clone(), self.property.clone());
         Connection::of(Vec::new(), self.timeout).elsewhere(self.bootstrap.clone(), file, property)
     }

@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_model::{BrokerId, ProducerId};
 
 use crate::image::{
-    ARCHIVES_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, MetadataImage, PartitionImage, TABLES_LEVEL,
+    ARCHIVES_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LAKE_LEVEL, MetadataImage, PartitionImage,
+    TABLES_LEVEL,
 };
 use crate::layers::BrokerLayers;
 use crate::placement::Placement;
@@ -180,6 +181,14 @@ impl Controller<'_> {
     /// Checks that the level of [`KLAMM_VERSION`] allows these topic settings. Below their own
     /// levels, tables do without the newer rules for rows and folders.
     fn check_level_for(&self, topic: &TopicConfig) -> Result<(), Refusal> {
+        if topic.table.is_iceberg || !topic.table.catalog.is_empty() {
+            self.image
+                .require_level(LAKE_LEVEL, "An Iceberg table or a catalogue")?;
+        }
+        if topic.cleanup_policy.compact && topic.remote.is_enabled {
+            self.image
+                .require_level(LAKE_LEVEL, "An archive of a compacted topic")?;
+        }
         match (topic.table.is_enabled, topic.remote.is_enabled) {
             (true, _) => self.image.require_level(TABLES_LEVEL, "A table"),
             (false, true) => self.image.require_level(ARCHIVES_LEVEL, "An archive"),

@@ -39,9 +39,9 @@ pub use describe::{ConfigEntry, Describer};
 pub use group_config::{GROUP_SETTINGS, GroupConfig, GroupDefaults};
 pub use image::{
     BalanceMode, BrokerImage, ConfigResource, DUTIES_LEVEL, Duty, DutyOrder, EXACT_FOLDERS_LEVEL,
-    FIELD_COLUMNS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LogEnd, Loss, MetadataImage,
-    MisplacedRecord, PartitionImage, PushImage, ROW_RULES_LEVEL, ReplayImage, ReplayState,
-    ReplicaImage, ResourceKind, SNAPSHOTS_LEVEL, TopicImage, UncleanElection,
+    FIELD_COLUMNS_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LAKE_LEVEL, LogEnd, Loss,
+    MetadataImage, MisplacedRecord, PartitionImage, PushImage, ROW_RULES_LEVEL, ReplayImage,
+    ReplayState, ReplicaImage, ResourceKind, SNAPSHOTS_LEVEL, TopicImage, UncleanElection,
 };
 pub use layers::{BrokerLayers, ConfigSource, ConfigSynonym};
 pub use record::{CorruptRecord, ListenerAddress, MetadataRecord, PeerAddress};

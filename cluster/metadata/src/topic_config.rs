@@ -264,6 +264,10 @@ impl TopicConfig {
             }
             "klamm.archive.full.policy" => self.remote.drops_oldest = text(value) == "drop-oldest",
             "klamm.table.enable" => self.table.is_enabled = *value == Value::Boolean(true),
+            "klamm.table.format" => self.table.is_iceberg = text(value) == "iceberg",
+            "klamm.table.catalog" => self.table.catalog = text(value).to_owned(),
+            "klamm.table.merge.enable" => self.table.merges = *value == Value::Boolean(true),
+            "klamm.table.merge.bytes" => self.table.merge_bytes = unsigned(value),
             "klamm.table.value.format" => self.table.value_format = text(value).to_owned(),
             "klamm.table.value.schema" => self.table.value_schema = text(value).to_owned(),
             "klamm.table.value.mismatch" => {

@@ -56,3 +56,59 @@ pub struct Redrive {
     pub redriven: u64,
     pub left: u64,
 }
+
+/// The body of `POST /archive/erasure`: one step of erasing records from a topic.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ErasureRequest {
+    pub topic: String,
+    pub step: ErasureStep,
+    /// The keys of the records, in Base64.
+    pub keys: Vec<String>,
+    /// Further records, as pairs of partition and offset.
+    pub offsets: Vec<(i32, i64)>,
+    /// The partitions with such records, each with the last of their offsets. Only `roll` and `check` need it.
+    pub found: Vec<(i32, i64)>,
+}
+
+names! {
+    ErasureStep {
+        Find = "find",
+        Roll = "roll",
+        Erase = "erase",
+        Check = "check",
+    }
+}
+
+impl ErasureRequest {
+    /// The most keys and offsets in one request.
+    pub const RECORDS_MAX: usize = 100_000;
+}
+
+/// One broker's result of such a step.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Erasure {
+    /// The partitions that the broker leads.
+    pub partitions: Vec<PartitionResult<FoundRecords>>,
+    /// Sentences about places where the records may still be.
+    pub remains: Vec<String>,
+    /// Sentences about places that could not be checked, and are not Klamm's.
+    pub notes: Vec<String>,
+}
+
+/// The selected records that a partition had when the step began.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FoundRecords {
+    /// Records on the leader's disk or in the archive.
+    pub records: u64,
+    /// Archived objects that contain them.
+    pub objects: u64,
+    /// Rows and errors in the table.
+    pub rows: u64,
+    /// Files that contain them.
+    pub files: u64,
+    pub first_offset: Option<i64>,
+    pub last_offset: Option<i64>,
+}

@@ -69,6 +69,7 @@ pub mod latency;
 pub mod push;
 pub mod recovery;
 pub mod replay;
+pub mod table;
 
 /// The JSON of a value. Its objects have their fields in alphabetical order, as in all responses.
 pub fn to_json(value: &impl serde::Serialize) -> serde_json::Value {

@@ -207,6 +207,15 @@ impl ArchiveState {
         }
     }
 
+    /// Leaves a plan number unused, or gives the current plan another one.
+    #[must_use]
+    pub fn renumbered(self) -> Self {
+        Self {
+            plans: self.plans + 1,
+            ..self
+        }
+    }
+
     /// Completes the current plan. Panics if there is none.
     #[must_use]
     pub fn object_written(self) -> Self {

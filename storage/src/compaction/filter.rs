@@ -21,7 +21,8 @@ pub(super) struct Filter<'a> {
     pub(super) map: &'a OffsetMap,
     pub(super) producers: &'a BTreeMap<ProducerId, LastRecord>,
     pub(super) now: Timestamp,
-    pub(super) delete_retention_ms: i64,
+    /// `None` if tombstones and markers are kept.
+    pub(super) delete_retention_ms: Option<i64>,
 }
 
 impl Filter<'_> {
@@ -53,10 +54,11 @@ impl Filter<'_> {
     /// Keeps a marker, but sets its delete horizon, after which a later compaction removes it.
     fn filter_marker(&self, batch: &RecordBatch) -> KeptPart {
         let records: Vec<_> = batch.facts(batch.record_bytes()).flatten().collect();
-        if batch.header().delete_horizon().is_some() || records.is_empty() {
+        let horizon = self.new_horizon();
+        if batch.header().delete_horizon().is_some() || records.is_empty() || horizon.is_none() {
             return KeptPart::Whole;
         }
-        KeptPart::Changed(batch.keeping(&records, Some(self.new_horizon())))
+        KeptPart::Changed(batch.keeping(&records, horizon))
     }
 
     /// Filters a batch of data; `None` if no record is kept.
@@ -77,7 +79,7 @@ impl Filter<'_> {
         }
         let has_tombstone = kept.iter().any(|record| !record.has_value);
         let needs_horizon = has_tombstone && batch.header().delete_horizon().is_none();
-        let horizon = needs_horizon.then(|| self.new_horizon());
+        let horizon = self.new_horizon().filter(|_| needs_horizon);
         Some(match kept.len() == all && horizon.is_none() {
             true => KeptPart::Whole,
             false => KeptPart::Changed(batch.keeping(&kept, horizon)),
@@ -99,11 +101,12 @@ impl Filter<'_> {
 
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
         let horizon = header.delete_horizon();
-        horizon.is_some_and(|horizon| horizon <= self.now)
+        self.delete_retention_ms.is_some() && horizon.is_some_and(|horizon| horizon <= self.now)
     }
 
-    fn new_horizon(&self) -> Timestamp {
-        self.now.plus_millis(self.delete_retention_ms)
+    fn new_horizon(&self) -> Option<Timestamp> {
+        self.delete_retention_ms
+            .map(|millis| self.now.plus_millis(millis))
     }
 
     /// Whether the sequence number (or the epoch) of a live producer is recovered from this batch.

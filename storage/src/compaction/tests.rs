@@ -8,6 +8,7 @@ use crate::log::CompactionRule;
 use crate::testing::*;
 use crate::{AppendError, Crash, Log, LogConfig, MemDisk, ReadError};
 
+mod archived;
 mod crashes;
 mod model;
 mod producers;

@@ -74,6 +74,11 @@ impl Log {
         self.segments[self.first_whole()].base_offset()
     }
 
+    /// The first offset of the oldest segment, whose file may have records below the log start offset.
+    pub fn stored_from(&self) -> Offset {
+        self.segments[0].base_offset()
+    }
+
     /// Records that compaction hit damage. It is not tried again until the log is reopened.
     pub fn set_uncleanable(&mut self) {
         self.uncleanable = true;
@@ -182,7 +187,8 @@ impl Log {
             sources: self.segments[..count].iter().map(Segment::source).collect(),
             first_dirty: cleanable.first_dirty,
             now,
-            delete_retention_ms: rule.delete_retention_ms,
+            delete_retention_ms: Some(rule.delete_retention_ms)
+                .filter(|_| !self.config.is_compacted_with_archive),
             segment_bytes: u64::from(self.config.segment_bytes),
             segment_index_bytes: u64::from(self.config.segment_index_bytes),
             index_interval_bytes: self.config.index_interval_bytes,

@@ -29,8 +29,7 @@ use crate::segment::{Segment, file_name};
 /// Why records cannot be exported.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ExportError {
-    /// The log does not hold the whole range: it starts later or ends earlier, or compaction has
-    /// removed records.
+    /// The log does not hold the whole range: it starts later, or ends earlier.
     #[error("the log does not hold all records of the range start={start} end={end}")]
     NotThere {
         /// First offset of the range.
@@ -68,6 +67,8 @@ struct SegmentPiece {
     /// Written bytes of the segment.
     length: u64,
     end_offset: Offset,
+    /// Whether compaction may have removed batches.
+    may_have_gaps: bool,
 }
 
 /// Open files of an export, to be read on any thread.
@@ -107,13 +108,11 @@ impl Log {
     /// Begins to export the records from `range.start` up to `range.end`, which must be committed, and
     /// their transactions decided.
     /// `range.end` must be the end of a batch. If records were deleted, `range.start` may lie
-    /// within a batch, which is then exported completely.
+    /// within a batch, which is then exported completely. A compacted range may have no batch at all.
     pub fn begin_export(&mut self, range: Range<Offset>) -> Result<ExportTicket, ExportError> {
         self.online()?;
         let (start, end) = (range.start, range.end);
-        let is_there = self.segments[self.first_whole()].base_offset() <= start
-            && start < end
-            && end <= self.log_end_offset();
+        let is_there = self.stored_from() <= start && start < end && end <= self.log_end_offset();
         if !is_there {
             return Err(ExportError::NotThere { start, end });
         }
@@ -125,7 +124,7 @@ impl Log {
         let segments = self.segments[first..].iter();
         let pieces = segments
             .take_while(|segment| segment.base_offset() < end)
-            .map(SegmentPiece::of);
+            .map(|segment| SegmentPiece::of(segment, segment.base_offset() < self.whole_from()));
         let mut pieces: Vec<_> = pieces.collect();
         let disk = self.disk();
         // If the index is missing or not in memory, the segment is read from its beginning.
@@ -189,8 +188,9 @@ impl Log {
 }
 
 impl SegmentPiece {
-    fn of(segment: &Segment) -> Self {
+    fn of(segment: &Segment, may_have_gaps: bool) -> Self {
         Self {
+            may_have_gaps,
             base_offset: segment.base_offset(),
             hint: None,
             length: segment.length(),
@@ -276,8 +276,15 @@ impl OpenPiece {
         while expected < piece.end_offset.min(range_end) {
             let damaged = || damaged(&path, position, expected, &piece);
             let header = written.header(position).map_err(ExportError::Unreadable)?;
-            let header = header.filter(|header| header.base_offset() == expected);
+            let header = header.filter(|header| match piece.may_have_gaps {
+                true => header.base_offset() >= expected && header.last_offset() < piece.end_offset,
+                false => header.base_offset() == expected,
+            });
             let header = header.ok_or_else(damaged)?;
+            if header.base_offset() >= range_end {
+                *next = range_end;
+                break;
+            }
             let end = position + header.size_bytes() as u64;
             if header.last_offset() >= *next {
                 let bytes = written.slice(position, end);

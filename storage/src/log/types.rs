@@ -30,7 +30,10 @@ pub struct LogConfig {
     /// Whether records must be archived before they are deleted. The log does not know what is
     /// archived: the caller limits what it may delete.
     pub keeps_until_archived: bool,
-    /// Whether `cleanup.policy` contains `delete`. Without it, retention deletes nothing.
+    /// Whether the log is compacted, and its older records may be in an archive. It then keeps all
+    /// tombstones and markers, because they may apply to records that it no longer has.
+    pub is_compacted_with_archive: bool,
+    /// Whether retention may delete anything: `cleanup.policy` contains `delete`, or records are archived.
     pub delete_old_segments: bool,
     /// `flush.messages`: largest number of unsynced records.
     pub flush_messages: i64,
@@ -56,6 +59,7 @@ impl Default for LogConfig {
             retention_ms: 7 * 24 * 3_600_000,
             retention_bytes: -1,
             keeps_until_archived: false,
+            is_compacted_with_archive: false,
             delete_old_segments: true,
             flush_messages: i64::MAX,
             flush_ms: 1000,

@@ -63,3 +63,17 @@ test("a table shows its rows, its errors and the last one", connected, async ({ 
   await page.getByRole("link", { name: "partition 0, offset 1" }).click();
   await page.getByText("cut short").waitFor();
 });
+
+test("a topic gets a table with the columns of its records", connected, async ({ page, cluster }) => {
+  await cluster.create("meters");
+  await cluster.produce("meters", [{ key: "a", value: '{"kwh": 1.5, "place": "Köln"}' }]);
+
+  await openConsole(page, cluster, "/tables");
+  await button(page, "Create table").click();
+  await fill(dialog(page, "Create table"), { Topic: "meters" });
+  const columns = [["kwh", "double"], ["place", "string"], ["_rest", "string"]];
+  await becomes(() => rows(page, "Columns for values", "Column", "Type"), columns);
+  await submit(page, "Create table", {});
+  const listed = () => rows(page, "Archived topics", "Topic", "Rows", "Errors");
+  await becomes(async () => (await listed()).find(([name]) => name === "meters"), ["meters", "1", "0"]);
+});

@@ -140,7 +140,7 @@ fn region(settings: &S3Settings) -> Option<String> {
     settings.region.clone().or_else(of_others)
 }
 
-fn credentials(keys: &S3Keys) -> Credentials {
+pub(crate) fn credentials(keys: &S3Keys) -> Credentials {
     let (id, secret) = (&keys.access_key_id, &keys.secret_access_key);
     Credentials::new(id, secret, None, None, "settings")
 }

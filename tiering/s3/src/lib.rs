@@ -2,7 +2,7 @@
 //!
 //! [`S3Store`] implements [`ObjectStore`](klamm_tiering::ObjectStore), and [`S3Settings`] configure
 //! it. This is a separate crate so that the others compile without the SDK, which is larger than
-//! the broker.
+//! the broker. [`Signer`] signs requests to Glue and Lambda with the same credentials.
 //!
 //! The archive relies on conditional writes with `If-None-Match` and `If-Match`, also when
 //! completing a multipart upload. Not every S3-compatible store supports them;
@@ -14,9 +14,11 @@ mod store;
 mod client;
 mod refusal;
 mod requests;
+mod signer;
 mod stale;
 mod upload;
 mod versions;
 
 pub use klamm_tiering::{InvalidS3Settings, S3Checksum, S3Encryption, S3Keys, S3Settings};
+pub use signer::Signer;
 pub use store::S3Store;

@@ -75,6 +75,10 @@ impl ObjectStore for S3Store {
         })
     }
 
+    fn keeps_versions(&self) -> Completion<'_, Option<bool>> {
+        Box::pin(async { Ok(versions::are_kept(&self.bucket).await) })
+    }
+
     fn put_if_match<'a>(
         &'a self,
         key: &'a ObjectKey,

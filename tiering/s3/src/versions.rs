@@ -19,6 +19,12 @@ pub(crate) async fn warning(bucket: &Bucket) -> Option<String> {
     ))
 }
 
+/// Whether the bucket has versioning, or ever had it. `None` if the broker has no permission to find out.
+pub(crate) async fn are_kept(bucket: &Bucket) -> Option<bool> {
+    let versioning = bucket.client.get_bucket_versioning().bucket(&bucket.name);
+    Some(versioning.send().await.ok()?.status.is_some())
+}
+
 async fn ends_versions(bucket: &Bucket) -> bool {
     let lifecycle = bucket.client.get_bucket_lifecycle_configuration();
     let Ok(lifecycle) = lifecycle.bucket(&bucket.name).send().await else {

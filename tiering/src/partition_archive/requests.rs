@@ -143,7 +143,7 @@ pub(super) async fn list(
     }
 }
 
-fn of_hole(group: GroupId, hole: Hole) -> ArchiveError {
+pub(super) fn of_hole(group: GroupId, hole: Hole) -> ArchiveError {
     ArchiveError::Hole {
         from: hole.from,
         to: hole.to,

@@ -174,7 +174,7 @@ impl PartitionArchive {
         Ok(latest.millis() >= 0 && latest < oldest)
     }
 
-    fn parts(&self) -> (Vec<SealedRange>, Vec<ArchivedObject>) {
+    pub(super) fn parts(&self) -> (Vec<SealedRange>, Vec<ArchivedObject>) {
         let view = self.view.lock();
         (view.sealed.clone(), view.recent.clone())
     }

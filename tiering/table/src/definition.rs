@@ -9,6 +9,8 @@ mod cloud_formation;
 mod comment;
 mod duckdb;
 mod glue;
+mod iceberg;
+mod latest;
 mod place;
 mod projection;
 mod trino;
@@ -25,6 +27,7 @@ use crate::prefix::Prefix;
 use crate::schema::TableSchema;
 use crate::{fault, lineage};
 pub(crate) use athena::hive_type;
+pub use iceberg::IcebergDefinition;
 use place::TableLocation;
 
 /// The kind of definition to write.
@@ -39,6 +42,8 @@ pub enum Engine {
     /// The request to AWS Glue in JSON, for `aws glue create-table --cli-input-json` or
     /// `update-table`.
     Glue,
+    /// Apache Spark, for Iceberg tables.
+    Spark,
     /// Trino's Hive connector, with `hive.partition-projection-enabled`. If the archive is a
     /// directory, `hive.ignore-absent-partitions` is needed as well.
     Trino,
@@ -56,13 +61,27 @@ pub struct TableDefinition {
     past_max: Duration,
 }
 
-/// The table's files are directly in the archive or in folders with random names, so that this
-/// engine would read everything in the archive as the table.
+/// Why a table has no definition for an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the files of the table have no folder of their own, which all engines but DuckDB need: begin klamm.table.prefix and klamm.table.error.prefix with a folder, such as lake/"
-)]
-pub struct NoFolder;
+pub enum NoDefinition {
+    /// The table's files are directly in the archive or in folders with random names, so that this
+    /// engine would read everything in the archive as the table.
+    #[error(
+        "the files of the table have no folder of their own, which all engines but DuckDB need: begin klamm.table.prefix and klamm.table.error.prefix with a folder, such as lake/"
+    )]
+    NoFolder,
+    /// The table is defined by its folders.
+    #[error("the statements for Spark need klamm.table.format=iceberg")]
+    NotIceberg,
+    /// Only the brokers can keep an Iceberg table in Glue up to date.
+    #[error(
+        "Athena and Glue know an Iceberg table only if the brokers register it: set klamm.table.catalog=glue:DATABASE"
+    )]
+    NotInGlue,
+    /// The definition is not SQL.
+    #[error("a view of the latest values needs SQL: choose athena, duckdb, spark or trino")]
+    NoViews,
+}
 
 impl Engine {
     /// Parses the name of an engine on the command line. Returns `None` for any other text.
@@ -72,6 +91,7 @@ impl Engine {
             "cloudformation" => Some(Self::CloudFormation),
             "duckdb" => Some(Self::DuckDb),
             "glue" => Some(Self::Glue),
+            "spark" => Some(Self::Spark),
             "trino" => Some(Self::Trino),
             _ => None,
         }
@@ -145,17 +165,31 @@ impl TableDefinition {
     }
 
     /// The definition for an engine.
-    pub fn ddl(&self, engine: Engine) -> Result<String, NoFolder> {
+    pub fn ddl(&self, engine: Engine) -> Result<String, NoDefinition> {
         if engine != Engine::DuckDb && self.places.iter().any(TableLocation::is_whole_archive) {
-            return Err(NoFolder);
+            return Err(NoDefinition::NoFolder);
         }
         Ok(match engine {
             Engine::Athena => athena::ddl(self),
             Engine::CloudFormation => cloud_formation::resource(self),
             Engine::DuckDb => duckdb::ddl(self),
             Engine::Glue => glue::request(self),
+            Engine::Spark => return Err(NoDefinition::NotIceberg),
             Engine::Trino => trino::ddl(self),
         })
+    }
+
+    /// A view of each key's latest row, for the table that [`ddl`](Self::ddl) defines.
+    pub fn latest(&self, engine: Engine) -> Result<String, NoDefinition> {
+        latest::view(engine, &self.name, &format!("\"{}\"", self.name))
+    }
+
+    /// The `TableInput` of Glue's API.
+    pub fn glue_input(&self) -> Result<serde_json::Value, NoDefinition> {
+        match self.place_of_new_files().is_whole_archive() {
+            true => Err(NoDefinition::NoFolder),
+            false => Ok(glue::table_input(self)),
+        }
     }
 
     /// A query that all engines understand. It counts, for each partition, missing and repeated
@@ -177,9 +211,18 @@ impl TableDefinition {
 }
 
 /// The name of a topic's table. Glue allows only lowercase letters, digits and underscores.
-fn table_name(topic: &TopicName) -> String {
+pub fn table_name(topic: &TopicName) -> String {
     let name = topic.as_str().to_lowercase();
     name.replace(['.', '-'], "_")
+}
+
+/// The name of a table whose usual name belongs to the table of another topic.
+pub fn unique_table_name(name: &str, topic_id: TopicId) -> String {
+    let start = topic_id
+        .as_bytes()
+        .first_chunk()
+        .expect("an id has 16 bytes");
+    format!("{name}_{:08x}", u32::from_be_bytes(*start))
 }
 
 /// A string literal in standard SQL.

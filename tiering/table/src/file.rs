@@ -9,13 +9,15 @@ use klamm_schema::{Column, Value};
 use klamm_tiering::ObjectKey;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::metadata::SortingColumn;
-use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesPtr};
+use parquet::file::properties::{
+    EnabledStatistics, WriterProperties, WriterPropertiesBuilder, WriterPropertiesPtr,
+};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::ColumnPath;
 
 use crate::checksum;
 use crate::column::declare;
-use crate::config::{TableConfig, ValueFormat};
+use crate::config::TableConfig;
 use crate::leaf::{Leaf, append_row, leaves_of};
 use crate::lineage::OFFSET_COLUMN;
 use crate::plan_note::PlanNote;
@@ -89,40 +91,57 @@ impl FileWriter {
     pub(crate) fn finish(mut self, note: &PlanNote) -> Bytes {
         self.end_row_group();
         self.writer.append_key_value_metadata(note.entry());
-        self.writer.append_key_value_metadata(checksum::entry());
-        let mut content = self.writer.into_inner().expect(MEMORY);
-        checksum::insert(&mut content);
-        content.into()
+        seal(self.writer).expect(MEMORY)
     }
+}
+
+/// Ends a file, and adds its checksum.
+///
+/// # Errors
+/// A row group is still open.
+pub fn seal(mut writer: SerializedFileWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
+    writer.append_key_value_metadata(checksum::entry());
+    let mut content = writer.into_inner()?;
+    checksum::insert(&mut content);
+    Ok(content.into())
 }
 
 const MEMORY: &str = "a file in memory takes what its schema declares";
 
-/// The encoding of files. Pages have an index with the minimum and maximum of each column, so that
-/// an engine reads only the pages that it needs.
+/// The encoding of a plan's files.
 pub(crate) fn properties(config: &TableConfig) -> WriterPropertiesPtr {
-    let level = config.compression_level.clamp(1, 22);
-    let level = ZstdLevel::try_new(level).expect("the level was clamped");
     let sorted = SortingColumn {
         column_idx: OFFSET_COLUMN,
         descending: false,
         nulls_first: false,
     };
+    let properties = encoding(!config.value.is_typed())
+        .set_compression(zstd(config.compression_level))
+        .set_sorting_columns(Some(vec![sorted]));
+    Arc::new(properties.build())
+}
+
+/// The encoding of all files. Pages have an index with the minimum and maximum of each column, so that
+/// an engine reads only the pages that it needs. `has_whole_values` is whether the column `value` may
+/// contain the values of records.
+pub fn encoding(has_whole_values: bool) -> WriterPropertiesBuilder {
     let offsets = ColumnPath::from("kafka_offset");
-    let mut properties = WriterProperties::builder()
-        .set_compression(Compression::ZSTD(level))
+    let properties = WriterProperties::builder()
+        .set_compression(zstd(1))
         // Each offset is usually the previous one plus 1: a dictionary would be as long as the
         // column.
         .set_column_dictionary_enabled(offsets.clone(), false)
         .set_column_encoding(offsets, Encoding::DELTA_BINARY_PACKED)
         // Not the version of a library, because a newer one may well write the same bytes. There
         // must be some version: without one, readers in Java ignore the statistics of text columns.
-        .set_created_by("klamm version 1.0.0".to_owned())
-        .set_sorting_columns(Some(vec![sorted]));
-    if matches!(config.value, ValueFormat::Raw | ValueFormat::Json) {
+        .set_created_by("klamm version 1.0.0".to_owned());
+    match has_whole_values {
         // The values are in no order, so their minimum and maximum never let an engine skip a page.
-        let value = ColumnPath::from("value");
-        properties = properties.set_column_statistics_enabled(value, EnabledStatistics::None);
+        true => properties.set_column_statistics_enabled("value".into(), EnabledStatistics::None),
+        false => properties,
     }
-    Arc::new(properties.build())
+}
+
+fn zstd(level: i32) -> Compression {
+    Compression::ZSTD(ZstdLevel::try_new(level.clamp(1, 22)).expect("the level was clamped"))
 }

@@ -54,6 +54,7 @@ mod lineage;
 mod plan;
 mod plan_note;
 mod prefix;
+mod proposal;
 #[cfg(test)]
 mod read_back;
 mod redrive;
@@ -66,8 +67,10 @@ pub use builder::{SchemaChanged, SchemaWanted, TableBuilder, TableFiles};
 pub use checksum::is_whole;
 pub use config::{KeyFormat, TableConfig, ValueFormat};
 pub use counts::{LastError, TableCounts};
-pub use definition::{Engine, NoFolder, TableDefinition};
-pub use file::TableFile;
+pub use definition::{
+    Engine, IcebergDefinition, NoDefinition, TableDefinition, table_name, unique_table_name,
+};
+pub use file::{TableFile, encoding, seal};
 pub use firehose::{FirehoseImport, NotFirehose};
 pub use klamm_schema::{
     Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, RowRules, SchemaId,
@@ -76,6 +79,7 @@ pub use layout::{TableFileName, day_of, hour_of};
 pub use plan::{AbortedProducer, TablePlan};
 pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};
+pub use proposal::Proposal;
 pub use redrive::{NotRedriven, Redriven, offsets_of, redrive};
 pub use schema::{InvalidTableSchema, TableSchema};
 pub use shared_prefix::{FileOwner, OwnPlaces};

@@ -10,8 +10,6 @@ use serde_json::{Value, json};
 
 use crate::audit::Audit;
 
-const NAME: &str = "klamm.plan";
-
 /// The offsets of a plan and what happened to each of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlanNote {
@@ -24,6 +22,9 @@ pub struct PlanNote {
 }
 
 impl PlanNote {
+    /// The name of the note in a footer.
+    pub const NAME: &str = "klamm.plan";
+
     /// Reads the note from the bytes of a file. `None` if it is not a Parquet file or was not
     /// written by Klamm.
     pub fn of_file(content: &Bytes) -> Option<Self> {
@@ -31,7 +32,7 @@ impl PlanNote {
             .parse_and_finish(content)
             .ok()?;
         let mut entries = metadata.file_metadata().key_value_metadata()?.iter();
-        let entry = entries.find(|entry| entry.key == NAME)?;
+        let entry = entries.find(|entry| entry.key == Self::NAME)?;
         Self::parse(entry.value.as_deref()?)
     }
 
@@ -42,7 +43,7 @@ impl PlanNote {
             "control": audit.control, "aborted": audit.aborted, "gaps": audit.gaps,
             "files": self.files,
         });
-        KeyValue::new(NAME.to_owned(), value.to_string())
+        KeyValue::new(Self::NAME.to_owned(), value.to_string())
     }
 
     fn parse(text: &str) -> Option<Self> {

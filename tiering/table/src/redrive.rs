@@ -80,8 +80,14 @@ pub fn redrive<E>(
     done: &BTreeSet<Offset>,
     mut schema: impl FnMut(SchemaId) -> Result<Option<Arc<RegisteredSchema>>, E>,
 ) -> Result<Redriven, NotRedriven<E>> {
-    let errors = error_row::error_rows(content).ok_or(NotRedriven::NoErrors)?;
-    let note = PlanNote::of_file(content).ok_or(NotRedriven::NoErrors)?;
+    let mut errors = error_row::error_rows(content).ok_or(NotRedriven::NoErrors)?;
+    // A merged file is not in order, and belongs to no plan.
+    errors.sort_by_key(|error| error.record.offset);
+    let note = PlanNote::of_file(content).unwrap_or(PlanNote {
+        range: plan.range,
+        audit: Audit::default(),
+        files: 1,
+    });
     let mut payload = Payload::new(&config.value, plan.schema.clone());
     let columns = [lineage::columns(config.key), payload.columns()].concat();
     let place = layout::of_rows_again(plan, config, attempt);

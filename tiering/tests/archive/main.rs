@@ -11,5 +11,6 @@ mod publishing;
 mod readers;
 mod reading;
 mod retention;
+mod revising;
 mod surviving;
 mod world;

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{LeaderEpoch, Offset};
+use klamm_storage::GroupId;
 use klamm_table::TableCounts;
-use klamm_tiering::{ObjectTag, StoreError, layout};
+use klamm_tiering::{ObjectStore, ObjectTag, StoreError, layout};
 
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
@@ -79,6 +80,27 @@ pub(super) async fn stored_end(
         load(archive, partition).await?;
     }
     Ok(cached(partition).and_then(|stored| Some(stored.counts?.end)))
+}
+
+/// Like [`stored_end`], for a partition without a replica.
+///
+/// # Errors
+/// The store does not answer.
+pub async fn counted_end(
+    store: &dyn ObjectStore,
+    group: GroupId,
+) -> Result<Option<Offset>, StoreError> {
+    match store
+        .get_range(
+            &layout::counts_key(group.topic_id, group.partition),
+            0..BYTES_MAX,
+        )
+        .await
+    {
+        Ok(text) => Ok(TableCounts::parse(&text).map(|counts| counts.end)),
+        Err(StoreError::NotFound(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Changes the counts in the store. `end` is the end of the table before the change.

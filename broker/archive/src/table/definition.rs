@@ -3,16 +3,18 @@
 use std::rc::Rc;
 
 use klamm_data_plane::opening;
-use klamm_metadata::TopicConfig;
+use klamm_lake::Side;
+use klamm_metadata::{TableSettings, TopicConfig};
 use klamm_model::{PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_settings::ArchivePlace;
 use klamm_storage::GroupId;
-use klamm_table::{Engine, NoFolder, TableConfig, TableDefinition};
+use klamm_table::{Engine, IcebergDefinition, NoDefinition, TableConfig, TableDefinition};
 use klamm_tiering::{ArchiveOwner, PartitionArchive};
 
 use super::first_file::first_file;
-use super::places::{self, Side, TablePrefix};
-use super::{TableError, columns, files, occupied};
+use super::places::{self, TablePrefix};
+use super::settings::CatalogName;
+use super::{TableError, columns, config_of, iceberg, occupied};
 use crate::Archiver;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
@@ -29,7 +31,7 @@ pub enum DefinitionError {
     #[error("the archive is unavailable at the moment")]
     NoArchive,
     #[error(transparent)]
-    NoFolder(#[from] NoFolder),
+    NoDefinition(#[from] NoDefinition),
     #[error(transparent)]
     Table(#[from] TableError),
 }
@@ -39,41 +41,109 @@ impl DefinitionError {
     pub fn is_of_the_topic(&self) -> bool {
         matches!(
             self,
-            Self::NoTopic(_) | Self::NoTable(_) | Self::NoFolder(_)
+            Self::NoTopic(_) | Self::NoTable(_) | Self::NoDefinition(_)
         )
     }
 }
 
-/// Returns the SQL statement or the resource that defines the table for an engine.
+/// The definition that a user asks for.
+#[derive(Clone, Debug)]
+pub struct DefinitionRequest {
+    /// The engine that has to understand it.
+    pub engine: Engine,
+    /// The table of rows, or that of errors.
+    pub side: Side,
+    /// Whether to add a view of each key's latest row.
+    pub has_latest: bool,
+    /// The URL at which the user reaches this broker's catalogue.
+    pub catalog_url: String,
+}
+
+/// Returns the SQL statements or the resource that define the table for an engine.
 pub async fn definition(
     archiver: &Rc<Archiver>,
     topic: &str,
-    engine: Engine,
-    is_of_errors: bool,
+    wanted: DefinitionRequest,
 ) -> Result<String, DefinitionError> {
-    let (name, topic_id, topic) = find(archiver, topic)?;
+    let (name, topic_id, config) = find(archiver, topic)?;
+    let DefinitionRequest {
+        engine,
+        side,
+        has_latest,
+        catalog_url,
+    } = wanted;
     archiver.open_when_needed();
     let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
-    let archive_url = match &archiver.place {
-        Some(ArchivePlace::Directory(path)) => {
+    let served = iceberg::served_tables(archiver);
+    let (ddl, latest) = match served
+        .into_iter()
+        .find(|it| it.topic == name && it.side == side)
+    {
+        Some(served) => {
+            let in_glue = match CatalogName::of(&config.table) {
+                Some(CatalogName::Glue { database }) if engine == Engine::Athena => Some((
+                    database.to_owned(),
+                    iceberg::load(archiver, &served).await?.name().to_owned(),
+                )),
+                _ => None,
+            };
+            let table = IcebergDefinition {
+                catalog_url,
+                name: served.name,
+                in_glue,
+            };
+            (table.ddl(engine), table.latest(engine))
+        }
+        None => {
+            // DuckDB cannot read a location without files.
+            let needs_files = engine == Engine::DuckDb;
+            let table = of_folders(
+                archiver,
+                &archive,
+                (&name, topic_id),
+                &config.table,
+                side,
+                needs_files,
+            )
+            .await?;
+            (table.ddl(engine), table.latest(engine))
+        }
+    };
+    Ok(match has_latest {
+        true => format!("{}\n{}", ddl?.trim_end(), latest?),
+        false => ddl?,
+    })
+}
+
+/// The path of a directory, or the URL of a bucket.
+pub(super) fn url_of(place: &ArchivePlace) -> String {
+    match place {
+        ArchivePlace::Directory(path) => {
             let whole = std::path::absolute(path).unwrap_or_else(|_| path.clone());
             whole.display().to_string()
         }
-        Some(ArchivePlace::Bucket(bucket)) => format!("s3://{}/{}", bucket.bucket, bucket.prefix),
-        None => return Err(DefinitionError::NoArchive),
-    };
-    let config = files::config(&topic.table)?;
-    occupied::check_files(&archive, topic_id, &config).await?;
-    let side = match is_of_errors {
-        true => Side::Errors,
-        false => Side::Rows,
-    };
-    let current = side.current(&name, topic_id, &config);
-    let mut places = places::earlier(&archive, side, &name, topic_id, &current).await?;
-    let first = first_file(&archive, &current, topic_id).await?;
-    // DuckDB cannot read a location without files.
-    if first.is_some() || places.is_empty() || engine != Engine::DuckDb {
-        let backlog = backlog_since(archiver, &archive, &name, topic_id).await?;
+        ArchivePlace::Bucket(bucket) => format!("s3://{}/{}", bucket.bucket, bucket.prefix),
+    }
+}
+
+/// The definition of a table that consists of its folders. With `needs_files`, an empty location is left
+/// out if there are others.
+pub(super) async fn of_folders(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    (name, topic_id): (&TopicName, TopicId),
+    settings: &TableSettings,
+    side: Side,
+    needs_files: bool,
+) -> Result<TableDefinition, TableError> {
+    let archive_url = url_of(archiver.place.as_ref().ok_or(TableError::NotNow)?);
+    let config = config_of(settings)?;
+    occupied::check_files(archive, topic_id, &config).await?;
+    let current = places::current(side, name, topic_id, &config);
+    let mut places = places::earlier(archive, side, name, topic_id, &current).await?;
+    let first = first_file(archive, &current, topic_id).await?;
+    if first.is_some() || places.is_empty() || !needs_files {
+        let backlog = backlog_since(archiver, archive, name, topic_id).await?;
         let place = TablePrefix {
             prefix: current,
             since: first.map_or(backlog, |first| first.min(backlog)),
@@ -86,24 +156,20 @@ pub async fn definition(
         errors_prefix: Some(newest.prefix.clone()),
         ..config
     };
-    let mut definition = if is_of_errors {
-        TableDefinition::of_errors(&name, topic_id, &archive_url, newest.since, &config)
-    } else {
-        let schema = columns::newest(&archive, topic_id).await?;
-        let schema = columns::as_planned(archiver, &topic.table, &schema);
-        TableDefinition::of_rows(
-            &name,
-            topic_id,
-            &archive_url,
-            newest.since,
-            &config,
-            &schema,
-        )
+    let mut definition = match side {
+        Side::Errors => {
+            TableDefinition::of_errors(name, topic_id, &archive_url, newest.since, &config)
+        }
+        Side::Rows => {
+            let schema = columns::newest(archive, topic_id).await?;
+            let schema = columns::as_planned(archiver, settings, &schema);
+            TableDefinition::of_rows(name, topic_id, &archive_url, newest.since, &config, &schema)
+        }
     };
     for place in earlier {
         definition = definition.and_in(&archive_url, &place.prefix, place.since);
     }
-    Ok(definition.ddl(engine)?)
+    Ok(definition)
 }
 
 fn find(

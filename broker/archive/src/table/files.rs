@@ -3,31 +3,32 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use klamm_metadata::{TableChecks, TableSettings};
 use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{Instant, LeaderEpoch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
-    AbortedProducer, Audit, JsonSchema, KeyFormat, LastError, PlanNote, Prefix, SchemaChanged,
-    SchemaWanted, TableBuilder, TableConfig, TableFile, TableFiles, TablePlan, ValueFormat,
+    AbortedProducer, Audit, LastError, PlanNote, SchemaChanged, SchemaWanted, TableBuilder,
+    TableConfig, TableFile, TableFiles, TablePlan,
 };
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
+use super::iceberg::Listing;
 use super::records::{self, Records};
 use super::registry::Registry;
-use super::{TableError, columns, earlier, places};
+use super::{TableError, columns, earlier, places, settings};
 use crate::Archiver;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Result of carrying out a plan.
 pub(super) enum PlanOutput {
-    /// The files exist, and every offset is accounted for.
-    Files(ObjectName, Audit, Option<LastError>),
+    /// The files exist, and every offset is accounted for. An Iceberg table has yet to list them.
+    Files(ObjectName, Audit, Option<LastError>, Option<Listing>),
     /// Nothing was written: the plan's values need the columns of this version.
     NeedsColumns(u32),
-    /// Some files are missing, because this replica is no longer the leader.
-    LeadsNoMore,
+    /// Some files are missing, because this replica is no longer the leader, or has to read its Iceberg
+    /// table first.
+    Outdated,
 }
 
 /// Writes the files of the table plan in `state`.
@@ -49,7 +50,8 @@ pub(super) async fn write(
     let epoch = partition.driver().leader_epoch();
     // The settings may change before the files are written.
     let topic = partition.config();
-    let config = config(&topic.table)?;
+    let config =
+        settings::config_for_new_files(&partition.id().topic, partition.topic_id(), &topic.table)?;
     let schema = columns::of_version(archive, partition, part.schema).await?;
     let records = records::read(archiver, archive, partition, range).await?;
     let plan = TablePlan {
@@ -64,6 +66,25 @@ pub(super) async fn write(
     let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
     let built = archive.run_blocking(move || build(plan, config, records, &registry, now));
     let built = built.await?;
+    if topic.table.is_iceberg {
+        let files = match built {
+            Ok(files) => files,
+            Err(changed) => return add_columns(archive, partition, changed).await,
+        };
+        let Some(listing) = Listing::begin(archiver, partition, name, all(&files))? else {
+            return Ok(PlanOutput::Outdated);
+        };
+        return put_all(
+            archiver,
+            archive,
+            partition,
+            epoch,
+            name,
+            &files,
+            Some(listing),
+        )
+        .await;
+    }
     let to_write = match &built {
         Ok(files) => all(files).map(|file| file.key.clone()).collect(),
         Err(SchemaChanged(_)) => Vec::new(),
@@ -83,8 +104,9 @@ pub(super) async fn write(
         .ok()
         .and_then(|files| files.last_error.clone());
     // An earlier attempt may have had other errors.
-    let of_earlier =
-        |audit: Audit| PlanOutput::Files(name, audit, last_error.filter(|_| audit.errors > 0));
+    let of_earlier = |audit: Audit| {
+        PlanOutput::Files(name, audit, last_error.filter(|_| audit.errors > 0), None)
+    };
     if !left.iter().all(is_known)
         && let Some(audit) = earlier::settle(archive, left).await?
     {
@@ -92,21 +114,28 @@ pub(super) async fn write(
     }
     let files = match built {
         Ok(files) => files,
-        Err(SchemaChanged(schema)) => {
-            let version = columns::add(archive, partition, schema).await?;
-            return Ok(PlanOutput::NeedsColumns(version));
-        }
+        Err(changed) => return add_columns(archive, partition, changed).await,
     };
     places::remember(archive, partition, &topic.table).await?;
-    let made = put_all(archiver, archive, partition, epoch, name, &files).await;
+    let made = put_all(archiver, archive, partition, epoch, name, &files, None).await;
     let Err(TableError::Taken(_)) = made else {
         return made;
     };
     let left = earlier::files(archive, partition, name).await?;
     match earlier::settle(archive, left).await? {
         Some(audit) => Ok(of_earlier(audit)),
-        None => put_all(archiver, archive, partition, epoch, name, &files).await,
+        None => put_all(archiver, archive, partition, epoch, name, &files, None).await,
     }
+}
+
+async fn add_columns(
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+    SchemaChanged(schema): SchemaChanged,
+) -> Result<PlanOutput, TableError> {
+    columns::add(archive, partition, schema)
+        .await
+        .map(PlanOutput::NeedsColumns)
 }
 
 fn all(files: &TableFiles) -> impl Iterator<Item = &TableFile> {
@@ -120,6 +149,7 @@ async fn put_all(
     epoch: LeaderEpoch,
     name: ObjectName,
     files: &TableFiles,
+    listing: Option<Listing>,
 ) -> Result<PlanOutput, TableError> {
     // Another leader may create different files and remove these, even if this replica leads again
     // by now.
@@ -129,13 +159,13 @@ async fn put_all(
     };
     for file in all(files) {
         if !leads_still() {
-            return Ok(PlanOutput::LeadsNoMore);
+            return Ok(PlanOutput::Outdated);
         }
         let (store, file) = (archive.store.clone(), file.clone());
         archive.run(async move { put(&*store, file).await }).await?;
     }
     if !leads_still() {
-        return Ok(PlanOutput::LeadsNoMore);
+        return Ok(PlanOutput::Outdated);
     }
     // Counted once for the whole plan, because a retry passes all its files to the store again.
     let bytes = all(files).map(|file| file.content.len() as u64);
@@ -146,79 +176,8 @@ async fn put_all(
         name,
         files.audit,
         files.last_error.clone(),
+        listing,
     ))
-}
-
-/// The checks of new table settings.
-pub const TABLE_CHECKS: TableChecks = TableChecks {
-    settings: check,
-    share_folders: |one, other| {
-        let [one, other] = [one, other].map(Prefix::of_errors);
-        one.is_ok_and(|one| other.is_ok_and(|other| one.shares_folders(&other)))
-    },
-};
-
-/// Checks new table settings of a topic, which replace those `before`.
-///
-/// # Errors
-///
-/// A text for the user that names the invalid setting.
-fn check(settings: &TableSettings, before: &TableSettings) -> Result<(), String> {
-    // Check the schema even if the format does not use it yet: the two settings may be set one
-    // after the other. An older version may have accepted the one that is there.
-    let is_new = settings.value_schema != before.value_schema
-        || settings.value_format != before.value_format && settings.value_format == "json-schema";
-    if is_new && !settings.value_schema.is_empty() {
-        let checked = JsonSchema::check(&settings.value_schema);
-        checked.map_err(|error| TableError::from(error).to_string())?;
-    }
-    config(settings).map_err(|error| error.to_string())?;
-    let format = &settings.value_format[..];
-    let needs_registry = match format {
-        "avro" | "protobuf" => true,
-        "json-schema" => settings.value_schema.is_empty(),
-        _ => false,
-    };
-    match settings.is_enabled && needs_registry && !settings.has_registry {
-        false => Ok(()),
-        true => Err(format!(
-            "klamm.table.value.format={format} needs a schema registry: set klamm.schema.registry.url on the brokers{}",
-            match format {
-                "json-schema" => ", or the schema of all values as klamm.table.value.schema",
-                _ => "",
-            }
-        )),
-    }
-}
-
-/// Converts a topic's settings to the configuration of its table.
-///
-/// # Errors
-///
-/// If a setting is invalid.
-pub(super) fn config(settings: &TableSettings) -> Result<TableConfig, TableError> {
-    let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
-    let value = ValueFormat::parse(&settings.value_format).unwrap_or(ValueFormat::Json);
-    let value = match (value, given(&settings.value_schema)) {
-        (ValueFormat::JsonSchema(_), Some(schema)) => {
-            ValueFormat::JsonSchema(Some(JsonSchema::parse(&schema)?))
-        }
-        (value, _) => value,
-    };
-    let prefix = given(&settings.prefix);
-    let errors_prefix = given(&settings.error_prefix);
-    Ok(TableConfig {
-        value,
-        key: match settings.has_text_keys {
-            true => KeyFormat::Text,
-            false => KeyFormat::Binary,
-        },
-        prefix: prefix.map(|text| Prefix::of_rows(&text)).transpose()?,
-        errors_prefix: errors_prefix
-            .map(|text| Prefix::of_errors(&text))
-            .transpose()?,
-        ..TableConfig::default()
-    })
 }
 
 /// Converts an aborted transaction to the type that tables use.
@@ -266,27 +225,5 @@ pub(super) async fn put(store: &dyn ObjectStore, file: TableFile) -> Result<(), 
     match there == content || PlanNote::of_file(&there) == PlanNote::of_file(&content) {
         true => Ok(()),
         false => Err(TableError::Taken(key)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_schema_that_an_older_version_accepted_allows_other_changes() {
-        let with = |schema: &str, format: &str| TableSettings {
-            value_schema: schema.to_owned(),
-            value_format: format.to_owned(),
-            ..TableSettings::default()
-        };
-        let old = with(r#"{"properties": {"a": {"type": "int"}}}"#, "json-schema");
-        let refused = check(&old, &with("", "json")).unwrap_err();
-        assert!(refused.contains("unknown=\"int\""), "{refused}");
-        let changed = TableSettings {
-            flush_ms: 5000,
-            ..old.clone()
-        };
-        assert_eq!(check(&changed, &old), Ok(()));
     }
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_lake::Side;
 use klamm_metadata::TableSettings;
 use klamm_model::{Timestamp, TopicId, TopicName};
 use klamm_table::{Prefix, TableConfig};
@@ -13,18 +14,12 @@ use serde_json::{Value, json};
 
 use super::TableError;
 use super::first_file::first_file;
+use super::plans::outermost;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
 /// Maximum number of bytes to read from a note.
 const NOTE_BYTES_MAX: u64 = 64 << 10;
-
-/// Selects the table of rows or the table of errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Side {
-    Rows,
-    Errors,
-}
 
 /// A prefix under which the table has files.
 pub(super) struct TablePrefix {
@@ -33,55 +28,44 @@ pub(super) struct TablePrefix {
     pub(super) since: Timestamp,
 }
 
-impl Side {
-    const ALL: [Self; 2] = [Self::Rows, Self::Errors];
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Rows => "rows",
-            Self::Errors => "errors",
-        }
+fn setting(side: Side, settings: &TableSettings) -> &str {
+    match side {
+        Side::Rows => &settings.prefix,
+        Side::Errors => &settings.error_prefix,
     }
+}
 
-    fn setting(self, settings: &TableSettings) -> &str {
-        match self {
-            Self::Rows => &settings.prefix,
-            Self::Errors => &settings.error_prefix,
-        }
-    }
+/// The prefix for new files.
+pub(super) fn current(side: Side, topic: &TopicName, id: TopicId, config: &TableConfig) -> Prefix {
+    let own = match side {
+        Side::Rows => &config.prefix,
+        Side::Errors => &config.errors_prefix,
+    };
+    own.clone().unwrap_or_else(|| default(side, topic, id))
+}
 
-    /// The prefix for new files.
-    pub(super) fn current(self, topic: &TopicName, id: TopicId, config: &TableConfig) -> Prefix {
-        let own = match self {
-            Self::Rows => &config.prefix,
-            Self::Errors => &config.errors_prefix,
-        };
-        own.clone().unwrap_or_else(|| self.default(topic, id))
+fn default(side: Side, topic: &TopicName, topic_id: TopicId) -> Prefix {
+    match side {
+        Side::Rows => Prefix::default_of_rows(topic, topic_id),
+        Side::Errors => Prefix::default_of_errors(topic, topic_id),
     }
+}
 
-    fn default(self, topic: &TopicName, topic_id: TopicId) -> Prefix {
-        match self {
-            Self::Rows => Prefix::default_of_rows(topic, topic_id),
-            Self::Errors => Prefix::default_of_errors(topic, topic_id),
-        }
+/// Parses a prefix; `None` if this version of Klamm does not know its expressions.
+fn parse(side: Side, prefix: &str) -> Option<Prefix> {
+    match side {
+        Side::Rows => Prefix::of_rows(prefix).ok(),
+        Side::Errors => Prefix::of_errors(prefix).ok(),
     }
+}
 
-    /// Parses a prefix; `None` if this version of Klamm does not know its expressions.
-    fn parse(self, prefix: &str) -> Option<Prefix> {
-        match self {
-            Self::Rows => Prefix::of_rows(prefix).ok(),
-            Self::Errors => Prefix::of_errors(prefix).ok(),
-        }
-    }
-
-    /// Parses a note; `None` if it belongs to the other side, or has an unknown prefix.
-    fn read(self, note: &[u8]) -> Option<Prefix> {
-        let note: Value = serde_json::from_slice(note).ok()?;
-        let prefix = note["prefix"].as_str()?;
-        (note["of"] == self.name())
-            .then(|| self.parse(prefix))
-            .flatten()
-    }
+/// Parses a note; `None` if it belongs to the other side, or has an unknown prefix.
+fn read(side: Side, note: &[u8]) -> Option<Prefix> {
+    let note: Value = serde_json::from_slice(note).ok()?;
+    let prefix = note["prefix"].as_str()?;
+    (note["of"] == side.name())
+        .then(|| parse(side, prefix))
+        .flatten()
 }
 
 /// Records the prefixes in a topic's settings, unless this broker has already done so.
@@ -90,7 +74,7 @@ pub(super) async fn remember(
     partition: &Rc<ArchivedPartition>,
     settings: &TableSettings,
 ) -> Result<(), StoreError> {
-    let prefixes = Side::ALL.map(|side| side.setting(settings).to_owned());
+    let prefixes = Side::ALL.map(|side| setting(side, settings).to_owned());
     let known = &partition.local().prefixes;
     if *known.borrow() == prefixes {
         return Ok(());
@@ -141,13 +125,29 @@ pub(super) async fn roots(
 ) -> Result<[Vec<String>; 2], StoreError> {
     let notes = notes(store, topic_id).await?;
     Ok(Side::ALL.map(|side| {
-        let noted = notes.iter().filter_map(|note| side.read(note));
+        let noted = notes.iter().filter_map(|note| read(side, note));
         // Brokers that did not record prefixes yet may have used the current one.
-        let current = Some(side.setting(settings)).filter(|prefix| !prefix.is_empty());
-        let current = current.and_then(|prefix| side.parse(prefix));
-        let all = noted.chain(current).chain([side.default(topic, topic_id)]);
+        let current = Some(setting(side, settings)).filter(|prefix| !prefix.is_empty());
+        let current = current.and_then(|prefix| parse(side, prefix));
+        let all = noted.chain(current).chain([default(side, topic, topic_id)]);
         all.map(|prefix| prefix.root()).collect()
     }))
+}
+
+/// The [`roots`] of both tables, none of which is within another one.
+pub(crate) async fn all_roots(
+    archive: &OpenArchive,
+    partition: &ArchivedPartition,
+) -> Result<Vec<String>, StoreError> {
+    let (store, settings) = (archive.store.clone(), partition.config().table.clone());
+    let (topic, topic_id) = (partition.id().topic.clone(), partition.topic_id());
+    let [rows, errors] = archive
+        .run(async move { roots(&*store, &topic, topic_id, &settings).await })
+        .await?;
+    Ok(outermost(rows.iter().chain(&errors))
+        .into_iter()
+        .map(str::to_owned)
+        .collect())
 }
 
 async fn notes(store: &dyn ObjectStore, topic_id: TopicId) -> Result<Vec<Bytes>, StoreError> {
@@ -169,8 +169,8 @@ pub(super) async fn earlier(
     let store = archive.store.clone();
     let notes = archive.run(async move { notes(&*store, topic_id).await });
     let notes = notes.await?;
-    let noted = notes.iter().filter_map(|note| side.read(note));
-    let default = side.default(topic, topic_id);
+    let noted = notes.iter().filter_map(|note| read(side, note));
+    let default = default(side, topic, topic_id);
     let mut places = Vec::new();
     for prefix in noted.chain([default]).filter(|prefix| prefix != current) {
         if let Some(since) = first_file(archive, &prefix, topic_id).await? {

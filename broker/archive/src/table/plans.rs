@@ -69,13 +69,15 @@ pub async fn plans(
     settings: &TableSettings,
 ) -> Result<BTreeMap<PartitionIndex, Plans>, StoreError> {
     let [rows, errors] = places::roots(store, topic, topic_id, settings).await?;
-    let id = topic_id.to_string();
+    let (id, lake) = (topic_id.to_string(), klamm_lake::folder_of(topic, topic_id));
     let mut found: BTreeMap<PartitionIndex, Plans> = BTreeMap::new();
     for root in outermost(rows.iter().chain(&errors)) {
         for key in list_keys(store, root, |_| true).await? {
-            // A prefix may contain the default folders of other topics, and what a recovery has
-            // moved away.
-            let is_own = key.as_str().contains(&id) && !layout::is_lost(&key);
+            // A prefix may contain the default folders of other topics, what a recovery has moved away,
+            // and the topic's Iceberg tables.
+            let is_own = key.as_str().contains(&id)
+                && !layout::is_lost(&key)
+                && !key.as_str().starts_with(&lake);
             let Some(name) = TableFileName::of(&key, topic_id).filter(|_| is_own) else {
                 continue;
             };
@@ -96,7 +98,7 @@ pub async fn plans(
 }
 
 /// The prefixes that are not within another one, so that no file is listed twice.
-fn outermost<'a>(prefixes: impl Iterator<Item = &'a String>) -> Vec<&'a str> {
+pub(super) fn outermost<'a>(prefixes: impl Iterator<Item = &'a String>) -> Vec<&'a str> {
     let mut prefixes: Vec<_> = prefixes.map(String::as_str).collect();
     prefixes.sort_unstable();
     prefixes.dedup_by(|next, kept| next.starts_with(*kept));

@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use klamm_admin_api::job::Redrive;
 use klamm_admin_api::to_json;
-use klamm_model::Offset;
+use klamm_lake::LakeError;
+use klamm_model::{LeaderEpoch, Offset, Timestamp};
 use klamm_table::{
     NotRedriven, Redriven, SchemaChanged, TableConfig, TableCounts, TablePlan, hour_of, offsets_of,
     redrive,
@@ -15,11 +17,15 @@ use klamm_tiering::{ObjectKey, ObjectName, ObjectTag};
 use serde_json::Value;
 
 use super::plans::{PlanFiles, Plans, plans_of};
+use super::settings::config_for_new_files;
 use super::{FILE_BYTES_MAX, TableError, columns, config_of, counts, files, is_wanted, places};
 use crate::Archiver;
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
 use crate::{OpenArchive, led_partitions, report_on_led};
+
+/// How often the errors in an Iceberg table are read, if they are merged meanwhile.
+const ATTEMPTS_MAX: usize = 10;
 
 /// Starts to retry the errors of a topic's partitions that are led here. Fails if a retry is
 /// running.
@@ -40,30 +46,44 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
         .iter()
         .map(|it| super::end(&it.driver()))
         .collect();
-    let mut plans = plans_of(&archive, partitions.first()).await?;
+    let is_iceberg = partitions
+        .first()
+        .is_some_and(|first| first.config().table.is_iceberg);
+    let mut plans = plans_of(&archive, partitions.first().filter(|_| !is_iceberg)).await?;
     let mut rows = Vec::new();
     for (partition, listed_end) in partitions.into_iter().zip(ends) {
         let plans = plans.remove(&partition.id().partition).unwrap_or_default();
-        let result = of_partition(&archiver, &archive, &partition, plans, listed_end).await?;
+        let end = super::end(&partition.driver());
+        let result = match is_iceberg {
+            true => in_lake(&archiver, &archive, &partition).await?,
+            false => in_folders(&archiver, &archive, &partition, plans, end).await?,
+        };
+        let add = |counts: &mut TableCounts| {
+            counts.add_redrive(
+                result.redriven,
+                result.left,
+                end == listed_end && counts.end <= end,
+            );
+        };
+        counts::change(&archive, &partition, end, add).await?;
         rows.push((partition.id().partition, result));
     }
     Ok(to_json(&report_on_led(&archiver, &topic, rows)))
 }
 
-/// Retries the errors of a partition whose table ended at `listed_end` when `plans` were listed.
-async fn of_partition(
+/// Retries the errors of a partition whose table ends at `end`.
+async fn in_folders(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     plans: Plans,
-    listed_end: Offset,
+    end: Offset,
 ) -> Result<Redrive, TableError> {
     let topic = partition.config();
     let config = config_of(&topic.table)?;
     places::remember(archive, partition, &topic.table).await?;
     let (mut redriven, mut left) = (0, 0);
     // The current plan may still become other files.
-    let end = super::end(&partition.driver());
     for (plan, files) in plans.into_iter().filter(|(plan, _)| plan.end() <= end) {
         for (attempt, errors) in files.next_attempts() {
             let file = ErrorFile {
@@ -78,11 +98,131 @@ async fn of_partition(
             }
         }
     }
-    let add = |counts: &mut TableCounts| {
-        counts.add_redrive(redriven, left, end == listed_end && counts.end <= end);
-    };
-    counts::change(archive, partition, end, add).await?;
     Ok(Redrive { redriven, left })
+}
+
+/// Retries the errors of a partition in an Iceberg table.
+async fn in_lake(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<Redrive, TableError> {
+    let (lake, index, topic) = (
+        archiver.lake_of(archive, partition)?,
+        partition.id().partition,
+        partition.config(),
+    );
+    let config = config_for_new_files(&partition.id().topic, partition.topic_id(), &topic.table)?;
+    let mut redriven = 0;
+    'table: for _ in 0..ATTEMPTS_MAX {
+        let errors = lake.clone();
+        let found = archive.run(async move {
+            let version = errors.errors.current().await?;
+            let files = errors
+                .errors
+                .select(&version, |it| it.file().may_have(index, Offset::ZERO))
+                .await;
+            files.map(|files| (version, files))
+        });
+        let ((version, files), mut left) = (found.await?, 0);
+        for file in files {
+            if file.file().partition() != Some(index) {
+                return Err(LakeError::Unsupported(
+                    "errors of several partitions in one file".to_owned(),
+                )
+                .into());
+            }
+            let (from, known, read) = (lake.clone(), version.clone(), file.clone());
+            let Some(content) = archive
+                .run(async move { from.errors.rows_of(&known, &read).await })
+                .await?
+            else {
+                continue;
+            };
+            let now = archiver.shard.clock.wall();
+            let attempt = Attempt {
+                // The new files get other names.
+                plan: ObjectName::new(Offset::ZERO, Offset::new(1), LeaderEpoch(0), 0)
+                    .expect("it has an offset"),
+                number: 1,
+                at: file.file().end_of_day().map_or(now, |end| end.min(now)),
+                done: BTreeSet::new(),
+            };
+            let Some(done) = attempt
+                .convert(archiver, archive, partition, &config, content)
+                .await?
+            else {
+                continue;
+            };
+            let (lake, version, rest) = (
+                lake.clone(),
+                version.clone(),
+                (done.errors > 0).then_some(done.rest),
+            );
+            let replace =
+                async move { lake.redrive(index, &version, file, done.files, rest).await };
+            if done.rows > 0 && !archive.run(replace).await? {
+                // The file was merged meanwhile.
+                continue 'table;
+            }
+            (redriven, left) = (redriven + done.rows, left + done.errors);
+        }
+        return Ok(Redrive { redriven, left });
+    }
+    Err(LakeError::Contended.into())
+}
+
+/// One attempt to convert the errors in a file.
+struct Attempt {
+    plan: ObjectName,
+    number: u32,
+    /// The time of the file's folder.
+    at: Timestamp,
+    /// The offsets that became rows in an interrupted attempt.
+    done: BTreeSet<Offset>,
+}
+
+impl Attempt {
+    /// `None` if the file has no errors.
+    async fn convert(
+        &self,
+        archiver: &Rc<Archiver>,
+        archive: &OpenArchive,
+        partition: &Rc<ArchivedPartition>,
+        config: &TableConfig,
+        content: Bytes,
+    ) -> Result<Option<Redriven>, TableError> {
+        let schema = columns::newest(archive, partition.topic_id()).await?;
+        let mut schema = columns::with_rules(archiver, archive, partition, schema).await?;
+        loop {
+            let plan = TablePlan {
+                topic: partition.id().topic.clone(),
+                topic_id: partition.topic_id(),
+                partition: partition.id().partition,
+                range: self.plan,
+                at: self.at,
+                schema,
+                aborted: Vec::new(),
+            };
+            let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
+            let (config, content, done) = (config.clone(), content.clone(), self.done.clone());
+            let attempt = self.number;
+            let tried = archive.run_blocking(move || {
+                redrive(&content, (&plan, attempt), &config, &done, |id| {
+                    registry.schema(&plan.subject(), id, now)
+                })
+            });
+            match tried.await {
+                Ok(redriven) => return Ok(Some(redriven)),
+                Err(NotRedriven::NoErrors) => return Ok(None),
+                Err(NotRedriven::Schema(error)) => return Err(error.into()),
+                Err(NotRedriven::Changed(SchemaChanged(wanted))) => {
+                    let version = columns::add(archive, partition, wanted).await?;
+                    schema = columns::of_version(archive, partition, version).await?;
+                }
+            }
+        }
+    }
 }
 
 /// A file of errors, and its plan.
@@ -104,37 +244,20 @@ impl ErrorFile {
         config: &TableConfig,
     ) -> Result<Option<Redriven>, TableError> {
         let (tag, content, done) = self.read(archive).await?;
-        let schema = columns::newest(archive, partition.topic_id()).await?;
-        let mut schema = columns::with_rules(archiver, archive, partition, schema).await?;
-        let redriven = loop {
-            let plan = TablePlan {
-                topic: partition.id().topic.clone(),
-                topic_id: partition.topic_id(),
-                partition: partition.id().partition,
-                range: self.plan,
-                at: hour_of(self.key.as_str()).unwrap_or(archiver.shard.clock.wall()),
-                schema,
-                aborted: Vec::new(),
-            };
-            let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
-            let (config, content, done) = (config.clone(), content.clone(), done.clone());
-            let attempt = self.attempt;
-            let tried = archive.run_blocking(move || {
-                redrive(&content, (&plan, attempt), &config, &done, |id| {
-                    registry.schema(&plan.subject(), id, now)
-                })
-            });
-            match tried.await {
-                Ok(redriven) => break redriven,
-                Err(NotRedriven::NoErrors) => return Ok(None),
-                Err(NotRedriven::Schema(error)) => return Err(error.into()),
-                Err(NotRedriven::Changed(SchemaChanged(wanted))) => {
-                    let version = columns::add(archive, partition, wanted).await?;
-                    schema = columns::of_version(archive, partition, version).await?;
-                }
-            }
+        let is_resumed = !done.is_empty();
+        let attempt = Attempt {
+            plan: self.plan,
+            number: self.attempt,
+            at: hour_of(self.key.as_str()).unwrap_or(archiver.shard.clock.wall()),
+            done,
         };
-        if redriven.rows == 0 && done.is_empty() {
+        let Some(redriven) = attempt
+            .convert(archiver, archive, partition, config, content)
+            .await?
+        else {
+            return Ok(None);
+        };
+        if redriven.rows == 0 && !is_resumed {
             return Ok(Some(redriven));
         }
         for file in &redriven.files {
@@ -158,7 +281,7 @@ impl ErrorFile {
     async fn read(
         &self,
         archive: &OpenArchive,
-    ) -> Result<(ObjectTag, bytes::Bytes, BTreeSet<Offset>), TableError> {
+    ) -> Result<(ObjectTag, Bytes, BTreeSet<Offset>), TableError> {
         let (store, key, again) = (
             archive.store.clone(),
             self.key.clone(),

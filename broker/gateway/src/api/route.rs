@@ -56,6 +56,7 @@ const ROUTES: &[(&str, Service)] = &[
     ("ANY /v1/push", Admin(AdminRoute::OfController)),
     ("ANY /v1/push/{*relayed}", Admin(AdminRoute::OfController)),
     ("GET /v1/tables/{relayed}", Admin(AdminRoute::Table)),
+    ("POST /v1/table-proposals/{relayed}", Admin(AdminRoute::Own)),
     ("GET /v1/archive", Admin(AdminRoute::OfEach)),
     ("GET /v1/latency", Admin(AdminRoute::OfEach)),
 ];

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use klamm_identity::tls::ClientTls;
-use klamm_tiering::{S3Checksum, S3Encryption, S3Keys, S3Settings};
+use klamm_tiering::{
+    CatalogSettings, RestLogin, RestSettings, S3Checksum, S3Encryption, S3Keys, S3Settings,
+};
 
 use super::super::SettingsConflict;
 use super::super::typed::{ArchiveConfig, ArchivePlace, DiskLimits, LostClusterPolicy};
@@ -36,6 +38,13 @@ impl Resolver<'_> {
             fetch_wait: self.millis("remote.fetch.max.wait.ms"),
             lookup_limit: self.millis("remote.list.offsets.request.timeout.ms"),
             registry: self.registry()?,
+            catalogs: self.catalogs()?,
+            catalog_tls: ClientTls::from_settings(&|name| self.catalog_setting(name)).map_err(
+                |error| {
+                    let (setting, reason) = (error.setting, error.reason);
+                    SettingsConflict::Catalog { setting, reason }
+                },
+            )?,
             lost_cluster: match self.text("klamm.archive.lost.cluster").as_str() {
                 "leave" => LostClusterPolicy::Leave,
                 _ => LostClusterPolicy::Wait,
@@ -67,6 +76,67 @@ impl Resolver<'_> {
             reason: error.reason,
         })?;
         Ok(Some(RegistryConfig { servers, tls }))
+    }
+
+    /// `None` if the setting is empty.
+    fn catalog_setting(&self, name: &str) -> Option<String> {
+        let row = self.layers.table.get(&format!("klamm.catalog.{name}"))?;
+        let value = self.layers.broker_value(row).map(|value| value.to_string());
+        value.filter(|value| !value.is_empty())
+    }
+
+    fn catalog_url(&self, setting: &'static str) -> Result<Option<String>, SettingsConflict> {
+        let parse = |url: String| {
+            let server = RegistryServer::parse(&url, None).filter(|it| it.user_info.is_none());
+            server
+                .map(|server| server.url)
+                .ok_or(SettingsConflict::Catalog {
+                    setting,
+                    reason: "expected a URL such as https://catalog:8181, without a login",
+                })
+        };
+        self.catalog_setting(setting).map(parse).transpose()
+    }
+
+    fn catalogs(&self) -> Result<CatalogSettings, SettingsConflict> {
+        let rest = self.catalog_url("rest.uri")?.map(|uri| {
+            let uri = uri.trim_end_matches("/v1").to_owned();
+            Ok::<_, SettingsConflict>(RestSettings {
+                warehouse: self.catalog_setting("rest.warehouse"),
+                login: self.rest_login(&uri)?,
+                uri,
+            })
+        });
+        Ok(CatalogSettings {
+            region: self.catalog_setting("region"),
+            glue_endpoint: self.catalog_url("glue.endpoint")?,
+            rest: rest.transpose()?,
+        })
+    }
+
+    fn rest_login(&self, uri: &str) -> Result<RestLogin, SettingsConflict> {
+        let given = ["rest.token", "rest.credential", "rest.signing.name"];
+        Ok(match given.map(|name| self.catalog_setting(name)) {
+            [None, None, None] => RestLogin::None,
+            [Some(token), None, None] => RestLogin::Token(token),
+            [None, None, Some(name)] => RestLogin::SigV4(name),
+            [None, Some(credential), None] => {
+                let (client_id, secret) = credential.split_once(':').unwrap_or(("", &credential));
+                let server = self.catalog_url("rest.oauth2.server.uri")?;
+                RestLogin::OAuth {
+                    server: server.unwrap_or_else(|| format!("{uri}/v1/oauth/tokens")),
+                    client_id: client_id.to_owned(),
+                    secret: secret.to_owned(),
+                    scope: self.catalog_setting("rest.scope").unwrap_or_default(),
+                }
+            }
+            _ => {
+                return Err(SettingsConflict::Catalog {
+                    setting: "rest.*",
+                    reason: "set only one of token, credential and signing.name",
+                });
+            }
+        })
     }
 
     fn archive_place(&self) -> Result<Option<ArchivePlace>, SettingsConflict> {

@@ -69,6 +69,28 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Password of that keystore."),
     setting("klamm.schema.registry.ssl.key.password", Kind::Password, None)
         .says("Password of its private key, if it differs from that of the keystore."),
+    string("klamm.catalog.region", "")
+        .says("AWS region of Glue, and of a REST catalogue with signed requests. Empty: that of the bucket, the environment, the profile or the machine."),
+    string("klamm.catalog.glue.endpoint", "")
+        .says("URL of Glue's API, such as that of a VPC endpoint. Empty: AWS's public one."),
+    string("klamm.catalog.rest.uri", "")
+        .says("URL of a catalogue with Iceberg's REST API, without `/v1`, for tables with `klamm.table.catalog=rest:NAMESPACE`."),
+    string("klamm.catalog.rest.warehouse", "")
+        .says("Warehouse in that catalogue, if it has several."),
+    setting("klamm.catalog.rest.token", Kind::Password, None)
+        .says("Bearer token for that catalogue."),
+    setting("klamm.catalog.rest.credential", Kind::Password, None)
+        .says("`client id:secret`, with which brokers get tokens for that catalogue by OAuth 2."),
+    string("klamm.catalog.rest.oauth2.server.uri", "")
+        .says("URL that issues these tokens. Empty: the catalogue's own `/v1/oauth/tokens`."),
+    string("klamm.catalog.rest.scope", "catalog")
+        .says("Scope of these tokens."),
+    string("klamm.catalog.rest.signing.name", "")
+        .says("AWS service for which requests to that catalogue are signed (SigV4), such as `execute-api`. Empty: they are not signed."),
+    setting("klamm.catalog.ssl.truststore.location", Kind::String, None)
+        .says("File with the certificates that sign those of catalogues: PKCS#12, JKS or PEM. Without it, the system's certificates are trusted."),
+    setting("klamm.catalog.ssl.truststore.password", Kind::Password, None)
+        .says("Password of that truststore."),
     string("klamm.archive.s3.endpoint", "")
         .says("Endpoint of an S3-compatible store: `http://` or `https://`, host and port. Empty: `AWS_ENDPOINT_URL`, or AWS."),
     string("klamm.archive.s3.region", "")

@@ -26,6 +26,8 @@ pub(crate) struct ArchiveSurvey {
 /// The part of one table that is written here.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableSurvey {
+    /// Data files in the whole table, if this broker is its keeper.
+    pub(crate) files: Option<u64>,
     pub(crate) rows: u64,
     pub(crate) errors: u64,
     /// The time and the code of the last error.
@@ -46,13 +48,14 @@ impl ArchiveSurvey {
         let archive = partition.local();
         self.waits_for = self.waits_for.max(archive.log.waits_for(now));
         self.table_waits_for = self.table_waits_for.max(archive.table.waits_for(now));
-        self.failing += u64::from(archive.log.is_failing() || archive.table.is_failing());
+        self.failing += u64::from(archive.log_trouble().or(archive.table_trouble()).is_some());
         if partition.config().table.is_enabled
             && let Some(counts) = table::counts::current(&partition)
         {
             let table = self.tables.entry(partition.id().topic.clone()).or_default();
             table.rows += counts.rows;
             table.errors += counts.errors;
+            table.files = table.files.or(archive.lake.files.get());
             let last_error = counts.last_error.map(|error| (error.timestamp, error.code));
             table.last_error = table.last_error.take().max(last_error);
         }

@@ -3,11 +3,13 @@
 //! Only changed settings are checked. Settings that a topic already has were accepted by an older
 //! broker, and must not prevent changes of other settings.
 
+use klamm_model::TopicName;
+
 use super::Controller;
 use crate::image::ResourceKind;
 use crate::record::MetadataRecord;
 use crate::setting::ConfigError;
-use crate::topic_config::{Configs, TopicConfig};
+use crate::topic_config::{Configs, RemoteRefusal, TopicConfig};
 
 /// The settings that determine where the files of a table are.
 const PREFIXES: [&str; 2] = ["klamm.table.prefix", "klamm.table.error.prefix"];
@@ -25,6 +27,17 @@ impl Controller<'_> {
         records: &[MetadataRecord],
     ) -> Result<(), ConfigError> {
         let table = |configs| TopicConfig::with(self.topic_defaults, configs).table;
+        let is_archived = |configs| {
+            TopicConfig::with(self.topic_defaults, configs)
+                .remote
+                .is_enabled
+        };
+        if TopicName::new(topic).is_ok_and(|name| name.is_internal())
+            && is_archived(wanted)
+            && !is_archived(before)
+        {
+            return Err(RemoteRefusal::Internal.into());
+        }
         let (wanted_table, table_before) = (table(wanted), table(before));
         if wanted_table != table_before {
             (self.table_checks.settings)(&wanted_table, &table_before)

@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 13;
+pub const KLAMM_VERSION_LEVEL: u16 = 14;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -49,6 +49,10 @@ pub const FIELD_COLUMNS_LEVEL: u16 = 11;
 pub const MODERN_GROUPS_LEVEL: u16 = 12;
 /// The level of [`KLAMM_VERSION`] that introduced push subscriptions.
 pub const PUSH_LEVEL: u16 = 13;
+/// The level of [`KLAMM_VERSION`] that introduced Iceberg tables, catalogues, archives of compacted
+/// topics, and erasure. An older broker would complete plans without listing their files, and would keep
+/// using objects that were replaced.
+pub const LAKE_LEVEL: u16 = 14;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

@@ -41,9 +41,9 @@ pub enum RemoteRefusal {
         "klamm.table.enable needs remote.storage.enable=true, since tables are stored in the archive"
     )]
     TableWithoutArchive,
-    /// Compaction would remove records that the archive relies on.
-    #[error("Remote log storage is unsupported for the compacted topics")]
-    Compacted,
+    /// Coordinators load their topics from the local log.
+    #[error("Remote log storage is unsupported for Kafka's internal topics")]
+    Internal,
     /// Local retention is unlimited although the overall retention is limited.
     #[error(
         "Invalid value -1 for configuration {local}: Value must not be -1 as {whole} value is set as {limit}."
@@ -136,9 +136,6 @@ impl TopicConfig {
         if !self.remote.is_there {
             return Err(RemoteRefusal::NotThere);
         }
-        if self.cleanup_policy.compact {
-            return Err(RemoteRefusal::Compacted);
-        }
         let (time, size) = (
             self.remote.local_retention_ms,
             self.remote.local_retention_bytes,
@@ -225,10 +222,6 @@ mod tests {
             let refused = defaults().check(&configs(&pairs)).unwrap_err();
             assert_eq!(refused.to_string(), text);
         };
-        refuse(
-            &[("cleanup.policy", "compact")],
-            "Remote log storage is unsupported for the compacted topics",
-        );
         refuse(
             &[("local.retention.ms", "-1")],
             "Invalid value -1 for configuration local.retention.ms: Value must not be -1 as retention.ms value is set as 604800000.",

@@ -184,6 +184,17 @@ const REPLICATION: &[Setting] = &[
 const TABLES: &[Setting] = &[
     topic("klamm.table.enable", Kind::Boolean, Some("false"))
         .says("Whether to also write the records to a table of Parquet files in the archive, for query engines such as Athena, Trino and DuckDB. Needs `remote.storage.enable`. Records archived earlier are added to the table, too."),
+    topic("klamm.table.format", Kind::String, Some("files"))
+        .valid(ValidValues::OneOf(&["files", "iceberg"]))
+        .says("`files` writes Parquet files into folders, and never changes them. `iceberg` keeps an Apache Iceberg table, whose small files are merged. An existing table can switch to `iceberg`, but not back."),
+    topic("klamm.table.catalog", Kind::String, Some(""))
+        .says("Where the brokers register the table and keep its columns up to date: `glue:DATABASE`, or for an Iceberg table `rest:NAMESPACE` (`klamm.catalog.rest.uri`). Empty means nowhere; the admin port serves all Iceberg tables as a read-only catalogue."),
+    topic("klamm.table.merge.enable", Kind::Boolean, Some("true"))
+        .says("Whether the brokers merge the small files of an Iceberg table. Switch it off if another service does that."),
+    topic("klamm.table.merge.bytes", Kind::Long, Some("134217728"))
+        .unit(Unit::Bytes)
+        .valid(ValidValues::Between(1_048_576, 536_870_912))
+        .says("The approximate size of merged files. A broker needs about twice as much memory while it writes one."),
     topic("klamm.table.value.format", Kind::String, Some("json"))
         .valid(ValidValues::OneOf(&["raw", "json", "json-schema", "avro", "protobuf"]))
         .says("How record values are stored: `raw` as bytes, `json` as text. The other formats have one column per field, and use the schema whose id precedes the value (`klamm.schema.registry.url`). Records that cannot be converted are written to the error table, with their original bytes."),
@@ -196,7 +207,7 @@ const TABLES: &[Setting] = &[
         .valid(ValidValues::OneOf(&["binary", "text"]))
         .says("Whether the column `kafka_key` contains bytes or text. With `text`, records whose key is not valid UTF-8 are written to the error table."),
     topic("klamm.table.prefix", Kind::String, Some(""))
-        .says("The location of the table's files in the archive, in the syntax of Amazon Data Firehose, such as `orders/!{timestamp:yyyy/MM/dd/HH}/`. Empty means under `tables/`, by day and hour."),
+        .says("The location of the table's files in the archive, in the syntax of Amazon Data Firehose, such as `orders/!{timestamp:yyyy/MM/dd/HH}/`. Empty means under `tables/`, by day and hour. Iceberg tables have folders of their own."),
     topic("klamm.table.error.prefix", Kind::String, Some(""))
         .says("The location of the error table's files, in the same syntax. Empty means under `errors/`."),
     topic("klamm.table.flush.bytes", Kind::Long, Some("134217728"))

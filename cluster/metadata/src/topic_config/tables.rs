@@ -7,8 +7,18 @@ use super::TopicConfig;
 pub struct TableSettings {
     /// Whether the brokers have a schema registry. This is not a topic setting.
     pub has_registry: bool,
+    /// Whether the brokers have a REST catalogue. This is not a topic setting either.
+    pub has_rest_catalog: bool,
     /// `klamm.table.enable`.
     pub is_enabled: bool,
+    /// `klamm.table.format`: whether a list of files defines the table, instead of its folders.
+    pub is_iceberg: bool,
+    /// `klamm.table.catalog`: where the table is registered; empty for the archive itself.
+    pub catalog: String,
+    /// `klamm.table.merge.enable`.
+    pub merges: bool,
+    /// `klamm.table.merge.bytes`: the size of merged files.
+    pub merge_bytes: u64,
     /// `klamm.table.value.format`: how values are converted to columns.
     pub value_format: String,
     /// `klamm.table.value.schema`: a JSON Schema for all values; empty if each value names its own
@@ -34,7 +44,12 @@ pub struct TableSettings {
 impl TableSettings {
     pub(super) const NONE: Self = Self {
         has_registry: false,
+        has_rest_catalog: false,
         is_enabled: false,
+        is_iceberg: false,
+        catalog: String::new(),
+        merges: false,
+        merge_bytes: 0,
         value_format: String::new(),
         value_schema: String::new(),
         has_strict_values: false,
@@ -51,6 +66,13 @@ impl TopicConfig {
     #[must_use]
     pub fn with_schema_registry(mut self, has_registry: bool) -> Self {
         self.table.has_registry = has_registry;
+        self
+    }
+
+    /// Sets whether the brokers have a REST catalogue.
+    #[must_use]
+    pub fn with_rest_catalog(mut self, has_rest_catalog: bool) -> Self {
+        self.table.has_rest_catalog = has_rest_catalog;
         self
     }
 }

@@ -39,6 +39,13 @@ impl PartitionDriver {
         self.step(now, Event::Archive(state), outcomes);
     }
 
+    /// Proposes a change without effect. Once it is agreed on, this replica is known to have been the leader
+    /// when it proposed it.
+    pub fn confirm_archive(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
+        let state = self.archive_or_new().renumbered();
+        self.step(now, Event::Archive(state), outcomes);
+    }
+
     /// Proposes the next files of the topic's table; all their records are committed. Like
     /// [`plan_archive`](Self::plan_archive), but replaces an earlier plan.
     pub fn plan_table(&mut self, now: Instant, part: TablePart, outcomes: &mut Vec<Outcome>) {
@@ -55,6 +62,15 @@ impl PartitionDriver {
     pub fn skip_table_plans(&mut self, now: Instant, number: u64, outcomes: &mut Vec<Outcome>) {
         let state = self.archive_or_new();
         let state = state.with_rows(state.table_end(), state.table_plan_number().max(number) + 1);
+        self.step(now, Event::Archive(state), outcomes);
+    }
+
+    /// Proposes that the records from `end` on become rows again, because the table lacks them. Drops the
+    /// current plan. Repeat it like [`plan_archive`](Self::plan_archive).
+    pub fn rewind_table(&mut self, now: Instant, end: Offset, outcomes: &mut Vec<Outcome>) {
+        let state = self.archive_or_new();
+        let end = end.max(state.start()).min(state.table_end());
+        let state = state.with_rows(end, state.table_plan_number());
         self.step(now, Event::Archive(state), outcomes);
     }
 
@@ -85,10 +101,13 @@ impl PartitionDriver {
         self.archive.unwrap_or(new)
     }
 
-    /// The first offset in the log that can be archived. Replicas are compacted separately, so their
-    /// compacted segments differ.
+    /// The first offset in the log that can be archived. What is left of compaction counts only while the
+    /// topic is compacted.
     pub fn archivable_from(&self) -> Offset {
-        self.log.log_start_offset().max(self.log.whole_from())
+        match self.log.config().is_compacted_with_archive {
+            true => self.log.log_start_offset(),
+            false => self.log.log_start_offset().max(self.log.whole_from()),
+        }
     }
 
     /// The first offset that clients may read, in the archive or in the log.

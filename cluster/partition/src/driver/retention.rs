@@ -56,15 +56,16 @@ impl PartitionDriver {
             .delete_records(before, self.watermarks.commit.offset)
     }
 
-    /// Ends the active segment, unless entries are waiting to be written.
+    /// Ends the active segment, unless entries are waiting to be written. Returns whether it has.
     ///
     /// # Errors
     /// As for [`apply_retention`](Self::apply_retention).
-    pub fn end_segment(&mut self, wall: Timestamp) -> Result<(), AppendError> {
-        if self.is_at_rest() {
+    pub fn end_segment(&mut self, wall: Timestamp) -> Result<bool, AppendError> {
+        let is_at_rest = self.is_at_rest();
+        if is_at_rest {
             self.log.roll(wall)?;
         }
-        Ok(())
+        Ok(is_at_rest)
     }
 
     /// Drops all closed segments that are archived, regardless of local retention.

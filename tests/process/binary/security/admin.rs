@@ -89,11 +89,15 @@ fn send(port: u16, user: &str, (method, path, body): Request) -> Answer {
 /// A method, a path and a body.
 type Request = (&'static str, &'static str, &'static str);
 
-const READS: [Request; 19] = [
+const READS: [Request; 23] = [
     ("GET", "/", ""),
     ("GET", "/log/level", ""),
     ("GET", "/archive", ""),
     ("GET", "/archive/verification", ""),
+    ("GET", "/archive/erasure", ""),
+    ("GET", "/iceberg/v1/config", ""),
+    ("GET", "/iceberg/v1/namespaces", ""),
+    ("GET", "/iceberg/v1/namespaces/klamm/tables", ""),
     ("GET", "/recovery", ""),
     ("GET", "/replays", ""),
     ("GET", "/devices", ""),
@@ -114,13 +118,16 @@ const READS: [Request; 19] = [
     ("GET", "/cluster/version", ""),
     ("GET", "/cluster/reassignments", ""),
 ];
-const TABLE: Request = ("GET", "/tables/t?engine=duckdb", "");
+const OF_TOPIC: [Request; 2] = [
+    ("GET", "/tables/t?engine=duckdb", ""),
+    ("POST", "/table-proposals/t", "{}"),
+];
 const REPLAY: Request = (
     "POST",
     "/replays",
     r#"{"topic": "t", "to": ["again"], "name": "x", "create_target": true}"#,
 );
-const CHANGES: [Request; 16] = [
+const CHANGES: [Request; 18] = [
     ("PUT", "/cluster/brokers/self/duty", r#"{"duty": "full"}"#),
     ("DELETE", "/cluster/brokers/self", ""),
     ("POST", "/cluster/balance", ""),
@@ -134,6 +141,8 @@ const CHANGES: [Request; 16] = [
     ("DELETE", "/cluster/reassignments", ""),
     ("PUT", "/log/level", "debug"),
     ("POST", "/archive/verification?topic=t", ""),
+    ("POST", "/archive/erasure", "{}"),
+    ("POST", "/iceberg/registration?topic=t", ""),
     ("POST", "/recovery?trial=true", ""),
     ("POST", "/replays/x/pause", ""),
     ("POST", "/push", "{}"),
@@ -168,7 +177,7 @@ fn every_route_needs_its_permission_and_changes_nothing_without_it() {
     for request in OPEN {
         assert_eq!(send(port, NOBODY, request).status, 200, "{request:?}");
     }
-    for request in READS.into_iter().chain([TABLE]).chain(CHANGES) {
+    for request in READS.into_iter().chain(OF_TOPIC).chain(CHANGES) {
         let answer = send(port, NOBODY, request);
         assert_eq!(answer.status, 401, "{request:?}");
         assert!(answer.head.contains("\r\nwww-authenticate: basic realm"));
@@ -187,9 +196,9 @@ fn every_route_needs_its_permission_and_changes_nothing_without_it() {
         CLUSTER,
     );
     assert!(READS.into_iter().all(is_admitted));
-    assert!(!is_admitted(TABLE) && !CHANGES.into_iter().any(is_admitted));
+    assert!(!OF_TOPIC.into_iter().chain(CHANGES).any(is_admitted));
     allow(&mut admin, Operation::Describe, ResourceType::Topic, "t");
-    assert!(is_admitted(TABLE));
+    assert!(OF_TOPIC.into_iter().all(is_admitted));
     allow(&mut admin, Operation::Alter, ResourceType::Cluster, CLUSTER);
     for request in CHANGES.into_iter().filter(|request| *request != REPLAY) {
         assert!(is_admitted(request), "{request:?}");
@@ -203,7 +212,7 @@ fn every_documented_route_is_tested() {
     let dir = TempDir::new();
     let broker = Broker::start(&dir, &[SOMEWHERE]);
     let index = ask(port_of(&broker.process), "GET", "/", "").expect("an answer");
-    let known = READS.iter().chain(&CHANGES).chain(&OPEN).chain([&TABLE]);
+    let known = READS.iter().chain(&CHANGES).chain(&OPEN).chain(&OF_TOPIC);
     let known: BTreeSet<_> = known
         .map(|(method, path, _)| (*method, without_names(path)))
         .collect();

@@ -75,6 +75,7 @@ fn requests() -> Vec<(&'static str, Value)> {
     ];
     let with_bodies = [
         ("POST /v1/topics", json!({"topic": "u"})),
+        ("POST /v1/table-proposals/t", json!({})),
         ("PUT /v1/topics/t/partitions", json!({"partitions": 2})),
         ("PATCH /v1/topics/t/configs", json!({"retention.ms": 1})),
         (

@@ -125,7 +125,7 @@ fn rows_in_random_folders_are_found_without_naming_them() {
     let top = definition(Some("!{firehose:random-string}/!{timestamp:yyyy}/"));
     assert!(top.ddl(Engine::DuckDb).is_ok());
     for engine in [Engine::Athena, Engine::Trino, Engine::Glue] {
-        assert_eq!(top.ddl(engine), Err(NoFolder));
+        assert_eq!(top.ddl(engine), Err(NoDefinition::NoFolder));
     }
 }
 

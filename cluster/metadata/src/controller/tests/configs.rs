@@ -372,7 +372,7 @@ fn a_topic_is_described_with_every_source_in_kafkas_order() {
             .find(|line| line.starts_with(&format!("{name} ")))
             .expect("described")
     };
-    assert_eq!(world.describe(ResourceKind::Topic, "t1").len(), 47);
+    assert_eq!(world.describe(ResourceKind::Topic, "t1").len(), 51);
     // If only the hours are set, Kafka shows the value, but no source.
     assert_eq!(
         find(&world, "retention.ms"),
@@ -495,6 +495,18 @@ fn archives_and_tables_need_their_levels() {
         alter(world, TOPIC, "t1", &archive).0
     });
     world.check_needs_level(TABLES_LEVEL, |world| alter(world, TOPIC, "t1", &table).0);
+    for (name, value) in [
+        ("klamm.table.format", "iceberg"),
+        ("klamm.table.catalog", "glue:a"),
+        ("cleanup.policy", "compact"),
+    ] {
+        let changes = [change(name, SET, Some(value))];
+        let mut world = with_topic();
+        alter(&mut world, TOPIC, "t1", &archive);
+        world.check_needs_level(crate::LAKE_LEVEL, |world| {
+            alter(world, TOPIC, "t1", &changes).0
+        });
+    }
 }
 
 #[test]

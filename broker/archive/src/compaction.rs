@@ -1,0 +1,243 @@
+//! Compacts the archive of a compacted topic, by the rules of the log cleaner.
+//!
+//! The archive gets every record, and is compacted on its own. It cannot follow the disks: their replicas
+//! differ, and after a recovery they lack the older records that a tombstone applies to.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_data_plane::{entropy, tasks};
+use klamm_model::{Instant, LeaderEpoch, Offset, RecordBatch, Timestamp};
+use klamm_storage::{BatchCompaction, CleanerConfig};
+use klamm_tiering::{
+    ArchivedObject, BatchFilter, PartitionArchive, Revision, RewriteError, SegmentIndex,
+};
+
+use crate::local_state::ArchivedPartition;
+use crate::revising::{OBJECT_BYTES, Reviser, RevisionError};
+use crate::task_status::{TaskGuard, TaskStatus};
+use crate::{Archiver, OpenArchive, removing, table};
+
+/// New objects that cause a compaction whatever their size: a quiet topic would collect small ones.
+const DIRTY_OBJECTS_MAX: usize = 100;
+
+/// What a leader knows about its compactions. Its successor starts with all keys again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastCompaction {
+    epoch: LeaderEpoch,
+    /// The archive is compacted up to here.
+    end: Offset,
+    /// When that was done.
+    at: Instant,
+    /// When the need for another one was last checked.
+    checked_at: Instant,
+}
+
+fn duty(partition: &ArchivedPartition) -> &TaskStatus {
+    &partition.local().compaction
+}
+
+fn last(partition: &ArchivedPartition) -> Option<LastCompaction> {
+    partition
+        .local()
+        .compacted
+        .get()
+        .filter(|last| last.epoch == partition.driver().leader_epoch())
+}
+
+/// The offset below which records are archived, and also rows if the topic has a table.
+fn bound(partition: &ArchivedPartition) -> Option<Offset> {
+    let state = partition
+        .driver()
+        .archive()
+        .filter(|state| !state.is_empty())?;
+    Some(if table::is_wanted(partition) {
+        state.end().min(state.table_end())
+    } else {
+        state.end()
+    })
+}
+
+/// Checks whether the archive of a partition that is led here needs a compaction, if it is time for that.
+pub(crate) fn tend_when_due(
+    archiver: &Rc<Archiver>,
+    archive: &Rc<OpenArchive>,
+    partition: &Rc<ArchivedPartition>,
+) {
+    let config = partition.config();
+    if !config.cleanup_policy.compact || !config.remote.is_enabled {
+        return duty(partition).forget_trouble();
+    }
+    let (now, settings) = (archiver.shard.clock.now(), archiver.shard.config());
+    let is_due = bound(partition).is_some_and(|bound| {
+        last(partition).is_none_or(|last| {
+            bound > last.end && now.since(last.checked_at) >= settings.log.retention_check_interval
+        })
+    });
+    if is_due
+        && settings.cleaner.enabled
+        && !duty(partition).is_put_off(now)
+        && let Some(tended) = TaskGuard::begin(partition, duty)
+    {
+        let (archiver, archive, partition) = (archiver.clone(), archive.clone(), partition.clone());
+        tasks::spawn(async move {
+            let (_tended, _turn) = (tended, archiver.compaction_turns.acquire().await);
+            let result = tend(&archiver, &archive, &partition).await;
+            duty(&partition).tried(&partition, archiver.shard.clock.now(), result);
+        });
+    }
+}
+
+async fn tend(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<(), RevisionError> {
+    let (now, epoch) = (
+        archiver.shard.clock.now(),
+        partition.driver().leader_epoch(),
+    );
+    let (Some(bound), Some(reviser)) = (
+        bound(partition),
+        Reviser::begin(archiver, archive, partition).await?,
+    ) else {
+        return Ok(());
+    };
+    let before = last(partition).unwrap_or(LastCompaction {
+        epoch,
+        end: Offset::ZERO,
+        at: now,
+        checked_at: now,
+    });
+    let (config, cleaner) = (partition.config(), archiver.shard.config().cleaner.clone());
+    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    let (wall, objects) = (archiver.shard.checked_wall(), &reviser.revision.objects);
+    let count = objects.partition_point(|object| object.end() <= bound);
+    let is_overdue = now.since(before.at) >= Duration::from_millis(config.max_compaction_lag_ms);
+    let mut after = LastCompaction {
+        checked_at: now,
+        ..before
+    };
+    if is_overdue
+        || is_dirty(
+            &objects[..count],
+            before.end,
+            config.min_cleanable_dirty_ratio,
+        )
+    {
+        let work = Compaction {
+            archive: reviser.objects.clone(),
+            revision: reviser.revision.clone(),
+            count,
+            first_dirty: before.end,
+            config: CleanerConfig {
+                dedupe_buffer_bytes: cleaner.dedupe_buffer_bytes,
+                load_factor: cleaner.load_factor,
+                io_buffer_bytes: cleaner.io_buffer_bytes,
+                hash_seed: u128::from_le_bytes(entropy::random_bytes()),
+            },
+            newest: (config.min_compaction_lag_ms > 0)
+                .then(|| wall.plus_millis(-signed(config.min_compaction_lag_ms))),
+            times: (wall, signed(config.delete_retention_ms)),
+        };
+        let (end, written) = archive.run(work.run()).await?;
+        tracing::debug!(partition = %partition.id(), %end, objects = written.len(), "archive compacted");
+        removing::delete_later(archiver, partition, reviser.finish(written).await?);
+        (after.end, after.at) = (end, now);
+    }
+    partition.local().compacted.set(Some(after));
+    Ok(())
+}
+
+/// Whether enough of these objects lie after `clean_end`.
+fn is_dirty(objects: &[ArchivedObject], clean_end: Offset, ratio_min: f64) -> bool {
+    let dirty = &objects[objects.partition_point(|object| object.end() <= clean_end)..];
+    let bytes =
+        |objects: &[ArchivedObject]| objects.iter().map(|object| object.bytes).sum::<u64>() as f64;
+    dirty.len() >= DIRTY_OBJECTS_MAX || bytes(dirty) > ratio_min * bytes(objects)
+}
+
+/// One compaction of the first `count` objects.
+struct Compaction {
+    archive: Arc<PartitionArchive>,
+    revision: Arc<Revision>,
+    count: usize,
+    first_dirty: Offset,
+    config: CleanerConfig,
+    /// It ends before the first object with a later record.
+    newest: Option<Timestamp>,
+    /// The time, and `delete.retention.ms`.
+    times: (Timestamp, i64),
+}
+
+struct Filter(BatchCompaction);
+
+impl BatchFilter for Filter {
+    const REMOVES_ABORTED: bool = true;
+
+    fn filter(&mut self, batch: RecordBatch, is_last: bool) -> Option<RecordBatch> {
+        self.0.filter(batch, is_last)
+    }
+}
+
+impl Compaction {
+    /// Returns the end of the compacted part, and the new objects.
+    async fn run(self) -> Result<(Offset, Vec<ArchivedObject>), RewriteError> {
+        let (mut objects, mut aborted) = (&self.revision.objects[..0], Vec::new());
+        for object in &self.revision.objects[..self.count] {
+            let index = self.archive.index(object).await?;
+            if self
+                .newest
+                .is_some_and(|newest| index.facts().max_timestamp > newest)
+            {
+                break;
+            }
+            objects = &self.revision.objects[..=objects.len()];
+            aborted.extend_from_slice(index.all_aborted());
+        }
+        let mut compaction = BatchCompaction::new(
+            &self.config,
+            self.first_dirty,
+            SegmentIndex::each_once(aborted),
+            self.times,
+        );
+        'objects: for object in objects
+            .iter()
+            .filter(|object| object.end() > self.first_dirty)
+        {
+            let mut input = self.archive.batches(object.name, object.bytes);
+            while let Some(mut batches) = input.next().await? {
+                batches.retain(|batch| batch.next_offset() > self.first_dirty);
+                let mapped = tokio::task::spawn_blocking(move || {
+                    (
+                        batches.iter().all(|batch| compaction.map(batch)),
+                        compaction,
+                    )
+                });
+                let has_room;
+                (has_room, compaction) = mapped.await.expect("mapping does not panic");
+                if !has_room {
+                    break 'objects;
+                }
+            }
+        }
+        let end = compaction.end();
+        let mut rest = &objects[..objects.partition_point(|object| object.base() < end)];
+        let (mut filter, mut written) = (Filter(compaction), Vec::new());
+        while !rest.is_empty() {
+            let sums = rest.iter().scan(0, |sum, object| {
+                *sum += object.bytes;
+                Some(*sum)
+            });
+            let (run, new);
+            (run, rest) = rest.split_at(sums.take_while(|sum| *sum <= OBJECT_BYTES).count().max(1));
+            (filter, new) = self
+                .archive
+                .rewrite(&self.revision, run, OBJECT_BYTES, filter)
+                .await?;
+            written.extend(new);
+        }
+        Ok((end.max(self.first_dirty), written))
+    }
+}

@@ -1,0 +1,277 @@
+//! Erases records from the disks, the archive and the tables of a topic.
+//!
+//! A client takes all brokers through each step before the next:
+//!
+//! | step | on each broker |
+//! |---|---|
+//! | `find` | searches the partitions that it leads |
+//! | `roll` | closes the active segment of its replicas, so that whole files can be deleted |
+//! | `erase` | for the partitions that it leads: disks, then archive, then tables |
+//! | `check` | searches again, empties its cache, and looks at the files of its replicas |
+//!
+//! Each place is erased after those from which it could be filled again. So the steps can be repeated after
+//! any failure, and nothing has to be stored: a stored key would be another record of the person.
+
+mod records;
+mod selection;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords};
+use klamm_admin_api::to_json;
+use klamm_lake::{LakeError, RowSearch};
+use klamm_metadata::LAKE_LEVEL;
+use klamm_model::{Offset, PartitionIndex};
+use klamm_protocol::ErrorCode;
+use klamm_storage::{AppendError, ExportError};
+use klamm_tiering::StoreError;
+use serde_json::Value;
+
+use self::records::RecordSearch;
+pub use self::selection::Selection;
+use crate::job::{self, JobStartError};
+use crate::local_state::ArchivedPartition;
+use crate::revising::RevisionError;
+use crate::table::{TableError, places};
+use crate::{Archiver, OpenArchive, led_partitions, report_on_led};
+
+/// How long a replica may take to close its segment, and records to reach the archive and the table.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// How long a follower may take to delete what its leader has deleted.
+const FOLLOWING_TIME: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// Why a step ended early. It can be repeated.
+#[derive(Debug, thiserror::Error)]
+enum ErasureError {
+    #[error("the archive is unavailable at the moment")]
+    NoArchive,
+    #[error(
+        "records can only be erased from an archived topic: set remote.storage.enable=true and remote.log.copy.disable=false"
+    )]
+    NotArchived,
+    #[error("erasing needs a finalized upgrade: run `klamm cluster version --finalize`")]
+    Level,
+    #[error(
+        "{0} does not get its newest records into the archive and the table: end open transactions, and see `klamm tier status`"
+    )]
+    Behind(String),
+    #[error(
+        "the records of {0} before offset {1} are only on the disks, and would be lost: delete them with \
+         `kafka-delete-records.sh`, or wait for the local retention"
+    )]
+    OnlyOnDisks(String, Offset),
+    #[error("records cannot be deleted from the disks error={0}")]
+    Disks(ErrorCode),
+    #[error(transparent)]
+    Log(#[from] AppendError),
+    #[error(transparent)]
+    Export(#[from] ExportError),
+    #[error(transparent)]
+    Revision(#[from] RevisionError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Table(#[from] TableError),
+    #[error(transparent)]
+    Lake(#[from] LakeError),
+}
+
+/// Starts a step. Fails if one is running.
+pub fn begin(
+    archiver: &Rc<Archiver>,
+    request: ErasureRequest,
+    selection: Selection,
+) -> Result<Value, JobStartError> {
+    archiver.open_when_needed();
+    job::begin(
+        archiver,
+        |archiver| &archiver.erasure,
+        run(archiver.clone(), request, selection),
+    )
+}
+
+async fn run(
+    archiver: Rc<Archiver>,
+    request: ErasureRequest,
+    selection: Selection,
+) -> Result<Value, ErasureError> {
+    if archiver.shard.image().level() < LAKE_LEVEL {
+        return Err(ErasureError::Level);
+    }
+    let found: BTreeMap<_, _> = request.found.iter().copied().collect();
+    let replicas = archiver
+        .shard
+        .partitions()
+        .into_iter()
+        .filter(|it| it.id().topic.as_str() == request.topic);
+    let replicas: Vec<_> = replicas.map(|it| archiver.partition(&it)).collect();
+    if replicas
+        .iter()
+        .any(|it| !it.driver().log().config().keeps_until_archived)
+    {
+        return Err(ErasureError::NotArchived);
+    }
+    let concerned = replicas
+        .iter()
+        .filter_map(|it| Some((it, *found.get(&it.id().partition.0)?)));
+    let mut report = Erasure::default();
+    if request.step == ErasureStep::Roll {
+        for (replica, _) in concerned {
+            records::roll(&archiver, replica).await?;
+        }
+        return Ok(to_json(&report));
+    }
+    let led: Vec<_> = led_partitions(&archiver, &request.topic).collect();
+    if !led.is_empty() {
+        let archive = archiver.opened().ok_or(ErasureError::NoArchive)?;
+        let erases = request.step == ErasureStep::Erase;
+        let results = search(&archiver, &archive, &led, selection, erases, &mut report).await?;
+        report.partitions = report_on_led(&archiver, &request.topic, results);
+    }
+    if request.step == ErasureStep::Check {
+        forget_cached(&archiver, &replicas);
+        let is_stored = |(it, last): &(&Rc<ArchivedPartition>, i64)| {
+            it.driver().log().stored_from().get() <= *last
+        };
+        let deadline = archiver.shard.clock.now() + FOLLOWING_TIME;
+        while concerned.clone().any(|it| is_stored(&it)) && archiver.shard.clock.now() < deadline {
+            tokio::time::sleep(PAUSE).await;
+        }
+        for (replica, _) in concerned.filter(is_stored) {
+            let (id, broker) = (replica.id(), archiver.shard.node_id.0);
+            report.remains.push(format!(
+                "a segment of {id} on broker {broker} has them until the local retention deletes it"
+            ));
+        }
+    }
+    Ok(to_json(&report))
+}
+
+/// Finds the records of partitions that are led here, and erases them if `erases`.
+async fn search(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    led: &[Rc<ArchivedPartition>],
+    selection: Selection,
+    erases: bool,
+    report: &mut Erasure,
+) -> Result<Vec<(PartitionIndex, FoundRecords)>, ErasureError> {
+    let mut ends = BTreeMap::new();
+    let deadline = archiver.shard.clock.now() + PATIENCE;
+    for partition in led {
+        // Records are acknowledged before they are synced, and can only be searched afterwards.
+        let end = partition.driver().high_watermark();
+        while partition.driver().committed_offset() < end {
+            if archiver.shard.clock.now() >= deadline {
+                return Err(ErasureError::Behind(partition.id().to_string()));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        ends.insert(partition.id().partition, end);
+    }
+    let selection = Arc::new(selection.below(ends));
+    let mut searches = Vec::new();
+    for partition in led {
+        let mut search = RecordSearch::new(archiver, archive, partition, selection.clone());
+        search.search().await?;
+        if erases {
+            search.erase().await?;
+        }
+        report.remains.append(&mut search.damages);
+        searches.push((
+            partition.id().partition,
+            search.offsets,
+            search.objects.len(),
+        ));
+    }
+    let first = &led[0];
+    let mut roots = places::all_roots(archive, first).await?;
+    roots.push(klamm_lake::folder_of(&first.id().topic, first.topic_id()));
+    let is_iceberg = first.config().table.is_iceberg;
+    let lake = is_iceberg
+        .then(|| archiver.lake_of(archive, first))
+        .transpose()?;
+    let (mut rows, store) = (
+        RowSearch::new(archive.store.clone(), first.topic_id(), &roots, selection),
+        archive.store.clone(),
+    );
+    let searched = archive.run(async move {
+        rows.search().await?;
+        let found = rows.found.clone();
+        if erases {
+            rows.erase(lake.as_deref()).await?;
+        }
+        Ok::<_, LakeError>((found, rows, store.keeps_versions().await?))
+    });
+    let (files, rows, keeps_versions) = searched.await?;
+    report
+        .remains
+        .extend(rows.damages.iter().map(ToString::to_string));
+    if erases {
+        let kept = rows.found.keys();
+        report.remains.extend(
+            kept.map(|key| {
+                format!("a tag or branch of the table, or gc.enabled=false, keeps {key}")
+            }),
+        );
+    }
+    if first
+        .config()
+        .table
+        .prefix
+        .contains("partitionKeyFromQuery")
+    {
+        report.notes.push(
+            "folders of the table are named after fields of records, and keep their names"
+                .to_owned(),
+        );
+    }
+    match keeps_versions {
+        Some(false) => {}
+        Some(true) => report.remains.push("the bucket has versioning: it keeps earlier versions of the objects until a rule with NoncurrentVersionExpiration removes them".to_owned()),
+        None => report.notes.push("the bucket may keep earlier versions of the objects: the brokers may not call s3:GetBucketVersioning".to_owned()),
+    }
+    let result = |(partition, offsets, objects): (PartitionIndex, BTreeSet<Offset>, usize)| {
+        let of = |rows: &Vec<(PartitionIndex, Offset)>| {
+            rows.iter()
+                .filter(|row| row.0 == partition)
+                .map(|row| row.1)
+                .collect::<Vec<_>>()
+        };
+        let files: Vec<_> = files
+            .values()
+            .map(of)
+            .filter(|rows| !rows.is_empty())
+            .collect();
+        let rows: BTreeSet<_> = files.iter().flatten().copied().collect();
+        let all = || offsets.iter().chain(&rows).map(|offset| offset.get());
+        let found = FoundRecords {
+            records: offsets.len() as u64,
+            objects: objects as u64,
+            rows: rows.len() as u64,
+            files: files.len() as u64,
+            first_offset: all().min(),
+            last_offset: all().max(),
+        };
+        (partition, found)
+    };
+    Ok(searches.into_iter().map(result).collect())
+}
+
+/// Removes the copies of archived objects from this broker's disk and memory.
+fn forget_cached(archiver: &Archiver, replicas: &[Rc<ArchivedPartition>]) {
+    for follower in replicas
+        .iter()
+        .filter(|replica| !replica.driver().is_leader())
+    {
+        follower.local().forget_objects();
+    }
+    if let Some(archive) = archiver.opened() {
+        archive.reader.set_cache_bytes_max(0);
+        archiver.tighten(&archiver.shard.config().archive);
+    }
+}

@@ -1,0 +1,290 @@
+//! Finds and erases the records of one partition on the disks and in the archive.
+//!
+//! Segments on the disks are not rewritten, because they are the log of Raft. They are archived and deleted.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_model::{Offset, PartitionIndex, RecordBatch};
+use klamm_tiering::{BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError};
+
+use super::{ErasureError, PATIENCE, PAUSE, Selection};
+use crate::deleting::delete_from_disk;
+use crate::local_state::ArchivedPartition;
+use crate::revising::{OBJECT_BYTES, Reviser, RevisionError};
+use crate::{Archiver, OpenArchive, table};
+
+/// The search in a partition that is led here.
+pub(super) struct RecordSearch<'a> {
+    archiver: &'a Rc<Archiver>,
+    archive: &'a OpenArchive,
+    partition: &'a Rc<ArchivedPartition>,
+    selection: Arc<Selection>,
+    searched: BTreeSet<ObjectName>,
+    /// The selected records.
+    pub(super) offsets: BTreeSet<Offset>,
+    /// The objects that have them, including those that the archive no longer uses.
+    pub(super) objects: BTreeSet<ObjectName>,
+    /// What could not be searched.
+    pub(super) damages: Vec<String>,
+}
+
+/// Collects the selected records of batches, and as a filter removes them.
+struct Finder {
+    selection: Arc<Selection>,
+    partition: PartitionIndex,
+    offsets: Vec<Offset>,
+    /// The first batch that cannot be decompressed.
+    unreadable: Option<Offset>,
+}
+
+impl BatchFilter for Finder {
+    const REMOVES_ABORTED: bool = false;
+
+    fn filter(&mut self, batch: RecordBatch, _: bool) -> Option<RecordBatch> {
+        let Some((offsets, rest)) = self.selection.split(self.partition, &batch) else {
+            self.unreadable.get_or_insert(batch.base_offset());
+            return Some(batch);
+        };
+        self.offsets.extend(offsets);
+        Some(rest.unwrap_or(batch))
+    }
+}
+
+impl<'a> RecordSearch<'a> {
+    pub(super) fn new(
+        archiver: &'a Rc<Archiver>,
+        archive: &'a OpenArchive,
+        partition: &'a Rc<ArchivedPartition>,
+        selection: Arc<Selection>,
+    ) -> Self {
+        Self {
+            archiver,
+            archive,
+            partition,
+            selection,
+            searched: BTreeSet::new(),
+            offsets: BTreeSet::new(),
+            objects: BTreeSet::new(),
+            damages: Vec::new(),
+        }
+    }
+
+    /// Reads the log, and then the archive, to which its records move.
+    pub(super) async fn search(&mut self) -> Result<(), ErasureError> {
+        let (start, end) = {
+            let driver = self.partition.driver();
+            // The archive has the same records as the log, unless it is compacted.
+            let archived = driver
+                .archive()
+                .filter(|_| !self.partition.config().cleanup_policy.compact);
+            let is_whole = |start| start <= driver.log_start_offset();
+            let archived_end = archived
+                .filter(|state| is_whole(state.start()))
+                .map(|state| state.end());
+            (
+                archived_end
+                    .unwrap_or(Offset::ZERO)
+                    .max(driver.log_start_offset()),
+                driver.committed_offset(),
+            )
+        };
+        if start < end
+            && self
+                .selection
+                .concerns(self.partition.id().partition, start, end)
+        {
+            let (log, mut finder) = (
+                self.archive.export(self.partition, start..end).await?,
+                self.finder(),
+            );
+            let read = self.archive.run_blocking(move || {
+                log.run(|batch| drop(finder.filter(batch, false)))
+                    .map(|_| finder)
+            });
+            self.note(read.await?);
+        }
+        if let Some(reviser) = Reviser::begin(self.archiver, self.archive, self.partition).await? {
+            self.search_objects(&reviser).await?;
+        }
+        Ok(())
+    }
+
+    async fn search_objects(&mut self, reviser: &Reviser<'_>) -> Result<(), ErasureError> {
+        let used = reviser
+            .revision
+            .objects
+            .iter()
+            .map(|object| (object.name, object.bytes));
+        let unused = reviser
+            .revision
+            .unused
+            .iter()
+            .filter_map(|(name, bytes)| Some((*name, (*bytes)?)));
+        for (name, bytes) in used.chain(unused) {
+            if !self.searched.insert(name)
+                || !self
+                    .selection
+                    .concerns(self.partition.id().partition, name.base(), name.end())
+            {
+                continue;
+            }
+            match self
+                .archive
+                .run(read(reviser.objects.clone(), name, bytes, self.finder()))
+                .await
+            {
+                Ok(finder) => {
+                    self.objects
+                        .extend((!finder.offsets.is_empty()).then_some(name));
+                    self.note(finder);
+                }
+                Err(damage @ RewriteError::Damaged(_)) => self.damages.push(damage.to_string()),
+                // An unused object may have been deleted meanwhile.
+                Err(RewriteError::Archive(klamm_tiering::ArchiveError::Store(
+                    StoreError::NotFound(_),
+                ))) => {}
+                Err(error) => return Err(RevisionError::from(error).into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Erases what [`search`](Self::search) has found. Afterwards, the table has all rows that it will get of
+    /// these records.
+    pub(super) async fn erase(&mut self) -> Result<(), ErasureError> {
+        let Some(&last) = self.offsets.last() else {
+            return Ok(());
+        };
+        let is_on_disk = self.partition.driver().log().stored_from() <= last;
+        let end = match is_on_disk {
+            true => roll(self.archiver, self.partition).await?,
+            false => last.plus(1),
+        };
+        self.await_archived(end, last.plus(1)).await?;
+        if is_on_disk {
+            let (local, state) = (
+                self.partition.driver().log_start_offset(),
+                self.partition.driver().archive(),
+            );
+            if let Some(start) = state
+                .map(|state| state.start())
+                .filter(|start| *start > local)
+            {
+                return Err(ErasureError::OnlyOnDisks(
+                    self.partition.id().to_string(),
+                    start,
+                ));
+            }
+            delete_from_disk(self.archiver, self.partition, end)
+                .await
+                .map_err(ErasureError::Disks)?;
+        }
+        let reviser = Reviser::begin(self.archiver, self.archive, self.partition)
+            .await?
+            .ok_or(RevisionError::NotLeader)?;
+        self.search_objects(&reviser).await?;
+        let mut written = Vec::new();
+        for object in reviser
+            .revision
+            .objects
+            .iter()
+            .filter(|object| self.objects.contains(&object.name))
+        {
+            let (objects, revision, old, finder) = (
+                reviser.objects.clone(),
+                reviser.revision.clone(),
+                [object.clone()],
+                self.finder(),
+            );
+            let rewritten = self
+                .archive
+                .run(async move { objects.rewrite(&revision, &old, OBJECT_BYTES, finder).await });
+            written.extend(rewritten.await.map_err(RevisionError::from)?.1);
+        }
+        let (unused, store) = (reviser.finish(written).await?, self.archive.store.clone());
+        let deleted = self.archive.run(async move {
+            for key in unused {
+                store.delete(&key).await?;
+            }
+            Ok::<_, StoreError>(())
+        });
+        Ok(deleted.await?)
+    }
+
+    /// Waits until the archive reaches `end`, and the table `table_end`.
+    async fn await_archived(&self, end: Offset, table_end: Offset) -> Result<(), ErasureError> {
+        let (partition, clock) = (self.partition, self.archiver.shard.clock);
+        partition.local().urgent_end.set(Some(end));
+        let deadline = clock.now() + PATIENCE;
+        loop {
+            let state = partition.driver().archive();
+            let has_rows =
+                !table::is_wanted(partition) || state.is_some_and(|it| it.table_end() >= table_end);
+            match has_rows && state.is_some_and(|it| it.end() >= end) {
+                _ if !partition.driver().is_leader() => return Err(RevisionError::NotLeader.into()),
+                true => return Ok(()),
+                false if clock.now() >= deadline => {
+                    return Err(ErasureError::Behind(partition.id().to_string()));
+                }
+                false => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+
+    fn finder(&self) -> Finder {
+        Finder {
+            selection: self.selection.clone(),
+            partition: self.partition.id().partition,
+            offsets: Vec::new(),
+            unreadable: None,
+        }
+    }
+
+    fn note(&mut self, finder: Finder) {
+        self.offsets.extend(finder.offsets);
+        let unreadable = finder.unreadable.map(|offset| {
+            format!(
+                "a batch of {} cannot be decompressed offset={offset}",
+                self.partition.id()
+            )
+        });
+        self.damages.extend(unreadable);
+    }
+}
+
+async fn read(
+    objects: Arc<PartitionArchive>,
+    name: ObjectName,
+    bytes: u64,
+    mut finder: Finder,
+) -> Result<Finder, RewriteError> {
+    let mut input = objects.batches(name, bytes);
+    while let Some(batches) = input.next().await? {
+        let searched = tokio::task::spawn_blocking(move || {
+            batches
+                .into_iter()
+                .for_each(|batch| drop(finder.filter(batch, false)));
+            finder
+        });
+        finder = searched.await.expect("searching does not panic");
+    }
+    Ok(finder)
+}
+
+/// Closes the active segment of a replica, and returns its end.
+pub(super) async fn roll(
+    archiver: &Archiver,
+    replica: &ArchivedPartition,
+) -> Result<Offset, ErasureError> {
+    let clock = archiver.shard.clock;
+    let deadline = clock.now() + PATIENCE;
+    while clock.now() < deadline {
+        if replica.driver_mut().end_segment(clock.wall())? {
+            return Ok(replica.driver().log_end_offset());
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err(ErasureError::Behind(replica.id().to_string()))
+}

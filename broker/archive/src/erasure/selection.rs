@@ -1,0 +1,106 @@
+//! The records that a user wants to erase.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use klamm_admin_api::job::ErasureRequest;
+use klamm_lake::RowFilter;
+use klamm_model::{Offset, PartitionIndex, RecordBatch};
+
+/// The largest batch that is decompressed.
+const INFLATED_BYTES_MAX: usize = 256 << 20;
+
+/// Keys and offsets. It has no `Debug`, so that keys cannot end up in a log.
+#[derive(Default)]
+pub struct Selection {
+    keys: BTreeSet<Vec<u8>>,
+    offsets: BTreeSet<(i32, i64)>,
+    /// The partitions to search, each with its end when the search began. Later records are not selected.
+    ends: BTreeMap<PartitionIndex, Offset>,
+}
+
+impl Selection {
+    /// Checks a request.
+    ///
+    /// # Errors
+    /// A text for the user.
+    pub fn of(request: &ErasureRequest) -> Result<Self, String> {
+        const MAX: usize = ErasureRequest::RECORDS_MAX;
+        if !(1..=MAX).contains(&(request.keys.len() + request.offsets.len())) {
+            return Err(format!("name between 1 and {MAX} keys and offsets"));
+        }
+        let keys = request
+            .keys
+            .iter()
+            .map(|key| BASE64_STANDARD.decode(key).ok());
+        Ok(Self {
+            keys: keys
+                .collect::<Option<_>>()
+                .ok_or("keys have to be in Base64")?,
+            offsets: request.offsets.iter().copied().collect(),
+            ends: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn below(self, ends: BTreeMap<PartitionIndex, Offset>) -> Self {
+        Self { ends, ..self }
+    }
+
+    /// Whether a range of offsets can have a selected record.
+    pub(super) fn concerns(&self, partition: PartitionIndex, start: Offset, end: Offset) -> bool {
+        self.needs_keys()
+            || self
+                .offsets
+                .range((partition.0, start.get())..(partition.0, end.get()))
+                .next()
+                .is_some()
+    }
+
+    /// The offsets of a batch's selected records, and the batch without them if there are any. `None` if it
+    /// cannot be decompressed.
+    pub(super) fn split(
+        &self,
+        partition: PartitionIndex,
+        batch: &RecordBatch,
+    ) -> Option<(Vec<Offset>, Option<RecordBatch>)> {
+        let header = batch.header();
+        if header.is_control()
+            || header.record_count() == 0
+            || !self.concerns(partition, batch.base_offset(), batch.next_offset())
+        {
+            return Some((Vec::new(), None));
+        }
+        let inflated = batch.inflated_record_bytes(INFLATED_BYTES_MAX).ok()?;
+        let (mut erased, mut kept) = (Vec::new(), Vec::new());
+        for record in batch.facts(&inflated) {
+            let record = record.ok()?;
+            let offset = batch.base_offset().plus(record.offset_delta.into());
+            match self.selects(partition, offset, record.key) {
+                true => erased.push(offset),
+                false => kept.push(record),
+            }
+        }
+        // An empty batch stays, because it is part of its producer's sequence and transaction.
+        let rest = (!erased.is_empty()).then(|| {
+            if kept.is_empty() {
+                batch.emptied()
+            } else {
+                batch.keeping(&kept, None)
+            }
+        });
+        Some((erased, rest))
+    }
+}
+
+impl RowFilter for Selection {
+    fn selects(&self, partition: PartitionIndex, offset: Offset, key: Option<&[u8]>) -> bool {
+        let is_named = self.offsets.contains(&(partition.0, offset.get()))
+            || key.is_some_and(|key| self.keys.contains(key));
+        is_named && self.ends.get(&partition).is_some_and(|end| offset < *end)
+    }
+
+    fn needs_keys(&self) -> bool {
+        !self.keys.is_empty()
+    }
+}

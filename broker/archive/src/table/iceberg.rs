@@ -1,0 +1,242 @@
+//! Lists the files of plans in a topic's Iceberg tables.
+//!
+//! The partition's group agrees on offsets, and the table records the files. A leader carries out a plan
+//! only while it knows that the table ends where the plan begins, and only once. After a failure or an
+//! election it first has to [`synchronize`] the two.
+
+mod served;
+mod synchronizing;
+pub(crate) mod verifying;
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::{Arc, Weak};
+
+use klamm_data_plane::clock::Clock;
+use klamm_data_plane::entropy;
+use klamm_lake::{Catalog, CatalogClient, Glue, Host, Lake, LakeConfig, NewFile, Progress, Rest};
+use klamm_metadata::TableSettings;
+use klamm_model::{LeaderEpoch, Timestamp, TopicId, TopicName};
+use klamm_settings::ArchivePlace;
+use klamm_table::TableFile;
+use klamm_tiering::ObjectName;
+use tokio::sync::Semaphore;
+
+pub use self::served::{ServedTable, load, register, served_tables};
+pub(super) use self::synchronizing::synchronize;
+use super::keeper::KeeperState;
+use super::settings::CatalogName;
+use super::{TableError, end, is_wanted};
+use crate::http_client::CatalogConnector;
+use crate::local_state::ArchivedPartition;
+use crate::{Archiver, OpenArchive};
+
+/// What the Iceberg tables of all topics share on one broker.
+pub(crate) struct Lakes {
+    connect: CatalogConnector,
+    client: OnceCell<Arc<dyn CatalogClient>>,
+    /// The tables that are in use, with the setting of their catalogue.
+    open: RefCell<BTreeMap<TopicId, (String, Weak<Lake>)>>,
+    /// One merge at a time.
+    pub(super) merge_turns: Arc<Semaphore>,
+    /// One switch from folders at a time: it needs memory for the keys of all files.
+    import_turns: Semaphore,
+}
+
+/// What one replica knows about the Iceberg tables of its topic.
+#[derive(Default)]
+pub struct LakeState {
+    /// `None` while the table may have changed in a way that the group does not know.
+    position: RefCell<Option<Position>>,
+    pub(super) keeper: KeeperState,
+    /// Number of data files in the table of rows, if this is its keeper.
+    pub files: Cell<Option<u64>>,
+}
+
+/// A partition's progress in its table, as its leader has found or left it.
+struct Position {
+    lake: Arc<Lake>,
+    epoch: LeaderEpoch,
+    progress: Progress,
+}
+
+/// The files of a plan, ready to be listed once they exist.
+pub(super) struct Listing {
+    from: Position,
+    files: Vec<NewFile>,
+}
+
+impl std::fmt::Debug for LakeState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let progress = self
+            .position
+            .borrow()
+            .as_ref()
+            .map(|position| position.progress);
+        f.debug_tuple("LakeState").field(&progress).finish()
+    }
+}
+
+impl Lakes {
+    pub(crate) fn new(connect: CatalogConnector) -> Self {
+        Self {
+            connect,
+            client: OnceCell::new(),
+            open: RefCell::default(),
+            merge_turns: Arc::new(Semaphore::new(1)),
+            import_turns: Semaphore::new(1),
+        }
+    }
+
+    /// Forgets all tables, because their archive was closed.
+    pub(crate) fn clear(&self) {
+        self.open.borrow_mut().clear();
+    }
+
+    fn known(&self, topic_id: TopicId, settings: &TableSettings) -> Option<Arc<Lake>> {
+        let open = self.open.borrow();
+        let (_, lake) = open
+            .get(&topic_id)
+            .filter(|(catalog, _)| *catalog == settings.catalog)?;
+        lake.upgrade()
+    }
+}
+
+impl Archiver {
+    /// The Iceberg tables of a topic.
+    pub(super) fn lake(
+        &self,
+        archive: &OpenArchive,
+        (topic, topic_id): (&TopicName, TopicId),
+        settings: &TableSettings,
+    ) -> Result<Arc<Lake>, TableError> {
+        if let Some(known) = self.lakes.known(topic_id, settings) {
+            return Ok(known);
+        }
+        let lake = Arc::new(Lake::new(LakeConfig {
+            store: archive.store.clone(),
+            archive: match self.place.as_ref().ok_or(TableError::NotNow)? {
+                place @ ArchivePlace::Directory(_) => {
+                    format!("file://{}", super::definition::url_of(place))
+                }
+                place @ ArchivePlace::Bucket(_) => super::definition::url_of(place),
+            },
+            topic: topic.clone(),
+            topic_id,
+            catalog: self.catalog(settings)?,
+            host: Arc::new(Machine(self.shard.clock)),
+        }));
+        let mut open = self.lakes.open.borrow_mut();
+        open.retain(|_, (_, lake)| lake.strong_count() > 0);
+        open.insert(topic_id, (settings.catalog.clone(), Arc::downgrade(&lake)));
+        Ok(lake)
+    }
+
+    pub(crate) fn lake_of(
+        &self,
+        archive: &OpenArchive,
+        partition: &ArchivedPartition,
+    ) -> Result<Arc<Lake>, TableError> {
+        self.lake(
+            archive,
+            (&partition.id().topic, partition.topic_id()),
+            &partition.config().table,
+        )
+    }
+
+    pub(super) fn catalog(&self, settings: &TableSettings) -> Result<Catalog, TableError> {
+        let config = &self.shard.config().archive;
+        let connect = || (self.lakes.connect)(config, self.shard.clock);
+        let client = || self.lakes.client.get_or_init(connect).clone();
+        Ok(
+            match CatalogName::of(settings).ok_or(TableError::NoCatalog)? {
+                CatalogName::None => Catalog::Store,
+                CatalogName::Glue { database } => Catalog::Glue(Glue::new(
+                    client(),
+                    config.catalogs.glue_endpoint.clone(),
+                    database,
+                )),
+                CatalogName::Rest { namespace } => {
+                    let rest = config.catalogs.rest.clone().ok_or(TableError::NoCatalog)?;
+                    Catalog::Rest(Rest::new(client(), rest, namespace))
+                }
+            },
+        )
+    }
+}
+
+/// Whether a partition that is led here has an Iceberg table, and has to [`synchronize`] with it.
+pub(super) fn is_out_of_step(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
+    let config = partition.config();
+    if !config.table.is_iceberg || !is_wanted(partition) {
+        return false;
+    }
+    let (driver, lake) = (
+        partition.driver(),
+        archiver.lakes.known(partition.topic_id(), &config.table),
+    );
+    !partition
+        .local()
+        .lake
+        .position
+        .borrow()
+        .as_ref()
+        .is_some_and(|known| {
+            known.epoch == driver.leader_epoch()
+                && known.progress.end == end(&driver)
+                && lake.is_some_and(|lake| Arc::ptr_eq(&lake, &known.lake))
+        })
+}
+
+impl Listing {
+    /// Call this before the first file of a plan is written. `None` if the plan must not be carried out.
+    pub(super) fn begin<'a>(
+        archiver: &Archiver,
+        partition: &ArchivedPartition,
+        plan: ObjectName,
+        files: impl Iterator<Item = &'a TableFile>,
+    ) -> Result<Option<Self>, TableError> {
+        let is_in_step = !is_out_of_step(archiver, partition);
+        let from = partition.local().lake.position.take().filter(|from| {
+            is_in_step && from.progress.end == plan.base() && from.progress.plan < plan.plan()
+        });
+        let files = files.map(|file| NewFile::of(file.key.clone(), &file.content));
+        let files = files.collect::<Result<_, _>>()?;
+        Ok(from.map(|from| Self { from, files }))
+    }
+
+    /// Lists the files, and then awaits `note`, by which the group agrees that the plan is complete. Returns
+    /// whether both have succeeded.
+    pub(super) async fn commit(
+        self,
+        archive: &OpenArchive,
+        partition: &Rc<ArchivedPartition>,
+        plan: ObjectName,
+        note: impl Future<Output = bool>,
+    ) -> Result<bool, TableError> {
+        let Self { from, files } = self;
+        let (lake, index, progress) = (from.lake.clone(), partition.id().partition, from.progress);
+        let listed = archive.run(async move { lake.list_plan(index, progress, plan, files).await });
+        let is_complete = listed.await? && note.await;
+        let progress = Progress::after(plan);
+        partition
+            .local()
+            .lake
+            .position
+            .replace(is_complete.then_some(Position { progress, ..from }));
+        Ok(is_complete)
+    }
+}
+
+struct Machine(Clock);
+
+impl Host for Machine {
+    fn now(&self) -> Timestamp {
+        self.0.wall()
+    }
+
+    fn random(&self) -> u128 {
+        u128::from_le_bytes(entropy::random_bytes())
+    }
+}

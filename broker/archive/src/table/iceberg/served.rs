@@ -1,0 +1,101 @@
+//! The Iceberg tables that the admin port serves as a catalogue. Any broker can read any of them.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_data_plane::opening::topic_config;
+use klamm_lake::{Lake, Side, Version};
+use klamm_model::{TopicId, TopicName};
+use klamm_table::unique_table_name;
+
+use crate::table::TableError;
+use crate::{Archiver, OpenArchive, location};
+
+/// A table in the brokers' own catalogue.
+#[derive(Clone, Debug)]
+pub struct ServedTable {
+    /// Its name there.
+    pub name: String,
+    /// Its topic.
+    pub topic: TopicName,
+    topic_id: TopicId,
+    /// Whether it has the rows or the errors.
+    pub side: Side,
+}
+
+/// The tables of all topics with `klamm.table.format=iceberg`. If several topics would give the same name,
+/// such as `a.b` and `a_b`, none gets it: a query must never find the rows of another topic.
+pub fn served_tables(archiver: &Archiver) -> Vec<ServedTable> {
+    let (image, config) = (archiver.shard.image(), archiver.shard.config());
+    let topics = image.topics().filter(|it| {
+        topic_config(&config, &image, it.name.as_str())
+            .table
+            .is_iceberg
+    });
+    let topics: Vec<_> = topics.collect();
+    let all = Side::ALL
+        .into_iter()
+        .flat_map(|side| topics.iter().map(move |topic| (side, topic)));
+    let mut users = BTreeMap::<_, usize>::new();
+    for (side, topic) in all.clone() {
+        *users.entry(side.table_name(&topic.name)).or_default() += 1;
+    }
+    let served = all.map(|(side, topic)| {
+        let usual = side.table_name(&topic.name);
+        ServedTable {
+            name: match users[&usual] {
+                1 => usual,
+                _ => unique_table_name(&usual, topic.id),
+            },
+            topic: topic.name.clone(),
+            topic_id: topic.id,
+            side,
+        }
+    });
+    served.collect()
+}
+
+/// The current version of a table.
+///
+/// # Errors
+/// The archive or the table's own catalogue fails.
+pub async fn load(
+    archiver: &Rc<Archiver>,
+    table: &ServedTable,
+) -> Result<Arc<Version>, TableError> {
+    let ((archive, lake), side) = (open(archiver, table)?, table.side);
+    Ok(archive
+        .run(async move { lake.table(side).current().await })
+        .await?)
+}
+
+/// Adds a table to the catalogue in its topic's settings, after it was dropped there or from another one.
+///
+/// # Errors
+/// The archive or the catalogue fails.
+pub async fn register(
+    archiver: &Rc<Archiver>,
+    table: &ServedTable,
+) -> Result<Arc<Version>, TableError> {
+    let ((archive, lake), side) = (open(archiver, table)?, table.side);
+    location::confirm(archiver, &archive).await?;
+    Ok(archive
+        .run(async move { lake.table(side).register_again().await })
+        .await?)
+}
+
+fn open(
+    archiver: &Rc<Archiver>,
+    table: &ServedTable,
+) -> Result<(Rc<OpenArchive>, Arc<Lake>), TableError> {
+    archiver.open_when_needed();
+    let archive = archiver.opened().ok_or(TableError::NotNow)?;
+    let config = topic_config(
+        &archiver.shard.config(),
+        &archiver.shard.image(),
+        table.topic.as_str(),
+    );
+    let lake = archiver.lake(&archive, (&table.topic, table.topic_id), &config.table)?;
+    Ok((archive, lake))
+}

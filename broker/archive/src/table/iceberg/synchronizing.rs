@@ -1,0 +1,231 @@
+//! Brings a partition's group and its Iceberg table to the same position.
+//!
+//! | the table | cause | remedy |
+//! |---|---|---|
+//! | has the group's current plan | the last attempt got that far | complete the plan |
+//! | is ahead | disks from a backup, an unclean election | remove its later rows |
+//! | is behind | a switch from folders | list their files |
+//! | is still behind | a recovery, an older table was registered | make these rows again |
+//! | may still get the current plan | a paused leader, a request on its way | close the plan, and plan again |
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_lake::{Lake, Progress};
+use klamm_model::archive::{ArchiveState, TablePart};
+use klamm_model::{Instant, LeaderEpoch, Offset};
+use klamm_partition::{Outcome, PartitionDriver};
+use klamm_table::Audit;
+use klamm_tiering::ObjectName;
+
+use super::Position;
+use crate::agreement::agree;
+use crate::local_state::ArchivedPartition;
+use crate::reconciling::matching_objects;
+use crate::table::plans::plans_of;
+use crate::table::{TableError, end, note_written, plan};
+use crate::{Archiver, OpenArchive, location};
+
+/// Files that one commit lists after a switch from folders.
+const IMPORTED_FILES: usize = 2000;
+
+/// Takes the next step. Returns `false` if it has to be tried again later.
+pub(in crate::table) async fn synchronize(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, TableError> {
+    let (epoch, table_end) = (partition.driver().leader_epoch(), end(&partition.driver()));
+    let state = partition
+        .driver()
+        .archive()
+        .unwrap_or(ArchiveState::beginning_at(table_end));
+    let lake = archiver.lake_of(archive, partition)?;
+    let step = Synchronization {
+        archiver,
+        archive,
+        partition,
+        lake,
+        epoch,
+        state,
+    };
+    location::confirm(archiver, archive).await?;
+    let (lake, index) = (step.lake.clone(), partition.id().partition);
+    let listed = archive
+        .run(async move { lake.rows.current().await })
+        .await?
+        .progress(index);
+    let number = state.table_plan_number();
+    if let Some(part) = state.table_plan()
+        && let Some(name) = ObjectName::new(table_end, part.end, part.epoch, number)
+        && listed == Some(Progress::after(name))
+    {
+        let lake = step.lake.clone();
+        archive
+            .run(async move { lake.complete_plan(index, name).await })
+            .await?;
+        return Ok(note_written(archiver, partition, state, part, Audit::default()).await);
+    }
+    if let Some(listed) = listed.filter(|listed| listed.end > table_end || listed.plan > number) {
+        return step.take_table_back(listed).await;
+    }
+    let Some(imported) = step.import(listed).await? else {
+        return Ok(false);
+    };
+    // The last plans in folders may have had no records for the table, and so no files.
+    let lacking = listed
+        .map_or(Offset::ZERO, |listed| listed.end)
+        .max(state.start());
+    if imported == listed && lacking < table_end {
+        let rewind =
+            step.agree(|driver, now, outcomes| driver.rewind_table(now, lacking, outcomes));
+        return Ok(rewind.await && step.reset(listed, step.closing(listed, lacking)).await?);
+    }
+    step.close_plan(imported).await
+}
+
+struct Synchronization<'a> {
+    archiver: &'a Rc<Archiver>,
+    archive: &'a OpenArchive,
+    partition: &'a Rc<ArchivedPartition>,
+    lake: Arc<Lake>,
+    /// The leader's epoch and the group's state before the table was read.
+    epoch: LeaderEpoch,
+    state: ArchiveState,
+}
+
+impl Synchronization<'_> {
+    async fn take_table_back(&self, listed: Progress) -> Result<bool, TableError> {
+        // Nothing changes while an operator may still prefer the archive to these disks.
+        let matching =
+            matching_objects(self.archiver, self.archive, self.partition, self.state).await;
+        if matching
+            .map_err(|error| TableError::Ahead(error.to_string()))?
+            .is_none()
+        {
+            return Ok(false);
+        }
+        // The agreement proves that no later leader has added these rows.
+        if !self
+            .agree(|driver, now, outcomes| driver.skip_table_plans(now, listed.plan, outcomes))
+            .await
+        {
+            return Ok(false);
+        }
+        let end = listed.end.min(self.state.table_end());
+        self.reset(Some(listed), self.closing(Some(listed), end))
+            .await
+    }
+
+    /// The position at `end` after which none of the plans so far can be listed.
+    fn closing(&self, listed: Option<Progress>, end: Offset) -> Progress {
+        let plan = listed
+            .map_or(0, |listed| listed.plan)
+            .max(self.state.table_plan_number());
+        let epoch = self.epoch;
+        Progress { plan, epoch, end }
+    }
+
+    /// Lists the files that complete plans have left in folders. Returns the new position; `None` if the
+    /// table has changed meanwhile.
+    async fn import(
+        &self,
+        mut listed: Option<Progress>,
+    ) -> Result<Option<Option<Progress>>, TableError> {
+        let (from, end) = (
+            listed.map_or(Offset::ZERO, |listed| listed.end),
+            self.state.table_end(),
+        );
+        if from >= end || self.state.table_plan_number() == 0 {
+            return Ok(Some(listed));
+        }
+        let (_turn, index) = (
+            self.archiver.lakes.import_turns.acquire().await,
+            self.partition.id().partition,
+        );
+        let mut plans = plans_of(self.archive, Some(self.partition))
+            .await?
+            .remove(&index)
+            .unwrap_or_default();
+        plans.retain(|plan, _| plan.end() > from && plan.end() <= end);
+        let mut keys = Vec::new();
+        while let Some((plan, files)) = plans.pop_first() {
+            keys.extend(files.into_all());
+            if keys.len() >= IMPORTED_FILES || plans.is_empty() {
+                let (lake, keys) = (self.lake.clone(), std::mem::take(&mut keys));
+                if !self
+                    .archive
+                    .run(async move { lake.import(index, listed, plan, keys).await })
+                    .await?
+                {
+                    return Ok(None);
+                }
+                listed = Some(Progress::after(plan));
+            }
+        }
+        Ok(Some(listed))
+    }
+
+    /// Makes sure that no plan so far can be listed any more, and plans the current one again.
+    async fn close_plan(&self, listed: Option<Progress>) -> Result<bool, TableError> {
+        let (plan_number, end) = (self.state.table_plan_number(), self.state.table_end());
+        // Plans without a commit, such as those that found new columns, need not be closed.
+        let is_closed = |it: &Progress| {
+            it.end == end && (it.plan == plan_number || self.state.table_plan().is_none())
+        };
+        let progress = listed
+            .filter(is_closed)
+            .unwrap_or(self.closing(listed, end));
+        if listed != Some(progress) && !self.reset(listed, progress).await? {
+            return Ok(false);
+        }
+        if let Some(part) = self.state.table_plan() {
+            let again = plan(self.archiver, self.partition, |epoch| TablePart {
+                epoch,
+                ..part
+            });
+            if !again.await {
+                return Ok(false);
+            }
+        }
+        let (lake, epoch) = (self.lake.clone(), self.epoch);
+        self.partition.local().lake.position.replace(Some(Position {
+            lake,
+            epoch,
+            progress,
+        }));
+        Ok(true)
+    }
+
+    async fn reset(&self, from: Option<Progress>, to: Progress) -> Result<bool, TableError> {
+        let (lake, index) = (self.lake.clone(), self.partition.id().partition);
+        Ok(self
+            .archive
+            .run(async move { lake.reset(index, from, to).await })
+            .await?)
+    }
+
+    /// Has the group agree on a change, unless its leader or its table has changed since it was read.
+    async fn agree(
+        &self,
+        propose: impl FnOnce(&mut PartitionDriver, Instant, &mut Vec<Outcome>),
+    ) -> bool {
+        let is_unchanged = |driver: &PartitionDriver| {
+            let number = driver
+                .archive()
+                .map_or(0, |state| state.table_plan_number());
+            (driver.leader_epoch(), end(driver), number)
+                == (
+                    self.epoch,
+                    self.state.table_end(),
+                    self.state.table_plan_number(),
+                )
+        };
+        let agreed = agree(self.archiver, self.partition, |driver, now, outcomes| {
+            if is_unchanged(driver) {
+                propose(driver, now, outcomes);
+            }
+        });
+        agreed.await && self.partition.driver().leader_epoch() == self.epoch
+    }
+}

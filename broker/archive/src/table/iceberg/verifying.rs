@@ -1,0 +1,142 @@
+//! Reads all files of a topic's Iceberg tables, and finds the offsets that they have.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use klamm_lake::{Lake, LakeError, Side};
+use klamm_model::{Offset, PartitionIndex, RecordBatch};
+
+/// What the tables have of one partition.
+#[derive(Debug, Default)]
+pub(crate) struct ListedRows {
+    rows: OffsetSet,
+    errors: OffsetSet,
+    pub(crate) damages: Vec<String>,
+}
+
+/// Offsets, as the starts and ends of ranges.
+#[derive(Debug, Default)]
+struct OffsetSet(BTreeMap<Offset, Offset>);
+
+impl ListedRows {
+    /// The lowest offset. Earlier rows may have been deleted on purpose.
+    pub(crate) fn start(&self) -> Option<Offset> {
+        [&self.rows, &self.errors]
+            .iter()
+            .filter_map(|set| set.0.keys().next().copied())
+            .min()
+    }
+
+    /// Whether each record of a batch is a row or an error. One error stands for an unreadable batch.
+    pub(crate) fn has(&self, batch: &RecordBatch) -> bool {
+        let range = batch.base_offset()..batch.next_offset();
+        match [&self.rows, &self.errors].map(|set| set.count(&range)) {
+            [0, 1] => true,
+            [rows, errors] => rows + errors >= batch.header().record_count().unsigned_abs().into(),
+        }
+    }
+
+    /// The numbers of rows and errors below an offset.
+    pub(crate) fn audit(&self, end: Offset) -> String {
+        let [rows, errors] = [&self.rows, &self.errors].map(|set| set.count(&(Offset::ZERO..end)));
+        format!("rows={rows} errors={errors}")
+    }
+}
+
+/// Returns the rows of some partitions.
+pub(crate) async fn read(
+    lake: &Lake,
+    partitions: Vec<PartitionIndex>,
+) -> Result<BTreeMap<PartitionIndex, ListedRows>, LakeError> {
+    let mut found: BTreeMap<_, _> = partitions
+        .into_iter()
+        .map(|it| (it, ListedRows::default()))
+        .collect();
+    // A redrive moves records in this direction.
+    for side in [Side::Errors, Side::Rows] {
+        let (table, version) = (lake.table(side), lake.table(side).current().await?);
+        let files = table.select(&version, |it| {
+            found.keys().any(|of| it.file().may_have(*of, Offset::ZERO))
+        });
+        for file in files.await? {
+            let positions = match table.positions(&file).await {
+                Err(error @ (LakeError::Damaged { .. } | LakeError::Outside(_))) => {
+                    let concerned = found
+                        .iter_mut()
+                        .filter(|(of, _)| file.file().may_have(**of, Offset::ZERO));
+                    concerned.for_each(|(_, rows)| rows.damages.push(error.to_string()));
+                    continue;
+                }
+                read => read?,
+            };
+            for run in positions.chunk_by(|one, next| one.0 == next.0 && one.1.plus(1) == next.1) {
+                let (partition, start) = run[0];
+                let Some(listed) = found.get_mut(&partition) else {
+                    continue;
+                };
+                let set = if side == Side::Rows {
+                    &mut listed.rows
+                } else {
+                    &mut listed.errors
+                };
+                if !set.insert(start..start.plus(run.len() as i64)) {
+                    listed
+                        .damages
+                        .push(format!("offsets are in the table twice from={start}"));
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+impl OffsetSet {
+    /// Returns `false` if some of the offsets were in the set.
+    fn insert(&mut self, range: Range<Offset>) -> bool {
+        let is_new = self.count(&range) == 0;
+        let Range { mut start, mut end } = range;
+        while let Some((&first, &last)) = self
+            .0
+            .range(..=end)
+            .next_back()
+            .filter(|(_, last)| **last >= start)
+        {
+            self.0.remove(&first);
+            (start, end) = (start.min(first), end.max(last));
+        }
+        self.0.insert(start, end);
+        is_new
+    }
+
+    fn count(&self, range: &Range<Offset>) -> u64 {
+        let overlapping = self
+            .0
+            .range(..range.end)
+            .rev()
+            .take_while(|(_, end)| **end > range.start);
+        overlapping
+            .map(|(start, end)| {
+                range
+                    .end
+                    .min(*end)
+                    .since(range.start.max(*start))
+                    .unsigned_abs()
+            })
+            .sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_are_joined_and_overlaps_are_noticed() {
+        let mut set = OffsetSet::default();
+        let range = |start, end| Offset::new(start)..Offset::new(end);
+        let inserted = [(0, 2), (5, 8), (2, 5), (10, 12), (7, 9)]
+            .map(|(start, end)| set.insert(range(start, end)));
+        assert_eq!(inserted, [true, true, true, true, false]);
+        assert_eq!((set.0.len(), set.count(&range(1, 11))), (2, 9));
+    }
+}

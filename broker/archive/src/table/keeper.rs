@@ -1,0 +1,194 @@
+//! The work that a table needs once, and not for each partition. The leader of partition 0 does it.
+//!
+//! It merges the files of an Iceberg table and deletes unused ones, or keeps the definition of a table in
+//! folders up to date in Glue.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::tasks;
+use klamm_lake::{Catalog, Keeper, KeeperSettings, Side};
+use klamm_metadata::TableSettings;
+use klamm_model::{Instant, PartitionIndex};
+
+use super::{TableError, columns, definition, is_wanted, places};
+use crate::local_state::ArchivedPartition;
+use crate::task_status::{TaskGuard, TaskStatus};
+use crate::{Archiver, OpenArchive, location};
+
+/// The shortest and the longest pause between two rounds, which is the table's flush interval otherwise.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+/// How often a definition in Glue is checked although nothing has changed. Someone may have dropped it.
+const DEFINITION_TIME: Duration = Duration::from_secs(3600);
+
+/// What the keeper remembers between rounds.
+#[derive(Default)]
+pub(super) struct KeeperState {
+    /// The time of the last successful round, and the settings that it had.
+    last: RefCell<Option<(Instant, TableSettings)>>,
+    /// The time of the last definition in Glue, and its version of the columns.
+    defined: Cell<Option<(Instant, u32)>>,
+    /// `None` during a round, and before the first.
+    lake: RefCell<Option<(Keeper, Vec<String>)>>,
+}
+
+fn duty(partition: &ArchivedPartition) -> &TaskStatus {
+    &partition.local().keeper
+}
+
+/// Starts a round if a partition that is led here is its table's keeper, and it is time.
+pub(crate) fn tend_when_due(
+    archiver: &Rc<Archiver>,
+    archive: &Rc<OpenArchive>,
+    partition: &Rc<ArchivedPartition>,
+) {
+    let (config, now) = (partition.config(), archiver.shard.clock.now());
+    let settings = &config.table;
+    let has_work = settings.is_iceberg || !settings.catalog.is_empty();
+    if !has_work || !is_wanted(partition) || partition.id().partition != PartitionIndex(0) {
+        return resign(archiver, partition);
+    }
+    let state = &partition.local().lake.keeper;
+    if state
+        .last
+        .borrow_mut()
+        .take_if(|(_, before)| before != settings)
+        .is_some()
+    {
+        state.defined.take();
+    }
+    let pause = Duration::from_millis(settings.flush_ms).clamp(PAUSES.0, PAUSES.1);
+    let is_due = state
+        .last
+        .borrow()
+        .as_ref()
+        .is_none_or(|(at, _)| now.since(*at) >= pause);
+    if is_due
+        && !duty(partition).is_put_off(now)
+        && let Some(tended) = TaskGuard::begin(partition, duty)
+    {
+        tasks::spawn(tend(
+            archiver.clone(),
+            archive.clone(),
+            partition.clone(),
+            tended,
+        ));
+    }
+}
+
+/// Frees the memory of a replica that is not the keeper.
+pub(crate) fn resign(archiver: &Archiver, partition: &Rc<Partition>) {
+    if partition.id().partition == PartitionIndex(0) {
+        let partition = archiver.partition(partition);
+        partition.local().lake.keeper.lake.take();
+        partition.local().lake.files.take();
+        duty(&partition).forget_trouble();
+    }
+}
+
+async fn tend(
+    archiver: Rc<Archiver>,
+    archive: Rc<OpenArchive>,
+    partition: Rc<ArchivedPartition>,
+    _tended: TaskGuard,
+) {
+    let (config, began) = (partition.config(), archiver.shard.clock.now());
+    let round = async {
+        location::confirm(&archiver, &archive).await?;
+        match config.table.is_iceberg {
+            true => keep_lake(&archiver, &archive, &partition).await,
+            false => define_in_glue(&archiver, &archive, &partition).await,
+        }
+    };
+    let result = round.await;
+    if result.is_ok() {
+        partition
+            .local()
+            .lake
+            .keeper
+            .last
+            .replace(Some((began, config.table.clone())));
+    }
+    duty(&partition).tried(&partition, archiver.shard.clock.now(), result);
+}
+
+/// Merges files until there are no more to merge.
+async fn keep_lake(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<(), TableError> {
+    let (state, counters) = (&partition.local().lake, archiver.shard.counters());
+    while partition.driver().is_leader() && !partition.is_deleted() && is_wanted(partition) {
+        let (lake, config) = (archiver.lake_of(archive, partition)?, partition.config());
+        let (mut keeper, roots) = match state.keeper.lake.take() {
+            Some(known) => known,
+            None => (
+                Keeper::default(),
+                places::all_roots(archive, partition).await?,
+            ),
+        };
+        let settings = KeeperSettings {
+            file_bytes: config.table.merges.then_some(config.table.merge_bytes),
+            delete_delay: archiver.shard.config().archive.delete_delay,
+            earlier_roots: roots.clone(),
+            turns: archiver.lakes.merge_turns.clone(),
+        };
+        let round = archive.run(async move { (keeper.tend(&lake, &settings).await, keeper) });
+        let (report, keeper) = round.await;
+        state.keeper.lake.replace(Some((keeper, roots)));
+        let report = report?;
+        state.files.set(Some(report.live_files));
+        counters.table_merged_files.add(report.merged_files);
+        counters.table_merged_bytes.add(report.merged_bytes);
+        counters.table_deleted_files.add(report.deleted_files);
+        if report.merged_files == 0 {
+            return report.damage.map_or(Ok(()), |damage| Err(damage.into()));
+        }
+    }
+    Ok(())
+}
+
+/// Defines both tables in Glue, unless their settings and columns are the same as last time.
+async fn define_in_glue(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<(), TableError> {
+    let (defined, now) = (
+        &partition.local().lake.keeper.defined,
+        archiver.shard.clock.now(),
+    );
+    let (topic, topic_id, config) = (
+        &partition.id().topic,
+        partition.topic_id(),
+        partition.config(),
+    );
+    let version = columns::newest(archive, topic_id).await?.version();
+    let is_known = defined
+        .get()
+        .is_some_and(|(at, known)| known == version && now.since(at) < DEFINITION_TIME);
+    let (Catalog::Glue(glue), false) = (archiver.catalog(&config.table)?, is_known) else {
+        return Ok(());
+    };
+    let glue = Arc::new(glue);
+    for side in Side::ALL {
+        let table = definition::of_folders(
+            archiver,
+            archive,
+            (topic, topic_id),
+            &config.table,
+            side,
+            false,
+        );
+        let (glue, input) = (glue.clone(), table.await?.glue_input()?);
+        archive
+            .run(async move { glue.define(topic_id, input).await })
+            .await?;
+    }
+    defined.set(Some((now, version)));
+    Ok(())
+}

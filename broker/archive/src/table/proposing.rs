@@ -1,0 +1,100 @@
+//! Proposes the settings of a table for records that a client has read.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use klamm_admin_api::table::{ProposedColumn, Sample, SampledRecord, TableProposal};
+use klamm_lake::Side;
+use klamm_model::record_batch::{Header, Record};
+use klamm_model::{Offset, Timestamp, TopicName};
+use klamm_table::Proposal;
+
+use super::TableError;
+use super::iceberg::{ServedTable, served_tables};
+use crate::Archiver;
+
+/// What a new table gets besides its formats. With a minute, its requests to S3 cost a few dollars a month.
+const SETTINGS: [(&str, &str); 4] = [
+    ("remote.storage.enable", "true"),
+    ("klamm.table.enable", "true"),
+    ("klamm.table.format", "iceberg"),
+    ("klamm.table.flush.ms", "60000"),
+];
+
+/// The records of a sample; `None` if a field is not in Base64.
+pub fn records_of(sample: &Sample) -> Option<Vec<Record>> {
+    let bytes = |text: &Option<String>| {
+        let decoded = text
+            .as_ref()
+            .map(|text| BASE64_STANDARD.decode(text).map(Bytes::from));
+        decoded.transpose().ok()
+    };
+    let header = |value| Header {
+        key: SampledRecord::SCHEMA_HEADER.into(),
+        value: Some(value),
+    };
+    let record = |sampled: &SampledRecord| {
+        Some(Record {
+            offset: Offset::ZERO,
+            timestamp: Timestamp::NONE,
+            key: bytes(&sampled.key)?,
+            value: bytes(&sampled.value)?,
+            headers: bytes(&sampled.schema_id)?.map(header).into_iter().collect(),
+        })
+    };
+    sample
+        .records
+        .iter()
+        .take(Sample::RECORDS_MAX)
+        .map(record)
+        .collect()
+}
+
+/// # Errors
+/// The schema registry does not answer, or another topic has a table of the same name.
+pub async fn propose(
+    archiver: &Archiver,
+    topic: &str,
+    records: Vec<Record>,
+) -> Result<TableProposal, TableError> {
+    let names = TopicName::new(topic).map(|topic| Side::ALL.map(|side| side.table_name(&topic)));
+    let mut others = served_tables(archiver)
+        .into_iter()
+        .filter(|it| it.topic.as_str() != topic);
+    let is_taken = |it: &ServedTable| {
+        names
+            .iter()
+            .flatten()
+            .any(|name| *name == it.side.table_name(&it.topic))
+    };
+    if let Some(other) = others.find(is_taken) {
+        return Err(TableError::NameTaken(other.topic));
+    }
+    let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
+    let (subject, count) = (format!("{topic}-value"), records.len() as u64);
+    let proposed = archiver.runtime.spawn_blocking(move || {
+        let ask = |id| registry.schema(&subject, id, now);
+        Proposal::of(&records, registry.is_configured().then_some(&ask))
+    });
+    let proposal = proposed.await.map_err(|_| TableError::NotNow)??;
+    let own = SETTINGS
+        .into_iter()
+        .map(|(name, value)| (name, value.to_owned()));
+    let settings: BTreeMap<_, _> = own
+        .chain(proposal.settings)
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect();
+    Ok(TableProposal {
+        settings,
+        columns: proposal
+            .columns
+            .into_iter()
+            .map(|(name, kind)| ProposedColumn { name, kind })
+            .collect(),
+        records: count,
+        errors: proposal.errors,
+        note: proposal.note.map(str::to_owned),
+    })
+}

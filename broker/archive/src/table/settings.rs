@@ -1,0 +1,185 @@
+//! Checks the settings of a topic's table, and converts them.
+
+use klamm_lake::{Side, data_prefix};
+use klamm_metadata::{TableChecks, TableSettings};
+use klamm_model::{TopicId, TopicName};
+use klamm_table::{JsonSchema, KeyFormat, Prefix, TableConfig, ValueFormat};
+
+use super::TableError;
+
+/// The value of `klamm.table.catalog`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CatalogName<'a> {
+    None,
+    Glue { database: &'a str },
+    Rest { namespace: &'a str },
+}
+
+impl<'a> CatalogName<'a> {
+    /// `None` if the setting is invalid.
+    pub(super) fn of(settings: &'a TableSettings) -> Option<Self> {
+        let is_name = |name: &str| {
+            let is_legal = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
+            (1..=255).contains(&name.len()) && name.chars().all(is_legal)
+        };
+        match settings.catalog.split_once(':') {
+            None if settings.catalog.is_empty() => Some(Self::None),
+            Some(("glue", database)) if is_name(database) => Some(Self::Glue { database }),
+            Some(("rest", namespace)) if namespace.split('.').all(is_name) => {
+                Some(Self::Rest { namespace })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The checks of new table settings.
+pub const TABLE_CHECKS: TableChecks = TableChecks {
+    settings: check,
+    share_folders: |one, other| {
+        let [one, other] = [one, other].map(Prefix::of_errors);
+        one.is_ok_and(|one| other.is_ok_and(|other| one.shares_folders(&other)))
+    },
+};
+
+/// Checks new table settings of a topic, which replace those `before`.
+///
+/// # Errors
+///
+/// A text for the user that names the invalid setting.
+fn check(settings: &TableSettings, before: &TableSettings) -> Result<(), String> {
+    // Check the schema even if the format does not use it yet: the two settings may be set one
+    // after the other. An older version may have accepted the one that is there.
+    let is_new = settings.value_schema != before.value_schema
+        || settings.value_format != before.value_format && settings.value_format == "json-schema";
+    if is_new && !settings.value_schema.is_empty() {
+        let checked = JsonSchema::check(&settings.value_schema);
+        checked.map_err(|error| TableError::from(error).to_string())?;
+    }
+    config(settings).map_err(|error| error.to_string())?;
+    check_catalog(settings, before)?;
+    let format = &settings.value_format[..];
+    let needs_registry = match format {
+        "avro" | "protobuf" => true,
+        "json-schema" => settings.value_schema.is_empty(),
+        _ => false,
+    };
+    match settings.is_enabled && needs_registry && !settings.has_registry {
+        false => Ok(()),
+        true => Err(format!(
+            "klamm.table.value.format={format} needs a schema registry: set klamm.schema.registry.url on the brokers{}",
+            match format {
+                "json-schema" => ", or the schema of all values as klamm.table.value.schema",
+                _ => "",
+            }
+        )),
+    }
+}
+
+fn check_catalog(settings: &TableSettings, before: &TableSettings) -> Result<(), &'static str> {
+    match CatalogName::of(settings) {
+        _ if before.is_iceberg && !settings.is_iceberg => Err(
+            "klamm.table.format cannot go back to files, because the files of an Iceberg table are merged",
+        ),
+        None => Err(
+            "klamm.table.catalog must be empty, glue:DATABASE or rest:NAMESPACE, with letters, digits, _ and - in names",
+        ),
+        Some(CatalogName::Rest { .. }) if !settings.is_iceberg => {
+            Err("a REST catalogue needs klamm.table.format=iceberg")
+        }
+        Some(CatalogName::Rest { .. })
+            if !settings.has_rest_catalog && settings.catalog != before.catalog =>
+        {
+            Err(
+                "klamm.table.catalog needs a REST catalogue: set klamm.catalog.rest.uri on the brokers",
+            )
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// The configuration for new files, with the folders of an Iceberg table if the topic has one.
+pub(super) fn config_for_new_files(
+    topic: &TopicName,
+    topic_id: TopicId,
+    settings: &TableSettings,
+) -> Result<TableConfig, TableError> {
+    let mut config = config(settings)?;
+    if settings.is_iceberg {
+        let prefix = |side| Prefix::of_rows(&data_prefix(topic, topic_id, side));
+        (config.prefix, config.errors_prefix) =
+            (Some(prefix(Side::Rows)?), Some(prefix(Side::Errors)?));
+    }
+    Ok(config)
+}
+
+/// Converts a topic's settings to the configuration of its table.
+///
+/// # Errors
+///
+/// If a setting is invalid.
+pub(super) fn config(settings: &TableSettings) -> Result<TableConfig, TableError> {
+    let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
+    let value = ValueFormat::parse(&settings.value_format).unwrap_or(ValueFormat::Json);
+    let value = match (value, given(&settings.value_schema)) {
+        (ValueFormat::JsonSchema(_), Some(schema)) => {
+            ValueFormat::JsonSchema(Some(JsonSchema::parse(&schema)?))
+        }
+        (value, _) => value,
+    };
+    let prefix = given(&settings.prefix);
+    let errors_prefix = given(&settings.error_prefix);
+    Ok(TableConfig {
+        value,
+        key: match settings.has_text_keys {
+            true => KeyFormat::Text,
+            false => KeyFormat::Binary,
+        },
+        prefix: prefix.map(|text| Prefix::of_rows(&text)).transpose()?,
+        errors_prefix: errors_prefix
+            .map(|text| Prefix::of_errors(&text))
+            .transpose()?,
+        ..TableConfig::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schema_that_an_older_version_accepted_allows_other_changes() {
+        let with = |schema: &str, format: &str| TableSettings {
+            value_schema: schema.to_owned(),
+            value_format: format.to_owned(),
+            ..TableSettings::default()
+        };
+        let old = with(r#"{"properties": {"a": {"type": "int"}}}"#, "json-schema");
+        let refused = check(&old, &with("", "json")).unwrap_err();
+        assert!(refused.contains("unknown=\"int\""), "{refused}");
+        let changed = TableSettings {
+            flush_ms: 5000,
+            ..old.clone()
+        };
+        assert_eq!(check(&changed, &old), Ok(()));
+    }
+
+    #[test]
+    fn a_catalogue_has_to_fit_the_format_and_the_brokers() {
+        let with = |is_iceberg, catalog: &str| TableSettings {
+            is_iceberg,
+            catalog: catalog.to_owned(),
+            has_rest_catalog: catalog.ends_with("known"),
+            ..TableSettings::default()
+        };
+        let refusal = |settings| check(&settings, &with(false, "")).err().unwrap_or_default();
+        assert_eq!(refusal(with(false, "glue:lake")), "");
+        assert_eq!(refusal(with(true, "rest:a.known")), "");
+        for wrong in ["glue", "glue:", "hive:a", "glue:a\"b", "rest:a..known"] {
+            assert!(refusal(with(true, wrong)).contains("must be"), "{wrong}");
+        }
+        assert!(refusal(with(false, "rest:known")).contains("format=iceberg"));
+        assert!(refusal(with(true, "rest:a")).contains("klamm.catalog.rest.uri"));
+        assert!(check(&with(false, ""), &with(true, "")).is_err());
+    }
+}

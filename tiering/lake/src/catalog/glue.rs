@@ -1,0 +1,300 @@
+//! AWS Glue's Data Catalog, through its own API, which is the only one that Athena reads. Its SDK would be
+//! a large crate for three requests. Source: "AWS Glue Web API Reference".
+
+use std::sync::Arc;
+
+use klamm_model::TopicId;
+use serde_json::{Value, json};
+
+use super::{
+    CatalogClient, CatalogRequest, Listing, Lookup, Pointer, TOPIC_PROPERTY, excerpt, resolve,
+};
+use crate::error::LakeError;
+use crate::files::Files;
+use crate::format::metadata::Metadata;
+use crate::format::schema::Field;
+
+/// One database.
+#[derive(Clone)]
+pub struct Glue {
+    client: Arc<dyn CatalogClient>,
+    endpoint: Option<String>,
+    pub(super) database: String,
+}
+
+/// The errors that are ordinary results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Refusal {
+    NotFound,
+    /// The table exists, or has another version.
+    Conflict,
+}
+
+impl Glue {
+    /// `endpoint` is `None` for AWS itself.
+    pub fn new(client: Arc<dyn CatalogClient>, endpoint: Option<String>, database: &str) -> Self {
+        Self {
+            client,
+            endpoint,
+            database: database.to_owned(),
+        }
+    }
+
+    /// Creates or updates a table that is defined by its folders. `input` is Glue's `TableInput`. Returns
+    /// the name that the table has got.
+    ///
+    /// # Errors
+    /// Glue does not answer or refuses, or has a foreign table of this name.
+    pub async fn define(&self, topic_id: TopicId, mut input: Value) -> Result<String, LakeError> {
+        let find = |name: String| async move { Ok(owner(self.get(&name).await?, topic_id)) };
+        let name = input["Name"].as_str().unwrap_or_default().to_owned();
+        input["Parameters"][TOPIC_PROPERTY] = topic_id.to_string().into();
+        let is_written = match resolve(&name, topic_id, find).await? {
+            Ok(table) => {
+                input["Name"] = table["Name"].clone();
+                // Another broker may know already that the topic has switched to Iceberg.
+                let is_done = location_of(&table).is_some() || contains(&table, &input);
+                is_done || self.update(&table, overlaid(&table, &input)).await?
+            }
+            Err(free) => {
+                input["Name"] = free.into();
+                self.create(&input).await?
+            }
+        };
+        let name = input["Name"].as_str().unwrap_or_default().to_owned();
+        is_written.then_some(name).ok_or(LakeError::Contended)
+    }
+
+    pub(super) async fn find(
+        &self,
+        files: &Files,
+        name: String,
+    ) -> Result<Lookup<Listing>, LakeError> {
+        let table = self.get(&name).await?;
+        let location = table.as_ref().and_then(location_of).map(str::to_owned);
+        let is_here = location
+            .as_ref()
+            .is_some_and(|it| files.folder.contains(it));
+        Ok(match (table, location) {
+            // Other engines may not keep the parameter with the topic's id.
+            (Some(token), Some(location)) if is_here => Lookup::Own((
+                Pointer {
+                    name,
+                    location,
+                    token,
+                },
+                None,
+            )),
+            (table, location) => match (owner(table, files.folder.topic_id), location) {
+                (Lookup::Own(_), Some(location)) => return Err(LakeError::Outside(location)),
+                // The Iceberg table replaces one that is defined by its folders.
+                (Lookup::Nothing | Lookup::Own(_), _) => Lookup::Nothing,
+                (Lookup::OfOtherTopic, _) => Lookup::OfOtherTopic,
+                (Lookup::Foreign, _) => Lookup::Foreign,
+            },
+        })
+    }
+
+    pub(super) async fn register(
+        &self,
+        files: &Files,
+        name: &str,
+        location: &str,
+        metadata: &Metadata,
+    ) -> Result<(), LakeError> {
+        let input = iceberg_input(files, name, location, metadata);
+        match owner(self.get(name).await?, files.folder.topic_id) {
+            Lookup::Own(table) if location_of(&table).is_none() => {
+                self.update(&table, input).await?
+            }
+            _ => self.create(&input).await?,
+        };
+        Ok(())
+    }
+
+    pub(super) async fn swap(
+        &self,
+        files: &Files,
+        from: &Pointer,
+        location: &str,
+        metadata: &Metadata,
+    ) -> Result<bool, LakeError> {
+        let mut input = iceberg_input(files, &from.name, location, metadata);
+        input["Parameters"]["previous_metadata_location"] = from.location.as_str().into();
+        self.update(&from.token, overlaid(&from.token, &input))
+            .await
+    }
+
+    async fn get(&self, name: &str) -> Result<Option<Value>, LakeError> {
+        let reply = self.call("GetTable", json!({"Name": name})).await?;
+        Ok(reply
+            .ok()
+            .and_then(|mut reply| reply.get_mut("Table").map(Value::take)))
+    }
+
+    /// Returns `false` if the name is taken.
+    async fn create(&self, input: &Value) -> Result<bool, LakeError> {
+        match self
+            .call("CreateTable", json!({"TableInput": input}))
+            .await?
+        {
+            Err(Refusal::NotFound) => Err(LakeError::Refused {
+                remedy: format!(
+                    "create the database {} in Glue, or correct klamm.table.catalog",
+                    self.database
+                ),
+                reason: "EntityNotFoundException".to_owned(),
+            }),
+            created => Ok(created.is_ok()),
+        }
+    }
+
+    /// Returns `false` if the table has changed since it was read.
+    async fn update(&self, table: &Value, input: Value) -> Result<bool, LakeError> {
+        if !table["VersionId"].is_string() {
+            return Err(LakeError::Unavailable(
+                "the table has no VersionId".to_owned(),
+            ));
+        }
+        // Glue keeps 100,000 versions of a table at most.
+        let request =
+            json!({"TableInput": input, "VersionId": table["VersionId"], "SkipArchive": true});
+        Ok(self.call("UpdateTable", request).await?.is_ok())
+    }
+
+    async fn call(
+        &self,
+        operation: &str,
+        mut body: Value,
+    ) -> Result<Result<Value, Refusal>, LakeError> {
+        body["DatabaseName"] = self.database.as_str().into();
+        let request = CatalogRequest {
+            url: self.url().await.map_err(LakeError::Unavailable)?,
+            headers: vec![
+                ("content-type", "application/x-amz-json-1.1".to_owned()),
+                ("x-amz-target", format!("AWSGlue.{operation}")),
+            ],
+            body: Some(body.to_string().into()),
+            signing_name: Some("glue".to_owned()),
+        };
+        let reply = self
+            .client
+            .send(request)
+            .await
+            .map_err(LakeError::Unavailable)?;
+        let json: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
+        let kind = json["__type"]
+            .as_str()
+            .and_then(|kind| kind.rsplit('#').next());
+        let reason = || {
+            format!(
+                "{} {}",
+                reply.status,
+                excerpt(&String::from_utf8_lossy(&reply.body))
+            )
+        };
+        let remedy = match (reply.status, kind.unwrap_or_default()) {
+            (200, _) if json.is_object() || reply.body.is_empty() && operation != "GetTable" => {
+                return Ok(Ok(json));
+            }
+            (_, "EntityNotFoundException") => return Ok(Err(Refusal::NotFound)),
+            (_, "AlreadyExistsException" | "ConcurrentModificationException") => {
+                return Ok(Err(Refusal::Conflict));
+            }
+            (500.., _) | (_, "" | "ThrottlingException" | "OperationTimeoutException") => {
+                return Err(LakeError::Unavailable(reason()));
+            }
+            (_, "AccessDeniedException") => format!(
+                "allow the brokers glue:{operation} in the database {}, as `klamm table policy` prints",
+                self.database
+            ),
+            _ => "check the brokers' credentials for AWS, and klamm.catalog.region".to_owned(),
+        };
+        let reason = reason();
+        Err(LakeError::Refused { remedy, reason })
+    }
+
+    async fn url(&self) -> Result<String, String> {
+        if let Some(endpoint) = &self.endpoint {
+            return Ok(format!("{}/", endpoint.trim_end_matches('/')));
+        }
+        let region = self.client.region().await?;
+        let china = if region.starts_with("cn-") { ".cn" } else { "" };
+        Ok(format!("https://glue.{region}.amazonaws.com{china}/"))
+    }
+}
+
+fn owner(table: Option<Value>, topic_id: TopicId) -> Lookup<Value> {
+    let Some(table) = table else {
+        return Lookup::Nothing;
+    };
+    match table["Parameters"][TOPIC_PROPERTY]
+        .as_str()
+        .map(TopicId::parse)
+    {
+        Some(id) if id == Some(topic_id) => Lookup::Own(table),
+        Some(_) => Lookup::OfOtherTopic,
+        None => Lookup::Foreign,
+    }
+}
+
+/// The URI of the metadata, if this is an Iceberg table.
+fn location_of(table: &Value) -> Option<&str> {
+    table["Parameters"]["metadata_location"].as_str()
+}
+
+/// Whether a table has everything that `input` has. Glue adds fields of its own.
+fn contains(table: &Value, input: &Value) -> bool {
+    match (table, input) {
+        (_, Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, value)| contains(&table[name], value)),
+        (Value::Array(own), Value::Array(items)) => {
+            own.len() == items.len() && own.iter().zip(items).all(|(own, item)| contains(own, item))
+        }
+        _ => table == input,
+    }
+}
+
+/// `input` with the description, the owner and the parameters that users have added to a table. An update
+/// replaces everything.
+fn overlaid(table: &Value, input: &Value) -> Value {
+    let mut input = input.clone();
+    for name in ["Description", "Owner"] {
+        if input[name].is_null() && !table[name].is_null() {
+            input[name] = table[name].clone();
+        }
+    }
+    let is_ours =
+        |name: &str| name.starts_with("projection.") || name == "storage.location.template";
+    for (name, value) in table["Parameters"].as_object().into_iter().flatten() {
+        if input["Parameters"][name].is_null() && !is_ours(name) {
+            input["Parameters"][name] = value.clone();
+        }
+    }
+    input
+}
+
+/// Glue's `TableInput` for an Iceberg table. Engines take the columns from the metadata; these are for
+/// people, and for Lake Formation.
+fn iceberg_input(files: &Files, name: &str, location: &str, metadata: &Metadata) -> Value {
+    let column = |column: &Field| {
+        let parameters = json!({
+            "iceberg.field.id": column.id.to_string(),
+            "iceberg.field.optional": (!column.is_required).to_string(),
+            "iceberg.field.current": "true",
+        });
+        json!({"Name": column.name, "Type": column.kind.hive_name(), "Parameters": parameters})
+    };
+    let columns: Vec<_> = metadata.columns.iter().map(column).collect();
+    json!({
+        "Name": name,
+        "TableType": "EXTERNAL_TABLE",
+        "Parameters": {
+            "table_type": "ICEBERG",
+            "metadata_location": location,
+            TOPIC_PROPERTY: files.folder.topic_id.to_string(),
+        },
+        "StorageDescriptor": {"Location": files.folder.location(), "Columns": columns},
+    })
+}

@@ -1,0 +1,90 @@
+//! Why a table cannot be read or changed. Each text says what an operator can do.
+
+use klamm_tiering::{ObjectKey, StoreError};
+
+/// Why an operation on a table failed. No failure loses anything, and every operation can be repeated.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LakeError {
+    /// The store reported an error.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The catalogue did not answer, or is busy. A commit may have taken effect.
+    #[error(
+        "the catalogue does not answer: check its address, and that it is running reason={0:?}"
+    )]
+    Unavailable(String),
+    /// The catalogue refused a request.
+    #[error("the catalogue refuses: {remedy} reason={reason:?}")]
+    Refused {
+        /// What an operator has to do.
+        remedy: String,
+        /// The catalogue's own words.
+        reason: String,
+    },
+    /// The catalogue has another program's table under this name.
+    #[error(
+        "the catalogue has a table of this name that Klamm did not create: rename or drop it, or choose \
+         another klamm.table.catalog table={0}"
+    )]
+    Foreign(String),
+    /// The table was in this catalogue, and is not any more.
+    #[error(
+        "the table was dropped from its catalogue: `klamm table register` adds it again with all rows"
+    )]
+    Dropped,
+    /// The setting names another catalogue than the one that has the table.
+    #[error(
+        "the table is in another catalogue: set klamm.table.catalog back, or move the table with `klamm \
+         table register` catalog={0:?}"
+    )]
+    Elsewhere(String),
+    /// The table refers to a file that the broker cannot reach.
+    #[error(
+        "the table refers to a file outside klamm.archive.url: all brokers need the URL that the table \
+         was created with file={0}"
+    )]
+    Outside(String),
+    /// A column of new files does not fit the table's column with the same id.
+    #[error(
+        "a column does not fit the table: undo the change of klamm.table.key.format, or of the table's \
+         schema column={column} table={table} files={files}"
+    )]
+    Incompatible {
+        /// The name of the column.
+        column: String,
+        /// Its type in the table.
+        table: String,
+        /// Its type in the files.
+        files: String,
+    },
+    /// Another engine has given the table a feature that Klamm does not have.
+    #[error("Klamm cannot change a table with {0}: undo that with the engine that added it")]
+    Unsupported(String),
+    /// A file of the table cannot be parsed.
+    #[error("a file of the table cannot be read: {reason} key={key}")]
+    Damaged {
+        /// The file.
+        key: ObjectKey,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// Other writers were faster in each of several attempts.
+    #[error("other writers keep changing the table: raise klamm.table.flush.ms")]
+    Contended,
+}
+
+impl LakeError {
+    /// For `map_err`, after a file was parsed.
+    pub(crate) fn damaged<E: ToString>(key: &ObjectKey) -> impl FnOnce(E) -> Self + use<E> {
+        let key = key.clone();
+        move |reason| Self::Damaged {
+            key,
+            reason: reason.to_string(),
+        }
+    }
+}
+
+/// What is wrong with the bytes of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct FormatError(pub(crate) &'static str);

@@ -1,0 +1,164 @@
+//! Reads and writes the files of one table in the archive.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_model::Timestamp;
+use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError};
+use parquet::errors::ParquetError;
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use crate::error::LakeError;
+use crate::folder::Folder;
+use crate::format::data_file::NewFile;
+use crate::format::manifest::{self, Entry};
+use crate::format::manifest_list::{self, ManifestFile};
+use crate::format::metadata::{DaySpec, Metadata};
+
+/// The largest file that is read.
+pub(crate) const BYTES_MAX: u64 = 4 << 30;
+/// The end of a Parquet file that is read in the hope that it has the whole footer.
+const FOOTER_BYTES: u64 = 64 << 10;
+/// Requests that one operation sends at the same time.
+const AT_ONCE: usize = 16;
+/// Objects in one page of a listing.
+const PAGE_KEYS: usize = 1000;
+
+/// The clock and the random numbers of the broker.
+pub trait Host: Send + Sync {
+    /// The current time.
+    fn now(&self) -> Timestamp;
+    /// A number that no other call on any broker returns.
+    fn random(&self) -> u128;
+}
+
+/// The archive, as one table sees it.
+#[derive(Clone)]
+pub(crate) struct Files {
+    pub(crate) store: Arc<dyn ObjectStore>,
+    pub(crate) folder: Folder,
+    pub(crate) host: Arc<dyn Host>,
+}
+
+impl Files {
+    pub(crate) async fn get(&self, key: &ObjectKey) -> Result<Bytes, StoreError> {
+        self.store.get_range(key, 0..BYTES_MAX).await
+    }
+
+    /// Like [`get`](Self::get), for an object that may not exist.
+    pub(crate) async fn get_if_any(&self, key: &ObjectKey) -> Result<Option<Bytes>, StoreError> {
+        match self.get(key).await {
+            Err(StoreError::NotFound(_)) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    /// Writes a file whose name is random. If it exists, the response to the first attempt was lost.
+    pub(crate) async fn put(&self, key: &ObjectKey, content: Bytes) -> Result<(), StoreError> {
+        match self.store.put_if_absent(key, Arc::new(content)).await {
+            Ok(_) | Err(StoreError::ConditionFailed(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Passes each object with this prefix to `each`.
+    pub(crate) async fn list(
+        &self,
+        prefix: &str,
+        mut each: impl FnMut(ListedObject),
+    ) -> Result<(), StoreError> {
+        let mut last = None;
+        loop {
+            let page = self.store.list(prefix, last.as_ref(), PAGE_KEYS).await?;
+            last = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
+            page.into_iter().for_each(&mut each);
+            if last.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Runs `work` for each item, several at a time. Returns the results in the order of the items.
+    pub(crate) async fn for_all<I, T: Send + 'static, F>(
+        &self,
+        items: impl IntoIterator<Item = I>,
+        work: impl Fn(Self, I) -> F,
+    ) -> Result<Vec<T>, LakeError>
+    where
+        F: Future<Output = Result<T, LakeError>> + Send + 'static,
+    {
+        let (mut running, mut results) = (JoinSet::new(), Vec::new());
+        let mut items = items.into_iter().enumerate();
+        loop {
+            for (index, item) in items.by_ref().take(AT_ONCE - running.len()) {
+                let work = work(self.clone(), item);
+                running.spawn(async move { (index, work.await) });
+            }
+            let Some(done) = running.join_next().await else {
+                results.sort_by_key(|(index, _)| *index);
+                return Ok(results.into_iter().map(|(_, result)| result).collect());
+            };
+            let (index, result) = done.expect("the work does not panic, and is not cancelled");
+            results.push((index, result?));
+        }
+    }
+
+    pub(crate) async fn metadata(&self, uri: &str) -> Result<Metadata, LakeError> {
+        let key = self.folder.key_of(uri)?;
+        let content = self.get(&key).await?;
+        let json = match content.starts_with(&[0x1f, 0x8b]) {
+            true => serde_json::from_reader(flate2::read::GzDecoder::new(&content[..])),
+            false => serde_json::from_slice(&content),
+        };
+        Metadata::parse(json.map_err(LakeError::damaged(&key))?)
+    }
+
+    /// Writes a version of the metadata, and returns its URI.
+    pub(crate) async fn put_metadata(
+        &self,
+        version: u64,
+        metadata: &Metadata,
+    ) -> Result<String, LakeError> {
+        let key = self.folder.metadata_key(version, self.host.random());
+        self.put(&key, metadata.json().to_string().into()).await?;
+        Ok(self.folder.uri(&key))
+    }
+
+    /// The manifests of a snapshot.
+    pub(crate) async fn manifests(&self, snapshot: &Value) -> Result<Vec<ManifestFile>, LakeError> {
+        let key = self
+            .folder
+            .key_of(snapshot["manifest-list"].as_str().unwrap_or_default())?;
+        manifest_list::read(&self.get(&key).await?).map_err(LakeError::damaged(&key))
+    }
+
+    /// The files of a manifest that are part of the table.
+    pub(crate) async fn entries(
+        &self,
+        of: &ManifestFile,
+        spec: DaySpec,
+    ) -> Result<Vec<Entry>, LakeError> {
+        if of.live_files() == 0 {
+            return Ok(Vec::new());
+        }
+        let key = self.folder.key_of(&of.path)?;
+        manifest::read(&self.get(&key).await?, of, &spec).map_err(LakeError::damaged(&key))
+    }
+
+    /// Describes a file from its footer.
+    pub(crate) async fn describe(&self, key: ObjectKey) -> Result<NewFile, LakeError> {
+        let size = self.store.head(&key).await?.size_bytes;
+        let mut tail = FOOTER_BYTES;
+        loop {
+            let content = self
+                .store
+                .get_range(&key, size.saturating_sub(tail)..size)
+                .await?;
+            match NewFile::parse(key.clone(), &content, size) {
+                Err(ParquetError::NeedMoreData(more)) if more as u64 > tail => tail = more as u64,
+                parsed => return parsed.map_err(LakeError::damaged(&key)),
+            }
+        }
+    }
+}

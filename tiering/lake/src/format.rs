@@ -1,0 +1,12 @@
+//! The files of an Iceberg table: bytes in, bytes out. Source: "Iceberg Table Spec", version 2.
+//!
+//! ```text
+//! metadata (JSON) ─► snapshot ─► manifest list (Avro) ─► manifests (Avro) ─► data files (Parquet)
+//! ```
+
+mod avro;
+pub(crate) mod data_file;
+pub(crate) mod manifest;
+pub(crate) mod manifest_list;
+pub(crate) mod metadata;
+pub(crate) mod schema;

@@ -1,0 +1,198 @@
+//! Manifest lists: the manifests of one snapshot, with what readers need to skip them.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::avro::{self, Datum, Output};
+use super::manifest::{Entry, Status, field, optional, record};
+use crate::error::FormatError;
+
+/// A manifest in a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ManifestFile {
+    /// The URI.
+    pub(crate) path: String,
+    bytes: i64,
+    pub(crate) spec_id: i64,
+    pub(crate) has_deletes: bool,
+    /// The sequence number of the commit that wrote it.
+    pub(crate) sequence: i64,
+    sequence_min: i64,
+    pub(crate) snapshot_id: i64,
+    /// Numbers of added, existing and deleted files.
+    files: [i64; 3],
+    /// The same for rows.
+    rows: [i64; 3],
+    /// One for each field of the partition spec.
+    partitions: Option<Vec<PartitionRange>>,
+}
+
+/// The values that a partition field has in a manifest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct PartitionRange {
+    has_null: bool,
+    has_nan: Option<bool>,
+    /// The lowest and the highest.
+    bounds: [Option<Vec<u8>>; 2],
+}
+
+/// The snapshot that a commit adds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SnapshotNumbers {
+    pub(crate) id: i64,
+    pub(crate) parent_id: Option<i64>,
+    pub(crate) sequence: i64,
+}
+
+impl ManifestFile {
+    /// Describes a new manifest of data files.
+    pub(crate) fn of(
+        path: String,
+        bytes: usize,
+        spec_id: i64,
+        snapshot: SnapshotNumbers,
+        entries: &[Entry],
+    ) -> Self {
+        let statuses = [Status::Added, Status::Existing, Status::Deleted];
+        let with = |status| entries.iter().filter(move |entry| entry.status == status);
+        let live = entries
+            .iter()
+            .filter(|entry| entry.status != Status::Deleted);
+        let days = || entries.iter().filter_map(|entry| entry.file.day);
+        let days = PartitionRange {
+            has_null: days().count() < entries.len(),
+            has_nan: Some(false),
+            bounds: [days().min(), days().max()].map(|day| Some(day?.to_le_bytes().to_vec())),
+        };
+        Self {
+            path,
+            bytes: bytes as i64,
+            spec_id,
+            has_deletes: false,
+            sequence: snapshot.sequence,
+            sequence_min: live
+                .map(|it| it.sequence)
+                .min()
+                .unwrap_or(snapshot.sequence),
+            snapshot_id: snapshot.id,
+            files: statuses.map(|status| with(status).count() as i64),
+            rows: statuses.map(|status| with(status).map(|it| it.file.rows.cast_signed()).sum()),
+            partitions: Some(vec![days]),
+        }
+    }
+
+    /// Number of files that are part of the table.
+    pub(crate) fn live_files(&self) -> i64 {
+        self.files[0].saturating_add(self.files[1])
+    }
+
+    /// Number of rows in these files.
+    pub(crate) fn live_rows(&self) -> i64 {
+        self.rows[0].saturating_add(self.rows[1])
+    }
+
+    fn read(manifest: &Datum<'_>) -> Option<Self> {
+        let number = |id| manifest.field(id).number();
+        let range = |range: &Datum<'_>| PartitionRange {
+            has_null: range.field(509).number() != Some(0),
+            has_nan: range.field(518).number().map(|has| has != 0),
+            bounds: [510, 511].map(|id| range.field(id).bytes().map(<[u8]>::to_vec)),
+        };
+        let partitions = Some(manifest.field(507)).filter(|it| **it != Datum::Null);
+        Some(Self {
+            path: manifest.field(500).text()?.to_owned(),
+            bytes: number(501)?,
+            spec_id: number(502)?,
+            has_deletes: number(517)? != 0,
+            sequence: number(515)?,
+            sequence_min: number(516)?,
+            snapshot_id: number(503)?,
+            files: [number(504)?, number(505)?, number(506)?],
+            rows: [number(512)?, number(513)?, number(514)?],
+            partitions: partitions.map(|it| it.items().iter().map(range).collect()),
+        })
+    }
+
+    fn write(&self, output: &mut Output) {
+        output.bytes(&self.path);
+        let (content, snapshot) = (self.has_deletes.into(), self.snapshot_id);
+        let own = [
+            self.bytes,
+            self.spec_id,
+            content,
+            self.sequence,
+            self.sequence_min,
+            snapshot,
+        ];
+        for number in own.into_iter().chain(self.files).chain(self.rows) {
+            output.number(number);
+        }
+        output.optional(self.partitions.as_ref(), |output, ranges| {
+            output.list(ranges, |output, range| {
+                output.boolean(range.has_null);
+                output.optional(range.has_nan, Output::boolean);
+                for bound in &range.bounds {
+                    output.optional(bound.as_ref(), Output::bytes);
+                }
+            });
+        });
+    }
+}
+
+pub(crate) fn read(content: &[u8]) -> Result<Vec<ManifestFile>, FormatError> {
+    let incomplete = FormatError("an entry of the manifest list is incomplete");
+    avro::read(content, |manifest| {
+        ManifestFile::read(manifest).ok_or(incomplete)
+    })
+}
+
+pub(crate) fn write(manifests: &[ManifestFile], snapshot: SnapshotNumbers) -> Bytes {
+    let numbers = [
+        json!(snapshot.id),
+        json!(snapshot.parent_id),
+        json!(snapshot.sequence),
+    ];
+    let [id, parent_id, sequence] = numbers.map(|number| number.to_string());
+    let header = [
+        ("snapshot-id", id.as_str()),
+        ("parent-snapshot-id", &parent_id),
+        ("sequence-number", &sequence),
+        ("format-version", "2"),
+    ];
+    avro::write(
+        &avro_schema().to_string(),
+        &header,
+        manifests,
+        |output, it| it.write(output),
+    )
+}
+
+fn avro_schema() -> Value {
+    let range = [
+        field(509, "contains_null", json!("boolean")),
+        optional(518, "contains_nan", json!("boolean")),
+        optional(510, "lower_bound", json!("bytes")),
+        optional(511, "upper_bound", json!("bytes")),
+    ];
+    let ranges = json!({"type": "array", "items": record("r508", &range), "element-id": 508});
+    let plain = [
+        (500, "manifest_path", "string"),
+        (501, "manifest_length", "long"),
+        (502, "partition_spec_id", "int"),
+        (517, "content", "int"),
+        (515, "sequence_number", "long"),
+        (516, "min_sequence_number", "long"),
+        (503, "added_snapshot_id", "long"),
+        (504, "added_files_count", "int"),
+        (505, "existing_files_count", "int"),
+        (506, "deleted_files_count", "int"),
+        (512, "added_rows_count", "long"),
+        (513, "existing_rows_count", "long"),
+        (514, "deleted_rows_count", "long"),
+    ];
+    let plain = plain
+        .into_iter()
+        .map(|(id, name, kind)| field(id, name, json!(kind)));
+    let fields: Vec<_> = plain.chain([optional(507, "partitions", ranges)]).collect();
+    record("manifest_file", &fields)
+}

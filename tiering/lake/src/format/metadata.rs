@@ -1,0 +1,340 @@
+//! The metadata of a table: its schemas, snapshots and properties.
+//!
+//! It stays JSON, so that a commit keeps everything that other engines have added.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_model::Timestamp;
+use serde_json::{Value, json};
+
+use super::manifest_list::SnapshotNumbers;
+use super::schema::{self, DAY_ID, Field};
+use crate::error::LakeError;
+
+/// Snapshots that are kept, unless the table's property says otherwise. At one commit a second,
+/// Iceberg's default of five days would make the metadata larger than Glue accepts.
+const SNAPSHOTS_KEPT: usize = 100;
+const SNAPSHOTS_KEPT_PROPERTY: &str = "history.expire.min-snapshots-to-keep";
+const SNAPSHOT_AGE_PROPERTY: &str = "history.expire.max-snapshot-age-ms";
+/// Earlier metadata files that the current one names.
+const PREVIOUS_KEPT: usize = 10;
+
+/// One version of a table's metadata.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Metadata {
+    json: Value,
+    /// The columns of the current schema.
+    pub(crate) columns: Vec<Field>,
+    pub(crate) spec: DaySpec,
+}
+
+/// The partition spec by `dt`, with which Klamm writes even if another engine has added others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DaySpec {
+    pub(crate) id: i64,
+    pub(crate) field_id: i64,
+}
+
+/// The changes of one commit. Each adds a snapshot, even without files, because that is the condition
+/// which REST catalogues can check.
+#[derive(Clone, Debug)]
+pub(crate) struct Update {
+    /// A new current schema.
+    pub(crate) schema: Option<Value>,
+    pub(crate) snapshot: Value,
+    pub(crate) properties: BTreeMap<String, String>,
+    /// The ids of snapshots to remove.
+    pub(crate) expired: Vec<i64>,
+}
+
+impl DaySpec {
+    pub(crate) fn fields(&self) -> Value {
+        json!([{"name": "dt", "transform": "identity", "source-id": DAY_ID, "field-id": self.field_id}])
+    }
+
+    fn of(spec: &Value) -> Option<Self> {
+        let [field] = items(&spec["fields"]) else {
+            return None;
+        };
+        let found = Self {
+            id: spec["spec-id"].as_i64()?,
+            field_id: field["field-id"].as_i64()?,
+        };
+        (field["source-id"] == DAY_ID && field["transform"] == "identity").then_some(found)
+    }
+}
+
+impl Metadata {
+    /// A table without rows.
+    pub(crate) fn new(uuid: &str, location: &str, own: (&str, &str), now: Timestamp) -> Self {
+        let (columns, spec) = (
+            schema::initial(),
+            DaySpec {
+                id: 0,
+                field_id: 1000,
+            },
+        );
+        let json = json!({
+            "format-version": 2, "table-uuid": uuid, "location": location,
+            "last-sequence-number": 0, "last-updated-ms": now.millis(), "last-column-id": DAY_ID,
+            "schemas": [{"type": "struct", "schema-id": 0, "fields": schema::to_json(&columns)}],
+            "current-schema-id": 0,
+            "partition-specs": [{"spec-id": spec.id, "fields": spec.fields()}],
+            "default-spec-id": spec.id, "last-partition-id": spec.field_id,
+            "sort-orders": [{"order-id": 0, "fields": []}], "default-sort-order-id": 0,
+            "properties": {
+                own.0: own.1,
+                "write.parquet.compression-codec": "zstd",
+                "write.metadata.previous-versions-max": PREVIOUS_KEPT.to_string(),
+            },
+            "refs": {}, "snapshots": [], "snapshot-log": [], "metadata-log": [],
+        });
+        Self {
+            json,
+            columns,
+            spec,
+        }
+    }
+
+    pub(crate) fn parse(json: Value) -> Result<Self, LakeError> {
+        let unsupported = |what: &str| LakeError::Unsupported(what.to_owned());
+        if json["format-version"] != 2 {
+            return Err(unsupported("another format version than 2"));
+        }
+        let has_shape = |name, is: fn(&Value) -> bool| json[name].is_null() || is(&json[name]);
+        if !["properties", "refs"]
+            .iter()
+            .all(|it| has_shape(*it, Value::is_object))
+        {
+            return Err(unsupported("malformed metadata"));
+        }
+        let columns =
+            schema::parse(current_schema(&json)).ok_or_else(|| unsupported("this schema"))?;
+        let spec = items(&json["partition-specs"]).iter().find_map(DaySpec::of);
+        let spec = spec.filter(|_| columns.iter().any(|column| column.id == DAY_ID));
+        let spec = spec.ok_or_else(|| unsupported("no column dt"))?;
+        Ok(Self {
+            json,
+            columns,
+            spec,
+        })
+    }
+
+    pub(crate) fn json(&self) -> &Value {
+        &self.json
+    }
+
+    pub(crate) fn property(&self, name: &str) -> Option<&str> {
+        self.json["properties"][name].as_str()
+    }
+
+    /// The properties whose names begin with `prefix`, by the rest of their names.
+    pub(crate) fn properties<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let all = self.json["properties"].as_object().into_iter().flatten();
+        all.filter_map(move |(name, value)| name.strip_prefix(prefix).zip(value.as_str()))
+    }
+
+    pub(crate) fn schema(&self) -> &Value {
+        current_schema(&self.json)
+    }
+
+    pub(crate) fn sequence(&self) -> i64 {
+        self.json["last-sequence-number"].as_i64().unwrap_or(0)
+    }
+
+    pub(crate) fn snapshots(&self) -> &[Value] {
+        items(&self.json["snapshots"])
+    }
+
+    /// The current snapshot.
+    pub(crate) fn snapshot(&self) -> Option<&Value> {
+        let id = self.json["current-snapshot-id"].as_i64()?;
+        self.snapshots()
+            .iter()
+            .rfind(|snapshot| snapshot["snapshot-id"] == id)
+    }
+
+    /// The URIs of the earlier metadata files that this one names.
+    pub(crate) fn previous_files(&self) -> impl Iterator<Item = &str> {
+        let entries = items(&self.json["metadata-log"]).iter();
+        entries.filter_map(|entry| entry["metadata-file"].as_str())
+    }
+
+    /// The numbers of the next snapshot.
+    pub(crate) fn next_snapshot(&self, random: u64) -> SnapshotNumbers {
+        SnapshotNumbers {
+            id: (random >> 1).cast_signed(),
+            parent_id: self
+                .snapshot()
+                .and_then(|parent| parent["snapshot-id"].as_i64()),
+            sequence: self.sequence() + 1,
+        }
+    }
+
+    /// The time of the next snapshot. Readers refuse a history that runs backwards.
+    pub(crate) fn next_time(&self, now: Timestamp) -> i64 {
+        now.millis()
+            .max(self.json["last-updated-ms"].as_i64().unwrap_or(0))
+    }
+
+    /// The schema that can also hold files with these columns; `None` if the current one can.
+    pub(crate) fn schema_for<'a>(
+        &self,
+        files: impl Iterator<Item = &'a [Field]>,
+    ) -> Result<Option<Value>, LakeError> {
+        let schemas = items(&self.json["schemas"]);
+        let (mut dropped, mut current) = (BTreeSet::new(), BTreeSet::new());
+        schema::collect_ids(&self.columns, &mut current);
+        let mut columns = self.columns.clone();
+        for file in files {
+            let mut ids = BTreeSet::new();
+            schema::collect_ids(file, &mut ids);
+            if dropped.is_empty() && !ids.is_subset(&current) {
+                let earlier = schemas.iter().filter_map(schema::parse);
+                earlier.for_each(|fields| schema::collect_ids(&fields, &mut dropped));
+                dropped.retain(|id| !current.contains(id));
+            }
+            schema::admit(&mut columns, file, &dropped)?;
+        }
+        Ok((columns != self.columns).then(|| {
+            let ids = schemas
+                .iter()
+                .filter_map(|schema| schema["schema-id"].as_i64());
+            let mut next = self.schema().clone();
+            next["schema-id"] = (ids.max().unwrap_or(0) + 1).into();
+            next["fields"] = schema::to_json(&columns);
+            next
+        }))
+    }
+
+    /// The snapshots that the next commit removes.
+    pub(crate) fn expired(&self, now: Timestamp) -> Vec<i64> {
+        let number = |name| self.property(name)?.parse::<u64>().ok();
+        let kept = number(SNAPSHOTS_KEPT_PROPERTY).map_or(SNAPSHOTS_KEPT, |kept| kept as usize);
+        let age_max = number(SNAPSHOT_AGE_PROPERTY).unwrap_or(0);
+        let mut snapshots: Vec<_> = self.snapshots().iter().collect();
+        snapshots.sort_by_key(|snapshot| snapshot["sequence-number"].as_i64());
+        snapshots.truncate((snapshots.len() + 1).saturating_sub(kept.max(2)));
+        let is_old = |snapshot: &&Value| {
+            let time = snapshot["timestamp-ms"].as_i64().unwrap_or(0);
+            age_max == 0 || time.saturating_add_unsigned(age_max) < now.millis()
+        };
+        self.removable(snapshots.into_iter().filter(is_old))
+    }
+
+    /// The ids of those snapshots that no tag or other branch has.
+    pub(crate) fn removable<'a>(&self, snapshots: impl Iterator<Item = &'a Value>) -> Vec<i64> {
+        let refs = self.json["refs"].as_object().into_iter().flatten();
+        let named: Vec<_> = refs.filter(|(name, _)| *name != "main").collect();
+        snapshots
+            .filter_map(|snapshot| snapshot["snapshot-id"].as_i64())
+            .filter(|id| named.iter().all(|(_, named)| named["snapshot-id"] != *id))
+            .filter(|_| self.allows_deleting())
+            .collect()
+    }
+
+    /// Whether snapshots and files may be deleted. Iceberg's engines honour the same property.
+    pub(crate) fn allows_deleting(&self) -> bool {
+        self.property("gc.enabled") != Some("false")
+    }
+
+    /// The metadata after a commit. `location` is the URI of this version.
+    pub(crate) fn after(&self, update: &Update, location: &str) -> Result<Self, LakeError> {
+        let mut json = self.json.clone();
+        let (id, time) = (
+            &update.snapshot["snapshot-id"],
+            &update.snapshot["timestamp-ms"],
+        );
+        if let Some(schema) = &update.schema {
+            list(&mut json, "schemas").push(schema.clone());
+            json["current-schema-id"] = schema["schema-id"].clone();
+        }
+        let is_expired = |it: &Value| update.expired.iter().any(|id| it["snapshot-id"] == *id);
+        for name in ["snapshots", "statistics", "partition-statistics"] {
+            list(&mut json, name).retain(|entry| !is_expired(entry));
+        }
+        list(&mut json, "snapshots").push(update.snapshot.clone());
+        // A history with a gap would answer queries for that time with an earlier state.
+        let history = list(&mut json, "snapshot-log");
+        history.drain(
+            ..history
+                .iter()
+                .rposition(is_expired)
+                .map_or(0, |last| last + 1),
+        );
+        history.push(json!({"snapshot-id": id, "timestamp-ms": time}));
+        let previous = list(&mut json, "metadata-log");
+        previous
+            .push(json!({"metadata-file": location, "timestamp-ms": self.json["last-updated-ms"]}));
+        previous.drain(..previous.len().saturating_sub(PREVIOUS_KEPT));
+        json["refs"]["main"] = self.main_at(id);
+        json["current-snapshot-id"] = id.clone();
+        json["last-sequence-number"] = update.snapshot["sequence-number"].clone();
+        json["last-updated-ms"] = time.clone();
+        for (name, value) in &update.properties {
+            json["properties"][name] = value.as_str().into();
+        }
+        Self::parse(json)
+    }
+
+    /// The same commit as a request to a REST catalogue. Source: "Apache Iceberg REST Catalog API".
+    pub(crate) fn request_for(&self, update: &Update) -> Value {
+        let mut updates = Vec::new();
+        if let Some(schema) = &update.schema {
+            let last_id = &self.json["last-column-id"];
+            updates
+                .push(json!({"action": "add-schema", "schema": schema, "last-column-id": last_id}));
+            updates.push(json!({"action": "set-current-schema", "schema-id": -1}));
+        }
+        let mut main = self.main_at(&update.snapshot["snapshot-id"]);
+        (main["action"], main["ref-name"]) = ("set-snapshot-ref".into(), "main".into());
+        updates.extend([
+            json!({"action": "add-snapshot", "snapshot": update.snapshot}),
+            main,
+        ]);
+        if !update.properties.is_empty() {
+            updates.push(json!({"action": "set-properties", "updates": update.properties}));
+        }
+        if !update.expired.is_empty() {
+            updates.push(json!({"action": "remove-snapshots", "snapshot-ids": update.expired}));
+        }
+        let parent = self.snapshot().map(|parent| &parent["snapshot-id"]);
+        let requirements = json!([
+            {"type": "assert-table-uuid", "uuid": self.json["table-uuid"]},
+            {"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": parent},
+            {"type": "assert-current-schema-id", "current-schema-id": self.json["current-schema-id"]},
+        ]);
+        json!({"requirements": requirements, "updates": updates})
+    }
+
+    /// The branch `main` with its settings, at another snapshot.
+    fn main_at(&self, id: &Value) -> Value {
+        let mut main = self.json["refs"]["main"]
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
+        main.insert("type".to_owned(), "branch".into());
+        main.insert("snapshot-id".to_owned(), id.clone());
+        main.into()
+    }
+}
+
+fn current_schema(json: &Value) -> &Value {
+    let mut schemas = items(&json["schemas"]).iter();
+    let found = schemas.rfind(|schema| schema["schema-id"] == json["current-schema-id"]);
+    found.unwrap_or(&Value::Null)
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn list<'a>(json: &'a mut Value, name: &str) -> &'a mut Vec<Value> {
+    if !json[name].is_array() {
+        json[name] = json!([]);
+    }
+    json[name].as_array_mut().expect("it is a list now")
+}

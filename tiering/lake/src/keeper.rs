@@ -1,0 +1,232 @@
+//! Keeps the tables of a topic compact: merges small files, and deletes those that no snapshot has.
+//!
+//! One broker does this for each topic. If two do, one's work is wasted, and nothing else happens.
+
+mod merging;
+mod sweeping;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_model::Timestamp;
+use klamm_tiering::ObjectKey;
+use tokio::sync::Semaphore;
+
+use self::merging::Policy;
+use self::sweeping::Sweeper;
+use crate::error::LakeError;
+use crate::folder::Side;
+use crate::format::data_file::day_of;
+use crate::lake::Lake;
+use crate::table::Table;
+use crate::version::{LiveFile, Version};
+
+/// Small files of one table that are considered at a time. After a switch to Iceberg there can be millions.
+const CANDIDATES_MAX: usize = 20_000;
+/// A day is complete when it has ended, and has got no new rows for this long.
+const QUIET_MS: i64 = 60 * 60 * 1000;
+/// How often the sequence number of a table is noted, to tell which files are that old.
+const MARK_MS: i64 = 60 * 1000;
+
+/// The settings of a topic and its broker that concern a [`Keeper`].
+#[derive(Clone, Debug)]
+pub struct KeeperSettings {
+    /// The size of merged files; `None` if files are not merged.
+    pub file_bytes: Option<u64>,
+    /// How long a file stays after the last snapshot that has it, for queries that still run.
+    pub delete_delay: Duration,
+    /// The starts of the keys of files from before the topic had Iceberg tables.
+    pub earlier_roots: Vec<String>,
+    /// Limits the merges of all topics, each of which needs memory for a whole file.
+    pub turns: Arc<Semaphore>,
+}
+
+/// What one round has done.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeeperReport {
+    /// Files that were replaced by merged ones. There may be more to do unless this is 0.
+    pub merged_files: u64,
+    /// Their size in bytes.
+    pub merged_bytes: u64,
+    /// Files that were deleted from the store.
+    pub deleted_files: u64,
+    /// The data files in the table of rows, before the round.
+    pub live_files: u64,
+    /// Why the last file that is left out of merges cannot be read.
+    pub damage: Option<LakeError>,
+}
+
+/// What the keeper of a topic remembers between rounds. Losing it only delays work.
+#[derive(Default)]
+pub struct Keeper {
+    tables: [TableMemory; 2],
+    sweeper: Sweeper,
+}
+
+#[derive(Default)]
+struct TableMemory {
+    /// The small files of each manifest, by its URI.
+    small: BTreeMap<String, Arc<[LiveFile]>>,
+    /// The size of merged files for which they were selected.
+    file_bytes: u64,
+    /// Earlier sequence numbers of the table, with their times.
+    marks: VecDeque<(Timestamp, i64)>,
+    /// Files that cannot be read, and are left as they are.
+    damaged: BTreeMap<ObjectKey, LakeError>,
+}
+
+impl Keeper {
+    /// Does at most one merge in each table, and deletes unused files if that is due. Creates the tables
+    /// if they have never existed.
+    ///
+    /// # Errors
+    /// The catalogue or the store fails.
+    pub async fn tend(
+        &mut self,
+        lake: &Lake,
+        settings: &KeeperSettings,
+    ) -> Result<KeeperReport, LakeError> {
+        let (rows, errors) = (lake.rows.current().await?, lake.errors.current().await?);
+        lake.complete_redrives(&errors).await?;
+        let mut report = KeeperReport {
+            live_files: rows.file_count(),
+            ..KeeperReport::default()
+        };
+        for ((side, version), memory) in Side::ALL
+            .into_iter()
+            .zip([&rows, &errors])
+            .zip(&mut self.tables)
+        {
+            if let Some(file_bytes) = settings.file_bytes {
+                memory
+                    .merge(
+                        lake.table(side),
+                        side,
+                        version,
+                        (file_bytes, &settings.turns),
+                        &mut report,
+                    )
+                    .await?;
+            }
+        }
+        report.deleted_files = self.sweeper.sweep_when_due(lake, settings).await?;
+        Ok(report)
+    }
+}
+
+impl TableMemory {
+    async fn merge(
+        &mut self,
+        table: &Table,
+        side: Side,
+        version: &Version,
+        (file_bytes, turns): (u64, &Semaphore),
+        report: &mut KeeperReport,
+    ) -> Result<(), LakeError> {
+        let now = table.files.host.now();
+        let policy = Policy {
+            file_bytes,
+            // A redrive takes the errors of one partition.
+            joins_partitions: side == Side::Rows,
+            today: day_of(now.plus_millis(-QUIET_MS)),
+            quiet_through: self.mark(now, version.metadata.sequence()),
+        };
+        self.read_small_files(table, version, &policy).await?;
+        let all = || self.small.values().flat_map(|files| files.iter());
+        let key_of = |file: &LiveFile| table.files.folder.key_of(&file.file().path).ok();
+        if !self.damaged.is_empty() {
+            let keys: BTreeSet<_> = all().filter_map(key_of).collect();
+            self.damaged.retain(|key, _| keys.contains(key));
+        }
+        report.damage = report
+            .damage
+            .take()
+            .or(self.damaged.values().next().cloned());
+        if policy.choose(all()).is_none() {
+            return Ok(());
+        }
+        let deletes = table.deletes(version).await?;
+        let is_readable = |file: &&LiveFile| {
+            deletes.allow(file) && key_of(file).is_some_and(|key| !self.damaged.contains_key(&key))
+        };
+        let Some(files) = policy.choose(all().filter(is_readable)) else {
+            return Ok(());
+        };
+        let (count, bytes) = (
+            files.len() as u64,
+            files.iter().map(|it| it.file().bytes).sum::<u64>(),
+        );
+        let keys: BTreeSet<_> = files.iter().filter_map(key_of).collect();
+        let _turn = turns.acquire().await;
+        match table.merge(version, &deletes, files).await {
+            Ok(false) => {}
+            Ok(true) => {
+                report.merged_files += count;
+                report.merged_bytes += bytes;
+            }
+            Err(LakeError::Damaged { key, reason }) if keys.contains(&key) => {
+                let error = LakeError::Damaged {
+                    key: key.clone(),
+                    reason,
+                };
+                report.damage = Some(error.clone());
+                self.damaged.insert(key, error);
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Notes the sequence number, and returns the highest that the table had when the quiet time began.
+    fn mark(&mut self, now: Timestamp, sequence: i64) -> Option<i64> {
+        if self
+            .marks
+            .back()
+            .is_none_or(|(at, _)| at.plus_millis(MARK_MS) <= now)
+        {
+            self.marks.push_back((now, sequence));
+        }
+        let is_old = |mark: Option<&(Timestamp, i64)>| {
+            mark.is_some_and(|(at, _)| at.plus_millis(QUIET_MS) <= now)
+        };
+        while is_old(self.marks.get(1)) {
+            self.marks.pop_front();
+        }
+        is_old(self.marks.front()).then(|| self.marks[0].1)
+    }
+
+    /// Reads the manifests that are new since the last round.
+    async fn read_small_files(
+        &mut self,
+        table: &Table,
+        version: &Version,
+        policy: &Policy,
+    ) -> Result<(), LakeError> {
+        let mut before = std::mem::take(&mut self.small);
+        if std::mem::replace(&mut self.file_bytes, policy.file_bytes) != policy.file_bytes {
+            before.clear();
+        }
+        // The newest come first, so that a backlog does not hold up the files that queries read most.
+        let mut manifests: Vec<_> = version
+            .manifests
+            .iter()
+            .filter(|it| !it.has_deletes)
+            .collect();
+        manifests.sort_by_key(|manifest| -manifest.sequence);
+        let mut count = 0;
+        for manifest in manifests {
+            let files = match before.remove(&manifest.path) {
+                _ if count >= CANDIDATES_MAX => break,
+                Some(files) => files,
+                None => {
+                    let files = table.live_files(version, manifest).await?.into_iter();
+                    files.filter(|file| policy.is_small(file)).collect()
+                }
+            };
+            count += files.len();
+            self.small.insert(manifest.path.clone(), files);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,38 @@
+//! Keeps the Parquet files of a topic as two Apache Iceberg tables, one of rows and one of errors.
+//!
+//! A list of files defines a table, and one compare-and-swap in a [`Catalog`] changes it. The table also
+//! stores how far each partition is listed ([`Progress`]), and the same commit updates that. So any broker
+//! may commit, even twice or late, and each record is in the table once.
+//!
+//! Start with [`Lake`], then [`Table`]. A [`Keeper`] merges small files and deletes unused ones,
+//! and a [`RowSearch`] erases rows, also from tables that are only folders.
+//! `format` has Iceberg's files, version 2 of its specification, and `rewrite` turns Parquet files into
+//! other Parquet files. Both perform no IO.
+#![forbid(unsafe_code)]
+
+mod lake;
+mod table;
+
+mod catalog;
+mod erasure;
+mod error;
+mod files;
+mod folder;
+mod format;
+mod keeper;
+mod progress;
+mod rewrite;
+mod version;
+
+pub use catalog::{Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest};
+pub use erasure::RowSearch;
+pub use error::LakeError;
+pub use files::Host;
+pub use folder::{Side, data_prefix, folder_of};
+pub use format::data_file::{DataFile, NewFile};
+pub use keeper::{Keeper, KeeperReport, KeeperSettings};
+pub use lake::{Lake, LakeConfig};
+pub use progress::Progress;
+pub use rewrite::RowFilter;
+pub use table::Table;
+pub use version::{LiveFile, Version};

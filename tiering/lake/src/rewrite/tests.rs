@@ -1,0 +1,118 @@
+use klamm_model::record_batch::BatchBuilder;
+use klamm_model::{LeaderEpoch, Timestamp, TopicId, TopicName};
+use klamm_table::{
+    Edition, JsonSchema, RowRules, SchemaChanged, TableBuilder, TableConfig, TablePlan,
+    TableSchema, ValueFormat,
+};
+use klamm_tiering::ObjectName;
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::format::data_file::NewFile;
+
+/// The fields of values before and after a change, which adds fields at each level and widens a number.
+fn schema(is_later: bool) -> Value {
+    let mut point = json!({"type": "object", "properties": {"x": {"type": "number"}}});
+    let mut fields = json!({"n": {"type": "integer", "x-klamm-type": "int"}});
+    if is_later {
+        point["properties"]["tags"] = json!({"type": "array", "items": {"type": "string"}});
+        fields["price"] = json!({"type": "number", "x-klamm-type": "decimal(9,2)"});
+        fields["n"] = json!({"type": "integer"});
+    }
+    fields["at"] = point.clone();
+    fields["path"] = json!({"type": "array", "items": point});
+    fields["by"] = json!({"type": "object", "additionalProperties": point});
+    json!({"type": "object", "properties": fields})
+}
+
+/// The file of a plan with these values, and the table's columns afterwards.
+fn file(values: &[(i64, Value)], is_later: bool, columns: TableSchema) -> (Bytes, TableSchema) {
+    let value = ValueFormat::JsonSchema(Some(
+        JsonSchema::parse(&schema(is_later).to_string()).unwrap(),
+    ));
+    let plan = TablePlan {
+        topic: TopicName::new("t").unwrap(),
+        topic_id: TopicId::from_bytes([1; 16]),
+        partition: PartitionIndex(0),
+        range: ObjectName::new(Offset::ZERO, Offset::new(1000), LeaderEpoch(0), 1).unwrap(),
+        at: Timestamp(0),
+        schema: columns.clone(),
+        aborted: Vec::new(),
+    };
+    let mut builder = TableBuilder::new(
+        plan,
+        TableConfig {
+            value,
+            ..TableConfig::default()
+        },
+    );
+    for (offset, value) in values {
+        let mut batch = BatchBuilder::new();
+        batch.append(Timestamp(0), None, Some(value.to_string().as_bytes()), &[]);
+        let mut batch = batch.build();
+        batch.stamp(Offset::new(*offset), LeaderEpoch(0));
+        builder.add(&batch).unwrap();
+    }
+    match builder.finish() {
+        Ok(mut files) => (files.rows.remove(0).content, columns),
+        Err(SchemaChanged(more)) => file(values, is_later, more),
+    }
+}
+
+fn key() -> ObjectKey {
+    ObjectKey::new("file").unwrap()
+}
+
+fn rows(content: Bytes) -> Vec<String> {
+    let reader = SerializedFileReader::new(content).unwrap();
+    reader
+        .get_row_iter(None)
+        .unwrap()
+        .map(|row| row.unwrap().to_string())
+        .collect()
+}
+
+fn value(is_later: bool) -> impl Strategy<Value = Value> {
+    let tags = prop::option::of(prop::collection::vec(prop::option::of("[ab]"), 0..3));
+    let point = (prop::option::of(0..9), tags).prop_map(move |(x, tags)| match is_later {
+        true => json!({"x": x, "tags": tags}),
+        false => json!({ "x": x }),
+    });
+    let point = prop::option::of(point).boxed();
+    let path = prop::option::of(prop::collection::vec(point.clone(), 0..3));
+    let by = prop::option::of(prop::collection::btree_map("[cd]", point.clone(), 0..3));
+    (prop::option::of(any::<i32>()), point, path, by).prop_map(move |(n, at, path, by)| {
+        let mut value = json!({"n": n, "at": at, "path": path, "by": by});
+        if is_later {
+            value["price"] = json!(-1.25);
+        }
+        value
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn old_and_new_files_give_the_rows_that_the_new_columns_would_have_had(
+        early in prop::collection::vec(value(false), 1..6),
+        late in prop::collection::vec(value(true), 1..6),
+        dropped in prop::collection::btree_set(0..12_i64, 0..3),
+    ) {
+        let count = early.len();
+        let mut values: Vec<_> = (0..).zip(early.into_iter().chain(late)).collect();
+        let none = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level11));
+        let (old, columns) = file(&values[..count], false, none);
+        let (new, columns) = file(&values[count..], true, columns);
+        let mut rewriter = Rewriter::new(&NewFile::of(key(), &new).unwrap().columns).unwrap();
+        let mut inputs = [old, new].map(|content| Input::open(key(), content).unwrap());
+        for input in &mut inputs {
+            input.drop_rows(&|_: PartitionIndex, offset: Offset| dropped.contains(&offset.get())).unwrap();
+        }
+        rewriter.add(&inputs).unwrap();
+        values.retain(|(offset, _)| !dropped.contains(offset));
+        let expected = (!values.is_empty()).then(|| rows(file(&values, true, columns).0));
+        prop_assert_eq!(rewriter.finish().unwrap().map(rows), expected);
+    }
+}

@@ -1,0 +1,146 @@
+//! The values of a stored column, in any of Parquet's types.
+
+use parquet::basic::Type as PhysicalType;
+use parquet::column::reader::ColumnReader;
+use parquet::column::writer::ColumnWriter;
+use parquet::data_type::{ByteArray, FixedLenByteArray};
+use parquet::errors::Result;
+use parquet::file::writer::SerializedColumnWriter;
+
+use super::problem;
+
+/// Values that are not null.
+pub(super) enum Values {
+    Boolean(Vec<bool>),
+    Int(Vec<i32>),
+    Long(Vec<i64>),
+    Float(Vec<f32>),
+    Double(Vec<f64>),
+    Bytes(Vec<ByteArray>),
+    Fixed(Vec<FixedLenByteArray>),
+}
+
+/// Evaluates `$body` if the values and a reader or writer have the same type.
+macro_rules! with_same_type {
+    ($values:expr, $column:expr, $of:ident { $($kind:ident $variant:ident),* }, |$list:ident, $typed:ident| $body:expr) => {
+        match ($values, $column) {
+            $((Values::$kind($list), $of::$variant($typed)) => $body,)*
+            _ => Err(problem("a column has another type than in the table")),
+        }
+    };
+}
+
+impl Values {
+    pub(super) fn of(physical: PhysicalType) -> Result<Self> {
+        Ok(match physical {
+            PhysicalType::BOOLEAN => Self::Boolean(Vec::new()),
+            PhysicalType::INT32 => Self::Int(Vec::new()),
+            PhysicalType::INT64 => Self::Long(Vec::new()),
+            PhysicalType::FLOAT => Self::Float(Vec::new()),
+            PhysicalType::DOUBLE => Self::Double(Vec::new()),
+            PhysicalType::BYTE_ARRAY => Self::Bytes(Vec::new()),
+            PhysicalType::FIXED_LEN_BYTE_ARRAY => Self::Fixed(Vec::new()),
+            PhysicalType::INT96 => return Err(problem("a column has the type INT96")),
+        })
+    }
+
+    /// Adds the values and levels of up to `rows` rows. Returns the numbers of rows and values.
+    pub(super) fn read(
+        &mut self,
+        reader: &mut ColumnReader,
+        rows: usize,
+        definitions: &mut Vec<i16>,
+        repetitions: &mut Vec<i16>,
+    ) -> Result<(usize, usize)> {
+        let (rows, values, _) = with_same_type!(
+            self,
+            reader,
+            ColumnReader {
+                Boolean BoolColumnReader, Int Int32ColumnReader, Long Int64ColumnReader,
+                Float FloatColumnReader, Double DoubleColumnReader, Bytes ByteArrayColumnReader,
+                Fixed FixedLenByteArrayColumnReader
+            },
+            |values, reader| reader.read_records(rows, Some(definitions), Some(repetitions), values)
+        )?;
+        Ok((rows, values))
+    }
+
+    /// Writes the values. A column ignores levels that it does not store.
+    pub(super) fn write(
+        &self,
+        column: &mut SerializedColumnWriter<'_>,
+        definitions: &[i16],
+        repetitions: &[i16],
+    ) -> Result<()> {
+        if definitions.is_empty() {
+            return Ok(());
+        }
+        with_same_type!(
+            self,
+            column.untyped(),
+            ColumnWriter {
+                Boolean BoolColumnWriter, Int Int32ColumnWriter, Long Int64ColumnWriter,
+                Float FloatColumnWriter, Double DoubleColumnWriter, Bytes ByteArrayColumnWriter,
+                Fixed FixedLenByteArrayColumnWriter
+            },
+            |values, writer| writer.write_batch(values, Some(definitions), Some(repetitions)).map(drop)
+        )
+    }
+
+    /// Removes the values whose flag is `false`.
+    pub(super) fn kept(mut self, flags: &[bool]) -> Self {
+        fn keep<T>(values: &mut Vec<T>, flags: &[bool]) {
+            let mut flags = flags.iter();
+            values.retain(|_| flags.next() == Some(&true));
+        }
+        match &mut self {
+            Self::Boolean(values) => keep(values, flags),
+            Self::Int(values) => keep(values, flags),
+            Self::Long(values) => keep(values, flags),
+            Self::Float(values) => keep(values, flags),
+            Self::Double(values) => keep(values, flags),
+            Self::Bytes(values) => keep(values, flags),
+            Self::Fixed(values) => keep(values, flags),
+        }
+        self
+    }
+
+    /// Converts the values to a wider type. Other engines store short decimals as numbers.
+    pub(super) fn widened(self, physical: PhysicalType, length: i32) -> Result<Self> {
+        fn convert<T, U>(values: Vec<T>, convert: impl Fn(T) -> U) -> Vec<U> {
+            values.into_iter().map(convert).collect()
+        }
+        use PhysicalType::{DOUBLE, FIXED_LEN_BYTE_ARRAY as FIXED, INT64};
+        let length = length as usize;
+        let extend = |digits: &[u8]| {
+            let sign = if digits.first().is_some_and(|first| *first >= 0x80) {
+                0xff
+            } else {
+                0
+            };
+            let mut extended = vec![sign; length.saturating_sub(digits.len())];
+            extended.extend(digits);
+            FixedLenByteArray::from(extended)
+        };
+        let widened = match (self, physical) {
+            (Self::Int(values), INT64) => Self::Long(convert(values, i64::from)),
+            (Self::Float(values), DOUBLE) => Self::Double(convert(values, f64::from)),
+            (Self::Int(values), FIXED) => {
+                Self::Fixed(convert(values, |it| extend(&it.to_be_bytes())))
+            }
+            (Self::Long(values), FIXED) => {
+                Self::Fixed(convert(values, |it| extend(&it.to_be_bytes())))
+            }
+            (Self::Fixed(values), FIXED) if values.iter().any(|value| value.len() < length) => {
+                Self::Fixed(convert(values, |it| extend(it.data())))
+            }
+            (same, _) => same,
+        };
+        match &widened {
+            Self::Fixed(values) if values.iter().any(|value| value.len() != length) => {
+                Err(problem("a value is longer than its column"))
+            }
+            _ => Ok(widened),
+        }
+    }
+}

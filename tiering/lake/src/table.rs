@@ -1,0 +1,349 @@
+//! One Iceberg table: finds or creates it in its catalogue, and commits changes.
+//!
+//! A commit whose outcome is unknown is never undone. Reading the table shows whether it has succeeded.
+
+mod append;
+mod replace;
+mod snapshot;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_tiering::ObjectKey;
+use parking_lot::Mutex;
+
+pub(crate) use self::append::{Append, Condition};
+pub(crate) use self::replace::blocking;
+pub(crate) use self::snapshot::Change;
+use crate::catalog::{Catalog, Listing, Lookup, TOPIC_PROPERTY, resolve};
+use crate::error::LakeError;
+use crate::files::Files;
+use crate::folder::{uuid, version_of};
+use crate::format::data_file::NewFile;
+use crate::format::manifest_list::ManifestFile;
+use crate::format::metadata::Metadata;
+use crate::version::{LiveFile, Version};
+
+/// Attempts at one commit.
+const ATTEMPTS_MAX: u32 = 12;
+/// Attempts among them whose outcome is unknown.
+const UNANSWERED_MAX: u32 = 3;
+/// The longest pause after the first attempt. It grows by this much with each one.
+const PAUSE: Duration = Duration::from_millis(40);
+
+/// A table. All its operations may run concurrently, on any number of brokers.
+pub struct Table {
+    pub(crate) files: Files,
+    catalog: Arc<Catalog>,
+    /// The usual name.
+    name: String,
+    /// The version that was read or committed last. It saves reading the same files again.
+    known: Mutex<Option<Arc<Version>>>,
+    /// Held during a commit, so that those of one broker do not compete.
+    turn: tokio::sync::Mutex<()>,
+    waiting: Mutex<Vec<append::PendingAppend>>,
+}
+
+impl Table {
+    pub(crate) fn new(files: Files, catalog: Arc<Catalog>, name: String) -> Self {
+        Self {
+            files,
+            catalog,
+            name,
+            known: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            waiting: Mutex::default(),
+        }
+    }
+
+    /// The current version. Creates the table if it has never existed.
+    ///
+    /// # Errors
+    /// The catalogue or the store fails, or the table is not in this catalogue.
+    pub async fn current(&self) -> Result<Arc<Version>, LakeError> {
+        let known = self.known.lock().clone();
+        let found = match &known {
+            Some(known) => {
+                self.catalog
+                    .find(&self.files, known.name().to_owned())
+                    .await?
+            }
+            None => Lookup::Nothing,
+        };
+        let (pointer, metadata) = match found {
+            Lookup::Own(listing) => listing,
+            _ => self.find_or_create().await?,
+        };
+        let version = match known.filter(|known| known.location() == pointer.location) {
+            Some(known) => Version {
+                pointer,
+                ..(*known).clone()
+            },
+            None => {
+                let metadata = match metadata {
+                    Some(metadata) => metadata,
+                    None => self.files.metadata(&pointer.location).await?,
+                };
+                let manifests = match metadata.snapshot() {
+                    Some(snapshot) => self.files.manifests(snapshot).await?,
+                    None => Vec::new(),
+                };
+                Version::new(pointer, Arc::new(metadata), manifests.into())?
+            }
+        };
+        Ok(self.known.lock().insert(Arc::new(version)).clone())
+    }
+
+    /// A new, empty table in the place of a dropped one would lose all rows, so the archive notes which
+    /// catalogue has the table.
+    async fn find_or_create(&self) -> Result<Listing, LakeError> {
+        let home = self.home().await?;
+        if let Some(other) = home.clone().filter(|home| *home != self.catalog.setting()) {
+            return Err(LakeError::Elsewhere(other));
+        }
+        let listing = match self.resolve().await? {
+            Ok(listing) => listing,
+            Err(_) if home.is_some() => return Err(LakeError::Dropped),
+            Err(name) => {
+                let (folder, host) = (&self.files.folder, &self.files.host);
+                let own = (TOPIC_PROPERTY, &*folder.topic_id.to_string());
+                let metadata =
+                    Metadata::new(&uuid(host.random()), &folder.location(), own, host.now());
+                let location = self.files.put_metadata(0, &metadata).await?;
+                self.register(&name, &location, &metadata).await?
+            }
+        };
+        if home.is_none() {
+            self.files
+                .put(&self.files.folder.home_key(), self.home_note())
+                .await?;
+            // Another broker may have had another setting.
+            let other = self
+                .home()
+                .await?
+                .filter(|home| *home != self.catalog.setting());
+            other.map_or(Ok(()), |other| Err(LakeError::Elsewhere(other)))?;
+        }
+        Ok(listing)
+    }
+
+    /// Adds the newest metadata in the archive to the catalogue: after the table was dropped there, or to
+    /// move it from another catalogue.
+    ///
+    /// # Errors
+    /// The catalogue or the store fails, or the catalogue still has the table from before an earlier move.
+    pub async fn register_again(&self) -> Result<Arc<Version>, LakeError> {
+        let (files, home_key) = (&self.files, self.files.folder.home_key());
+        let Some(home) = self.home().await? else {
+            return self.current().await;
+        };
+        let mut newest = None;
+        let prefix = format!("{}metadata/", files.folder.root);
+        let listed = files.list(&prefix, |object| {
+            let found = version_of(object.key.as_str()).map(|version| (version, object.key));
+            newest = newest.take().max(found);
+        });
+        listed.await?;
+        let Some((version, key)) = newest else {
+            // The table was dropped with its files, so it begins again.
+            files.store.delete(&home_key).await?;
+            return self.current().await;
+        };
+        let is_moving = home != self.catalog.setting();
+        match self.resolve().await? {
+            Ok((pointer, _)) if is_moving && version_of(&pointer.location) < Some(version) => {
+                return Err(LakeError::Refused {
+                    remedy: format!(
+                        "drop its outdated table {} without deleting files",
+                        pointer.name
+                    ),
+                    reason: "the table was in this catalogue before".to_owned(),
+                });
+            }
+            Ok(_) => {}
+            Err(name) => {
+                let location = files.folder.uri(&key);
+                self.register(&name, &location, &files.metadata(&location).await?)
+                    .await?;
+            }
+        }
+        if is_moving {
+            if home.is_empty() {
+                files.store.delete(&files.folder.hint_key()).await?;
+            }
+            let tag = files.store.head(&home_key).await?.tag;
+            files
+                .store
+                .put_if_match(&home_key, &tag, self.home_note())
+                .await?;
+        }
+        self.current().await
+    }
+
+    async fn resolve(&self) -> Result<Result<Listing, String>, LakeError> {
+        let find = |name| self.catalog.find(&self.files, name);
+        resolve(&self.name, self.files.folder.topic_id, find).await
+    }
+
+    /// Returns the entry of whichever broker was first.
+    async fn register(
+        &self,
+        name: &str,
+        location: &str,
+        metadata: &Metadata,
+    ) -> Result<Listing, LakeError> {
+        self.catalog
+            .register(&self.files, name, location, metadata)
+            .await?;
+        self.resolve().await?.map_err(|_| LakeError::Contended)
+    }
+
+    /// The setting of the catalogue that has the table; `None` if none has had it.
+    async fn home(&self) -> Result<Option<String>, LakeError> {
+        let note = self.files.get_if_any(&self.files.folder.home_key()).await?;
+        Ok(note.map(|note| String::from_utf8_lossy(&note).trim_end().to_owned()))
+    }
+
+    fn home_note(&self) -> Bytes {
+        format!("{}\n", self.catalog.setting()).into()
+    }
+
+    /// Commits the change that `decide` makes for the current version, until one succeeds or there is
+    /// none. Returns whether this call knows that it has committed.
+    pub(crate) async fn commit(
+        &self,
+        decide: impl FnMut(&Version) -> Option<Change>,
+    ) -> Result<bool, LakeError> {
+        let _turn = self.turn.lock().await;
+        self.commit_in_turn(decide).await
+    }
+
+    async fn commit_in_turn(
+        &self,
+        mut decide: impl FnMut(&Version) -> Option<Change>,
+    ) -> Result<bool, LakeError> {
+        let mut unanswered = 0;
+        for attempt in 1..=ATTEMPTS_MAX {
+            let base = self.current().await?;
+            let Some(change) = decide(&base) else {
+                return Ok(false);
+            };
+            let Some((update, manifests)) = snapshot::write(&self.files, &base, change).await?
+            else {
+                return Ok(false);
+            };
+            match self
+                .catalog
+                .commit(&self.files, &base.pointer, &base.metadata, &update)
+                .await
+            {
+                Ok(Some((location, metadata))) => {
+                    // A REST catalogue may answer with a later version.
+                    if metadata
+                        .snapshot()
+                        .is_some_and(|it| it["snapshot-id"] == update.snapshot["snapshot-id"])
+                    {
+                        let mut pointer = base.pointer.clone();
+                        pointer.location = location;
+                        let version = Version::new(pointer, Arc::new(metadata), manifests.into())?;
+                        self.known.lock().replace(Arc::new(version));
+                    }
+                    return Ok(true);
+                }
+                Ok(None) => {}
+                Err(LakeError::Unavailable(_)) if unanswered < UNANSWERED_MAX => unanswered += 1,
+                Err(error) => return Err(error),
+            }
+            let share = (self.files.host.random() % 1000) as u32;
+            tokio::time::sleep(PAUSE * attempt * share / 1000).await;
+        }
+        Err(LakeError::Contended)
+    }
+
+    /// Describes files in the archive from their footers.
+    ///
+    /// # Errors
+    /// One of them cannot be read.
+    pub(crate) async fn describe(&self, keys: Vec<ObjectKey>) -> Result<Vec<NewFile>, LakeError> {
+        self.files
+            .for_all(keys, |files, key| async move { files.describe(key).await })
+            .await
+    }
+
+    /// The data files of a version that `is_wanted` selects.
+    ///
+    /// # Errors
+    /// A manifest cannot be read.
+    pub async fn select(
+        &self,
+        version: &Version,
+        is_wanted: impl Fn(&LiveFile) -> bool,
+    ) -> Result<Vec<LiveFile>, LakeError> {
+        let mut selected = Vec::new();
+        for manifest in version
+            .manifests
+            .iter()
+            .filter(|manifest| !manifest.has_deletes)
+        {
+            selected.extend(
+                self.live_files(version, manifest)
+                    .await?
+                    .into_iter()
+                    .filter(&is_wanted),
+            );
+        }
+        Ok(selected)
+    }
+
+    /// Passes all files of a version's snapshots to `each`, and its last metadata files.
+    pub(crate) async fn visit_used(
+        &self,
+        version: &Version,
+        mut each: impl FnMut(ObjectKey),
+    ) -> Result<(), LakeError> {
+        let (files, metadata) = (&self.files, &version.metadata);
+        let mut add = |uri: &str| files.folder.key_of(uri).into_iter().for_each(&mut each);
+        metadata
+            .previous_files()
+            .chain([version.location()])
+            .for_each(&mut add);
+        // Most manifests are in many snapshots.
+        let mut read = BTreeSet::new();
+        for snapshot in metadata.snapshots() {
+            add(snapshot["manifest-list"].as_str().unwrap_or_default());
+            for manifest in files.manifests(snapshot).await? {
+                if read.insert(manifest.path.clone()) {
+                    add(&manifest.path);
+                    files
+                        .entries(&manifest, metadata.spec)
+                        .await?
+                        .iter()
+                        .for_each(|entry| add(&entry.file.path));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn live_files(
+        &self,
+        version: &Version,
+        of: &ManifestFile,
+    ) -> Result<Vec<LiveFile>, LakeError> {
+        let (spec, manifest) = (version.metadata.spec, Arc::<str>::from(&*of.path));
+        let live = |entry| LiveFile {
+            entry,
+            manifest: manifest.clone(),
+            has_day_spec: of.spec_id == spec.id,
+        };
+        Ok(self
+            .files
+            .entries(of, spec)
+            .await?
+            .into_iter()
+            .map(live)
+            .collect())
+    }
+}

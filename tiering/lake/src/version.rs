@@ -1,0 +1,100 @@
+//! One version of a table, as it was read from its catalogue.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klamm_model::PartitionIndex;
+use serde_json::Value;
+
+use crate::catalog::Pointer;
+use crate::error::LakeError;
+use crate::format::data_file::DataFile;
+use crate::format::manifest::Entry;
+use crate::format::manifest_list::ManifestFile;
+use crate::format::metadata::Metadata;
+use crate::progress::{self, Progress};
+
+/// Counts the keeper's searches for unused files. See [`Version::generation`].
+pub(crate) const GENERATION_PROPERTY: &str = "klamm.generation";
+
+/// A table's metadata, with the manifests of its current snapshot.
+#[derive(Clone, Debug)]
+pub struct Version {
+    pub(crate) pointer: Pointer,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) manifests: Arc<[ManifestFile]>,
+    pub(crate) progress: BTreeMap<PartitionIndex, Progress>,
+}
+
+/// A file that is part of a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiveFile {
+    pub(crate) entry: Entry,
+    /// The URI of its manifest.
+    pub(crate) manifest: Arc<str>,
+    /// Whether it is partitioned by `dt` alone.
+    pub(crate) has_day_spec: bool,
+}
+
+impl LiveFile {
+    /// What the table knows about the file.
+    pub fn file(&self) -> &DataFile {
+        &self.entry.file
+    }
+}
+
+impl Version {
+    pub(crate) fn new(
+        pointer: Pointer,
+        metadata: Arc<Metadata>,
+        manifests: Arc<[ManifestFile]>,
+    ) -> Result<Self, LakeError> {
+        let progress = progress::parse(metadata.property(progress::PROPERTY).unwrap_or_default());
+        let changed =
+            || LakeError::Unsupported(format!("a changed property {}", progress::PROPERTY));
+        Ok(Self {
+            progress: progress.ok_or_else(changed)?,
+            pointer,
+            metadata,
+            manifests,
+        })
+    }
+
+    /// The table's name in its catalogue.
+    pub fn name(&self) -> &str {
+        &self.pointer.name
+    }
+
+    /// The URI of the metadata.
+    pub fn location(&self) -> &str {
+        &self.pointer.location
+    }
+
+    /// The metadata.
+    pub fn json(&self) -> &Value {
+        self.metadata.json()
+    }
+
+    /// How far a partition is listed; `None` before its first commit.
+    pub fn progress(&self, partition: PartitionIndex) -> Option<Progress> {
+        self.progress.get(&partition).copied()
+    }
+
+    /// Number of data files.
+    pub fn file_count(&self) -> u64 {
+        let of_data = self
+            .manifests
+            .iter()
+            .filter(|manifest| !manifest.has_deletes);
+        of_data
+            .map(|manifest| manifest.live_files().unsigned_abs())
+            .sum()
+    }
+
+    /// Rewritten files have this number in their names. They can be added to the table until it has risen by
+    /// two, and can be deleted from then on. So a broker that was paused never adds a deleted file.
+    pub(crate) fn generation(&self) -> u64 {
+        let text = self.metadata.property(GENERATION_PROPERTY);
+        text.and_then(|text| text.parse().ok()).unwrap_or(0)
+    }
+}

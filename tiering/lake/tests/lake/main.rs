@@ -1,0 +1,10 @@
+//! Tables in a store in memory, with several brokers that pause and lose responses.
+#![forbid(unsafe_code)]
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+mod commits;
+mod erasure;
+mod keeping;
+#[path = "../../../tests/archive/memory_store.rs"]
+mod memory_store;
+mod world;

@@ -1,0 +1,25 @@
+//! The view of each key's latest value, which is what a compacted topic stands for.
+
+use super::{Engine, NoDefinition};
+
+/// `name` is that of the table, and `table` is how a query refers to it.
+///
+/// Within a partition the highest offset wins, as in compaction. If partitions were added, a key can be in
+/// two, and then the one with the later record wins.
+pub(super) fn view(engine: Engine, name: &str, table: &str) -> Result<String, NoDefinition> {
+    let view = match engine {
+        Engine::CloudFormation | Engine::Glue => return Err(NoDefinition::NoViews),
+        Engine::Spark => format!("TEMPORARY VIEW `{name}_latest`"),
+        Engine::Athena | Engine::DuckDb | Engine::Trino => format!("VIEW \"{name}_latest\""),
+    };
+    Ok(format!(
+        "CREATE OR REPLACE {view} AS
+SELECT t.* FROM {table} t JOIN (
+  SELECT kafka_partition, max(kafka_offset) AS last_offset,
+    row_number() OVER (PARTITION BY kafka_key ORDER BY max(kafka_timestamp) DESC, kafka_partition) AS age
+  FROM {table} WHERE kafka_key IS NOT NULL GROUP BY kafka_key, kafka_partition
+) k ON k.age = 1 AND t.kafka_partition = k.kafka_partition AND t.kafka_offset = k.last_offset
+WHERE NOT t.kafka_value_null;
+"
+    ))
+}

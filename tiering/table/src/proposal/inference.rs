@@ -1,0 +1,99 @@
+//! Infers a JSON Schema from values.
+//!
+//! A wrong guess loses nothing: a value that does not fit its column is kept in `_rest`.
+
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, NaiveDate};
+use klamm_schema::COLUMN_TYPE;
+use serde_json::{Map, Value, json};
+
+/// An object with more names is a map, because its names are data.
+const NAMES_MAX: usize = 200;
+/// The longest schema. Kafka's clients cannot send a longer setting.
+const BYTES_MAX: usize = 32_000;
+/// Deeper values stay in `_rest`.
+const DEPTH_MAX: usize = 8;
+
+/// The schema of values that are mostly objects; `None` if they are not, or have too many fields.
+pub(super) fn schema_of(values: &[&[u8]]) -> Option<String> {
+    let values: Vec<Value> = values
+        .iter()
+        .filter_map(|value| serde_json::from_slice(value).ok())
+        .collect();
+    let objects: Vec<_> = values.iter().filter(|value| value.is_object()).collect();
+    let schema =
+        of_objects(&objects, 0, usize::MAX).filter(|_| objects.len() * 2 > values.len())?;
+    Some(schema.to_string()).filter(|text| text.len() <= BYTES_MAX)
+}
+
+/// The schema for nine in ten of the values, or text. `None` if nothing is known about them.
+fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
+    let values: Vec<_> = values
+        .iter()
+        .copied()
+        .filter(|value| !value.is_null())
+        .collect();
+    if values.is_empty() || depth > DEPTH_MAX {
+        return None;
+    }
+    let usual = |is: fn(&Value) -> bool| {
+        let fitting: Vec<_> = values.iter().copied().filter(|value| is(value)).collect();
+        (fitting.len() * 10 >= values.len() * 9).then_some(fitting)
+    };
+    if let Some(objects) = usual(Value::is_object) {
+        return of_objects(&objects, depth, NAMES_MAX);
+    }
+    if let Some(lists) = usual(Value::is_array) {
+        let items: Vec<_> = lists
+            .iter()
+            .filter_map(|list| list.as_array())
+            .flatten()
+            .collect();
+        return Some(json!({"type": "array", "items": of_values(&items, depth + 1)?}));
+    }
+    if let Some(numbers) = usual(Value::is_number) {
+        let are_whole = numbers.iter().all(|number| number.is_i64());
+        return Some(json!({"type": if are_whole { "integer" } else { "number" }}));
+    }
+    let is_time = |value: &Value| {
+        value
+            .as_str()
+            .is_some_and(|it| DateTime::parse_from_rfc3339(it).is_ok())
+    };
+    let is_date = |value: &Value| {
+        value
+            .as_str()
+            .is_some_and(|it| it.len() == 10 && it.parse::<NaiveDate>().is_ok())
+    };
+    Some(
+        match [Value::is_boolean, is_time, is_date].map(|is| usual(is).is_some()) {
+            [true, ..] => json!({"type": "boolean"}),
+            [_, true, _] => json!({"type": "string", COLUMN_TYPE: "timestamp"}),
+            [.., true] => json!({"type": "string", COLUMN_TYPE: "date"}),
+            _ => json!({"type": "string"}),
+        },
+    )
+}
+
+fn of_objects(objects: &[&Value], depth: usize, names_max: usize) -> Option<Value> {
+    let mut fields: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    for (name, value) in objects
+        .iter()
+        .filter_map(|object| object.as_object())
+        .flatten()
+    {
+        fields.entry(name).or_default().push(value);
+    }
+    if fields.len() > names_max {
+        let all: Vec<_> = fields.into_values().flatten().collect();
+        return Some(
+            json!({"type": "object", "additionalProperties": of_values(&all, depth + 1)?}),
+        );
+    }
+    let known = fields
+        .iter()
+        .filter_map(|(name, values)| Some(((*name).to_owned(), of_values(values, depth + 1)?)));
+    let properties: Map<_, _> = known.collect();
+    (!properties.is_empty()).then(|| json!({"type": "object", "properties": properties}))
+}

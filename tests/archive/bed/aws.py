@@ -3,9 +3,13 @@
 import json
 import sys
 import urllib.parse
+from pathlib import Path
 
 from .process import Process, free_port
-from .store import BUCKET, client_at
+from .store import ACCESS_KEY, BUCKET, SECRET_KEY, client_at
+
+# Broker settings with credentials.
+KEYS = {"klamm_archive_s3_access_key_id": ACCESS_KEY, "klamm_archive_s3_secret_access_key": SECRET_KEY}
 
 
 class Aws:
@@ -13,7 +17,8 @@ class Aws:
 
     def __init__(self, directory):
         port = free_port()
-        self.url = f"http://127.0.0.1:{port}"
+        self.endpoint = f"127.0.0.1:{port}"
+        self.url = f"http://{self.endpoint}"
         self._requests = directory / "aws-requests"
         environment = {"MOTO_ENABLE_RECORDING": "yes", "MOTO_RECORDER_FILEPATH": str(self._requests)}
         words = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", port]
@@ -31,6 +36,18 @@ class Aws:
     def settings(self):
         """Broker settings without credentials."""
         return {"klamm.archive.url": f"s3://{BUCKET}/klamm", "klamm.archive.s3.endpoint": self.url}
+
+    def upload(self, folder):
+        """Puts the files of a folder into the bucket."""
+        client = self.client("s3")
+        for file in filter(Path.is_file, folder.rglob("*")):
+            client.put_object(Bucket=BUCKET, Key=str(file.relative_to(folder)), Body=file.read_bytes())
+
+    def download(self, folder):
+        client = self.client("s3")
+        for key in client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET).search("Contents[].Key"):
+            (folder / key).parent.mkdir(parents=True, exist_ok=True)
+            (folder / key).write_bytes(client.get_object(Bucket=BUCKET, Key=key)["Body"].read())
 
     def requests(self, path):
         """Returns the headers of all requests whose path begins with `path`, with their names in lower case."""

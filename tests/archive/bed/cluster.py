@@ -128,14 +128,15 @@ class Cluster:
 
     def status(self, topic):
         """Returns the archive status of a topic's partitions, as reported by their leaders."""
-        partitions = [partition for broker in self._told(topic) for partition in broker["partitions"]]
+        partitions = [partition for broker in self.told(topic) for partition in broker["partitions"]]
         return [partition for partition in partitions if partition["topic"] == topic]
 
     def requests(self, kind):
         """Returns the number of requests to the store since the brokers started: `put`, `get` or `failed`."""
-        return sum(broker["requests"][kind] for broker in self._told())
+        return sum(broker["requests"][kind] for broker in self.told())
 
-    def _told(self, *topic):
+    def told(self, *topic):
+        """Returns the archive status of each broker."""
         return [json.loads(line) for line in self.klamm("tier", "status", *topic, "--output", "json").splitlines()]
 
     def wait_for_rows(self, topic, count, seconds=120):

@@ -16,8 +16,9 @@ class Duck:
         self._database = duckdb.connect(config={"allow_unsigned_extensions": "true"})
         self._database.execute("SET TimeZone = 'UTC'")
         packages = pathlib.Path(duckdb.__file__).parents[1]
-        for extension in packages.glob("**/httpfs.duckdb_extension"):
-            self._database.execute(f"LOAD '{extension}'")
+        for name in ["httpfs", "avro", "iceberg"]:
+            for extension in packages.glob(f"**/{name}.duckdb_extension"):
+                self._database.execute(f"LOAD '{extension}'")
         if hasattr(store, "endpoint"):
             self._database.execute(
                 f"CREATE SECRET (TYPE s3, KEY_ID '{ACCESS_KEY}', SECRET '{SECRET_KEY}', ENDPOINT '{store.endpoint}', "

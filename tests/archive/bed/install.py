@@ -2,10 +2,11 @@
 
 import sys
 
-from runner.install import HOME, lock, once
+from runner.install import HOME, digest, lock, once
 from runner.programs import ROOT, run
 
-TOOLS = ROOT / "tests/conformance/clients/maven/tools"
+MAVEN = ROOT / "tests/conformance/clients/maven"
+JAVA = ROOT / "tests/archive/java"
 GO_CLIENTS = ROOT / "tests/conformance/clients/go"
 
 GO_PROGRAMS = {
@@ -31,10 +32,18 @@ def go_reader():
     return HOME / "reader"
 
 
-def kafka_tools():
-    """Returns the class path of Kafka's command line tools."""
-    copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-f", TOOLS / "pom.xml"]
-    return once("kafka", lambda folder: run(*copy, f"-Dcache={folder}", limit=None)) / "tools/*"
+def kafka_jars(part):
+    """Returns the class path of a part of Kafka: `tools`, `streams` or `connect`."""
+    copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-f", MAVEN / part / "pom.xml"]
+    return once(f"kafka-{part}", lambda folder: run(*copy, f"-Dcache={folder}", limit=None)) / part / "*"
+
+
+def jars(program):
+    """Returns the class path of `spark` or of Iceberg's `sink`."""
+    pom = JAVA / program / "pom.xml"
+    copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-f", pom]
+    name = f"{program}-{digest(pom.read_text())}"
+    return once(name, lambda folder: run(*copy, f"-DoutputDirectory={folder}", limit=None)) / "*"
 
 
 def trino():

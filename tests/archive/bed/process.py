@@ -51,6 +51,10 @@ class Process:
     def pid(self):
         return self._child.pid
 
+    def cpu_seconds(self):
+        user, system = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
     def is_running(self):
         return self._child.poll() is None
 

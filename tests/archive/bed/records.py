@@ -21,6 +21,16 @@ def value(number):
     return f'{{"id": {number}, "text": "{"x" * (number % 100)}"}}'
 
 
+def measurement(number, chance):
+    """Returns a value like that of a device."""
+    return (
+        f'{{"device": "meter-{number % 5000}", "at": {time_of(number)}, "volts": {chance.gauss(230, 2):.2f}, '
+        f'"amperes": {chance.expovariate(0.2):.3f}, "celsius": {chance.gauss(21, 4):.1f}, '
+        f'"firmware": "4.1.{number % 7}", '
+        f'"state": "{chance.choice(["on", "on", "on", "idle", "fault"])}"}}'
+    )
+
+
 def headers(number):
     return [("a", str(number).encode()), ("a", b"again")]
 
@@ -102,5 +112,16 @@ def consume(cluster, topic, partition, count, seconds=120, **settings):
         for message in consumer.consume(10_000, 1):
             assert not message.error(), str(message.error())
             read.append(message)
+    consumer.close()
+    return read
+
+
+def consume_all(cluster, topic, partition=0):
+    """Reads the committed records of a partition, whose offsets may have gaps."""
+    consumer = reader(cluster, topic, [partition], **{"enable.partition.eof": True, "log_level": QUIET})
+    read = []
+    while not (message := consumer.poll(60)).error():
+        read.append(message)
+    assert message.error().name() == "_PARTITION_EOF", str(message.error())
     consumer.close()
     return read

@@ -1,7 +1,8 @@
 """The data that a release stores: written once by that release, and opened by every later one.
 
 `tests/released/NAME.tar.xz` contains the log directories of a single broker (`one`), its archive, and the log
-directories of a cluster with three brokers (`b1` to `b3`). `NAME.json` contains what clients of that release found in
+directories of a cluster with three brokers (`b1` to `b3`). Iceberg tables have absolute paths, so they belong to
+another broker (`lake`), with the objects of its `bucket`. `NAME.json` contains what clients of that release found in
 this data.
 """
 
@@ -17,6 +18,8 @@ from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, Off
 from runner.programs import ROOT, eventually
 
 from . import records, registry, transactions
+from .aws import KEYS
+from .lake import ICEBERG
 from .store import Directory
 
 FOLDER = ROOT / "tests/released"
@@ -79,6 +82,14 @@ def open_all(world, name):
     for cluster, parts in [(one, found["one"]), (three, found["three"])]:
         if transactions.TOPIC in parts["topics"]:
             transactions.continue_after_open(cluster, read)
+    if (folder / "lake").exists():
+        aws = world.aws()
+        aws.upload(folder / "bucket")
+        lake = world.cluster(aws, data=[folder / "lake"], **KEYS, **KEEP_ALL, **WITH_PERMISSIONS)
+        found["lake"] = survey(world, lake, aws)
+        records.produce(lake, "iceberg", range(10))
+        lake.wait_until_caught_up("iceberg")
+        assert rows(world.duckdb(lake, aws, "iceberg"))["rows"] == found["lake"]["rows"]["iceberg"]["rows"] + 10
     return found
 
 
@@ -102,14 +113,20 @@ def write(world, name):
     _producers = [transactions.leave_one_open(cluster) for cluster in [one, three]]
     three.klamm("cluster", "drain", 3, "--new", "--reason", "old disk")
     found = {"one": survey(world, one, store), "three": survey(world, three)}
-    for cluster in [one, three]:
+    aws = world.aws()
+    lake = world.cluster(aws, offsets_topic_num_partitions=1, **KEYS, **WITH_PERMISSIONS)
+    fill_lake(lake)
+    found["lake"] = survey(world, lake, aws)
+    for cluster in [one, three, lake]:
         cluster.stop()
-    brokers = zip([*ONE, *THREE], [*one.brokers, *three.brokers], strict=True)
+    aws.download(world.directory / "bucket")
+    brokers = zip([*ONE, *THREE, "lake"], [*one.brokers, *three.brokers, *lake.brokers], strict=True)
     FOLDER.mkdir(exist_ok=True)
     with tarfile.open(FOLDER / f"{name}.tar.xz", "w:xz") as archive:
         for folder, broker in brokers:
             archive.add(broker.directory / "data", folder)
         archive.add(store.directory, "archive")
+        archive.add(world.directory / "bucket", "bucket")
     (FOLDER / f"{name}.json").write_text(json.dumps(found, indent=1, sort_keys=True) + "\n")
 
 
@@ -172,6 +189,15 @@ def fill_push(cluster):
     options = ["--to", "https://example.invalid/hook", "--batch", 7, "--dead-letters", "jobs"]
     cluster.klamm("push", "create", "hook", "--topic", "pushed", *options)
     cluster.klamm("push", "pause", "hook")
+
+
+def fill_lake(cluster):
+    """Creates a compacted topic with an Iceberg table, whose records are only in the archive, and erases a key."""
+    cluster.create("iceberg", cleanup_policy="compact", min_cleanable_dirty_ratio=0.01, **ICEBERG)
+    records.produce(cluster, "iceberg", range(3000))
+    cluster.wait_until_caught_up("iceberg")
+    cluster.klamm("erase", "iceberg", "--key", records.key(5), "--yes")
+    eventually("the archive is compacted", lambda: len(read(cluster, "iceberg", 0)) == 999)
 
 
 def fill_typed_tables(cluster, schemas):

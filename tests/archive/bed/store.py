@@ -25,6 +25,8 @@ class Bucket:
     """
 
     def __init__(self, directory, server, is_distant=False):
+        self._versions = directory / "versions"
+        self._versions.mkdir()
         self.directory = directory / "store"
         (self.directory / BUCKET).mkdir(parents=True)
         self._server = server
@@ -46,7 +48,8 @@ class Bucket:
             words = [go_program("minio"), "server", "--address", f"127.0.0.1:{port}", self.directory]
         else:
             words = [go_program("versitygw"), "--access", ACCESS_KEY, "--secret", SECRET_KEY, *more]
-            words += ["--port", f"127.0.0.1:{port}", "--quiet", "posix", self.directory]
+            words += ["--port", f"127.0.0.1:{port}", "--quiet", "posix", "--versioning-dir", self._versions]
+            words += [self.directory]
         environment = {
             "PATH": "/usr/bin:/bin", "HOME": str(self.directory), "MINIO_BROWSER": "off",
             "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY,

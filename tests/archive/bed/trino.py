@@ -1,6 +1,7 @@
 """Trino, on which Athena is based: a server that reads a table's files in a bucket."""
 
 import json
+import re
 import time
 import urllib.request
 
@@ -26,14 +27,17 @@ hive.metastore=file
 hive.metastore.catalog.dir=local:///metastore
 fs.native-local.enabled=true
 local.location={directory}
+hive.non-managed-table-writes-enabled=true
+hive.partition-projection-enabled=true
+"""
+
+BUCKET = """\
 fs.native-s3.enabled=true
 s3.endpoint=http://{store.endpoint}
 s3.region=us-east-1
 s3.path-style-access=true
 s3.aws-access-key={access}
 s3.aws-secret-key={secret}
-hive.non-managed-table-writes-enabled=true
-hive.partition-projection-enabled=true
 """
 
 OPTIONS = [
@@ -44,9 +48,9 @@ OPTIONS = [
 
 
 class Trino:
-    """A Trino server with the schema `default`."""
+    """A Trino server with the schema `default`, and with the catalogue that the comments in `iceberg_ddl` describe."""
 
-    def __init__(self, directory, store):
+    def __init__(self, directory, store, iceberg_ddl):
         home, java = trino()
         directory = directory / "trino"
         (directory / "catalog").mkdir(parents=True)
@@ -55,8 +59,11 @@ class Trino:
         port = free_port()
         self._url = f"http://127.0.0.1:{port}"
         (directory / "config.properties").write_text(CONFIGURATION.format(port=port, directory=directory))
-        hive = HIVE.format(directory=directory, store=store, access=ACCESS_KEY, secret=SECRET_KEY)
-        (directory / "catalog/hive.properties").write_text(hive)
+        bucket = BUCKET.format(store=store, access=ACCESS_KEY, secret=SECRET_KEY)
+        (directory / "catalog/hive.properties").write_text(HIVE.format(directory=directory) + bucket)
+        if iceberg := re.findall(r"^--   (.*\n)", iceberg_ddl, re.MULTILINE):
+            (directory / "plugin/iceberg").symlink_to(home / "plugin/iceberg")
+            (directory / "catalog/klamm.properties").write_text("".join(iceberg) + bucket)
         words = [java, *OPTIONS, f"-Dnode.data-dir={directory}", "-cp", f"{home}/lib/*", "io.trino.server.TrinoServer"]
         self._process = Process(words, directory / "log", cwd=directory)
         eventually("Trino answers", self._answers, 180)

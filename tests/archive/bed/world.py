@@ -7,6 +7,9 @@ from pathlib import Path
 from .aws import Aws
 from .cluster import Cluster
 from .duck import Duck
+from .glue import Glue
+from .java import RestCatalog, Spark
+from .process import Process
 from .registry import Registry
 from .roles import Roles
 from .store import Bucket, Directory, NoStore
@@ -36,19 +39,22 @@ class World:
         return full if self._is_full else small
 
     def bucket(self, is_distant=False):
-        bucket = Bucket(self.directory, self._server, is_distant)
-        self._running.append(bucket)
-        return bucket
+        return self._own(Bucket(self.directory, self._server, is_distant))
 
     def aws(self):
-        aws = Aws(self.directory)
-        self._running.append(aws)
-        return aws
+        return self._own(Aws(self.directory))
+
+    def glue(self):
+        return self._own(Glue(self.aws()))
+
+    def rest_catalog(self, store):
+        return self._own(RestCatalog(self.directory, store))
 
     def roles(self):
-        roles = Roles()
-        self._running.append(roles)
-        return roles
+        return self._own(Roles())
+
+    def program(self, words, log, **options):
+        return self._own(Process(words, self.directory / log, **options))
 
     def shared_directory(self, folder=""):
         (self.directory / folder).mkdir(exist_ok=True)
@@ -62,20 +68,21 @@ class World:
         directories to copy as their log directories. `_` in the names of settings stands for `.`."""
         settings = {name.replace("_", "."): value for name, value in settings.items()}
         name = f"cluster-{sum(isinstance(one, Cluster) for one in self._running)}"
-        cluster = Cluster(self.directory / name, size, store.settings() | settings, disk_mebibytes, data)
-        self._running.append(cluster)
-        return cluster
+        return self._own(Cluster(self.directory / name, size, store.settings() | settings, disk_mebibytes, data))
 
     def registry(self, tls=None):
         """Starts a schema registry without schemas; its `url` is for the setting `klamm_schema_registry_url`."""
-        registry = Registry(tls)
-        self._running.append(registry)
-        return registry
+        return self._own(Registry(tls))
 
     def duckdb(self, cluster, store, topic):
         return Duck(cluster, store, topic)
 
-    def trino(self, store):
-        trino = Trino(self.directory, store)
-        self._running.append(trino)
-        return trino
+    def spark(self):
+        return self._own(Spark(self.directory))
+
+    def trino(self, store, iceberg_ddl=""):
+        return self._own(Trino(self.directory, store, iceberg_ddl))
+
+    def _own(self, running):
+        self._running.append(running)
+        return running

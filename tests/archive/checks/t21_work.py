@@ -20,7 +20,9 @@ def check(world):
     cluster = world.cluster(store)
     cluster.create("telemetry", PARTITIONS, remote_storage_enable="false", klamm_table_flush_ms=1000)
     chance = random.Random(count)
-    records.produce(cluster, "telemetry", range(count), PARTITIONS, value=lambda number: measured(number, chance))
+    records.produce(
+        cluster, "telemetry", range(count), PARTITIONS, value=lambda number: records.measurement(number, chance)
+    )
 
     broker, work = cluster.brokers[0], {}
     for what, switch, wait in [
@@ -41,16 +43,6 @@ def check(world):
     )
     assert archived >= least_archived and rows >= least_rows, told
     return told
-
-
-def measured(number, chance):
-    """Returns a value like that of a device."""
-    return (
-        f'{{"device": "meter-{number % 5000}", "at": {records.time_of(number)}, "volts": {chance.gauss(230, 2):.2f}, '
-        f'"amperes": {chance.expovariate(0.2):.3f}, "celsius": {chance.gauss(21, 4):.1f}, '
-        f'"firmware": "4.1.{number % 7}", '
-        f'"state": "{chance.choice(["on", "on", "on", "idle", "fault"])}"}}'
-    )
 
 
 def processor_seconds(broker):

@@ -12,7 +12,8 @@ const WATCH: &str = "\
 import duckdb, glob, os, statistics, sys, time
 database = duckdb.connect(config={'allow_unsigned_extensions': 'true'})
 packages = os.path.dirname(os.path.dirname(duckdb.__file__))
-for extension in glob.glob(packages + '/**/httpfs.duckdb_extension', recursive=True):
+for name in ['httpfs', 'avro', 'iceberg']:
+    extension, = glob.glob(f'{packages}/**/{name}.duckdb_extension', recursive=True)
     database.execute(f\"LOAD '{extension}'\")
 for statement in sys.argv[1:]:
     database.execute(statement)
@@ -26,15 +27,17 @@ print(f'{max(ages):.1f} s at most, {statistics.median(ages):.1f} in the middle, 
 
 pub(crate) fn measure() -> MeasurementResult {
     let python = python()?;
-    for flush in ["1000", "5000"] {
+    for (format, flush) in [("files", "1000"), ("files", "5000"), ("iceberg", "1000")] {
         let world = World::start(10)?;
         let flush_ms = format!("klamm.table.flush.ms={flush}");
+        let table_format = format!("klamm.table.format={format}");
         let mut create = vec!["topic", "create", "t", "--partitions", "2"];
         for setting in [
             "remote.storage.enable=true",
             "klamm.table.enable=true",
             "klamm.table.value.format=raw",
             &flush_ms,
+            &table_format,
         ] {
             create.extend(["-c", setting]);
         }
@@ -70,16 +73,19 @@ pub(crate) fn measure() -> MeasurementResult {
         let view = world.klamm(&["table", "ddl", "t", "--engine", "duckdb"])?;
         let seen = run(Command::new(&python).args(["-c", WATCH, &secret, &view]))?;
         let _ = load.kill().and_then(|()| load.wait());
-        println!("  flush.ms={flush}: the newest row is {}", seen.trim());
+        println!(
+            "  {format}, flush.ms={flush}: the newest row is {}",
+            seen.trim()
+        );
     }
     Ok(())
 }
 
-/// Path of the Python with DuckDB that the tests of tables use.
+/// Path of the Python with DuckDB that the checks of the archive use.
 fn python() -> Result<String, String> {
     let path = run(Command::new("python3")
         .current_dir(root())
         .arg("tests/runner")
-        .arg("tiering/table/tests/engines/requirements.txt"))?;
+        .arg("tests/archive/requirements.txt"))?;
     Ok(path.trim_end().to_owned())
 }

@@ -5,12 +5,15 @@
 //! - `reading`: speed of reading old records.
 //! - `freshness`: age of the newest row that DuckDB finds.
 //! - `recovery`: time until a cluster that has lost its disks works again.
+//! - `merging`: produce latency while the files of an Iceberg table are merged.
+//! - `sink`: CPU time for a row of an Iceberg table, beside Iceberg's sink for Kafka Connect.
+//! - `day`: files and metadata of an Iceberg table after a day.
 //!
 //! Only ratios are meaningful, because all processes share the cores. The S3 server runs with low
 //! priority, since it would normally run elsewhere.
 //!
-//! Needs `target/release/klamm` and `cargo ci versitygw`. `freshness` also needs a Python with
-//! DuckDB, which the tests in `tests/process/tables` install.
+//! Needs `target/release/klamm` and `cargo ci versitygw`. `freshness` and `sink` also need Python, and
+//! `sink` Java and Maven.
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,
@@ -18,6 +21,7 @@
     reason = "a command for people: it prints, measures time, starts processes and reads files"
 )]
 
+mod day;
 mod freshness;
 mod latency;
 mod outage;
@@ -25,7 +29,7 @@ mod reading;
 mod recovery;
 mod world;
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 /// The result of a measurement, which prints its numbers itself; the error is a message.
 type MeasurementResult = Result<(), String>;
@@ -33,13 +37,25 @@ type MeasurementResult = Result<(), String>;
 /// The name and function of a measurement.
 type Part = (&'static str, fn() -> MeasurementResult);
 
-const PARTS: [Part; 5] = [
+const PARTS: [Part; 8] = [
     ("latency", latency::measure),
     ("outage", outage::measure),
     ("reading", reading::measure),
     ("freshness", freshness::measure),
     ("recovery", recovery::measure),
+    ("merging", latency::measure_merging),
+    ("sink", compare_with_sink),
+    ("day", day::measure),
 ];
+
+/// Runs the check that has Kafka Connect and its sink. Its last lines have the figures, also if it fails.
+fn compare_with_sink() -> MeasurementResult {
+    let mut check = Command::new("python3");
+    check
+        .current_dir(klamm_test_support::root())
+        .args(["tests/archive", "--full", "T48"]);
+    check.status().map(drop).map_err(|error| error.to_string())
+}
 
 fn main() -> ExitCode {
     let wanted: Vec<_> = std::env::args().skip(1).collect();

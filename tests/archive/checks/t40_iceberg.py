@@ -48,7 +48,7 @@ def one_step(world, store, cluster):
     table = lake.served(cluster, store).load_table("klamm.orders")
     lake.assert_same(lake.numbers(table, PARTITIONS), range(count), "pyiceberg")
     lake.assert_same(lake.numbers(table, PARTITIONS, row_filter="kafka_offset < 2"), range(2 * PARTITIONS), "a filter")
-    assert len(table.inspect.files()) < 64
+    assert "replace" in [snapshot.summary.operation.value for snapshot in table.snapshots()]
     assert duckdb.ask(f"SELECT count(*) FROM iceberg_scan('{table.location()}')") == [(count,)]
     cluster.klamm("archive", "verify", "orders")
     return seconds

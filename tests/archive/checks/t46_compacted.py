@@ -1,6 +1,8 @@
 """The archive of a compacted topic shrinks, its table has a view of each key's latest value, and a recovery restores
 these values."""
 
+import contextlib
+
 from confluent_kafka import Producer
 
 from bed import lake, records
@@ -33,10 +35,11 @@ def check(world):
     assert dict(duckdb.ask("SELECT kafka_key, value FROM accounts_latest")) == expected
     assert duckdb.one("SELECT count(*) FROM {table}") == (KEYS * ROUNDS + len(DELETED),)
 
-    def archived_bytes():
-        return sum(file.stat().st_size for file in store.directory.glob("log/**/*.log") if file.exists())
+    def is_compacted():
+        with contextlib.suppress(FileNotFoundError):
+            return sum(file.stat().st_size for file in store.directory.glob("log/**/*.log")) < 2 * KEYS * 30
 
-    eventually("the archive is compacted", lambda: archived_bytes() < 2 * KEYS * 30)
+    eventually("the archive is compacted", is_compacted)
     old.klamm("archive", "verify", "accounts")
     old.kill()
 

@@ -139,12 +139,16 @@ impl<'a> Session<'a> {
             let version = *request.versions.end();
             let response = connection.receive(request.api.name(), version, *step as u32);
             let mut response = response.map_err(|error| format!("step {step}: {error}"))?;
+            let mut shown = self.aliases.show(request, &response);
             if let Some(wait @ 1..) = request.body["maxWaitMs"].as_u64() {
+                // A refusal never waits, but it is late if the responses before it are slow.
+                let is_refused = shown["errorCode"].as_str().is_some_and(|it| it != "NONE");
                 // Timers round, so they may end a little early.
-                let waited = pending.sent.elapsed() >= Duration::from_millis(wait * 9 / 10);
-                response["waited"] = waited.into();
+                let is_late = pending.sent.elapsed() >= Duration::from_millis(wait * 9 / 10);
+                response["waited"] = (is_late && !is_refused).into();
+                shown["waited"] = response["waited"].clone();
             }
-            self.transcript.steps[*step].response = self.aliases.show(request, &response);
+            self.transcript.steps[*step].response = shown;
             responses.push(response);
         }
         Ok(responses)

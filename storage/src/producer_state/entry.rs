@@ -1,14 +1,18 @@
 //! The state of one producer.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use klamm_model::record_batch::{BatchHeader, Marker};
-use klamm_model::{Offset, ProducerEpoch, Timestamp};
+use klamm_model::{LeaderEpoch, Offset, ProducerEpoch, Timestamp};
 
 use super::BATCHES_KEPT;
 
 /// The sequence number that means "none".
 const NO_SEQUENCE: i32 = -1;
+
+/// How many offsets later a batch of the previous leader is forgotten: well before its sequence numbers repeat.
+const INHERITED_OFFSETS: i64 = 1 << 30;
 
 /// Sequence numbers and offsets of a producer's batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +57,11 @@ pub struct ProducerEntry {
     epoch: ProducerEpoch,
     /// The last batches of `epoch`, oldest first.
     batches: VecDeque<BatchRange>,
+    /// The leader epoch of the last batch.
+    leader_epoch: LeaderEpoch,
+    /// The last batches of the previous leader. A producer limits the requests of each connection, so it
+    /// can write any number of batches to the new leader before it learns that it has to repeat these.
+    inherited: Option<Arc<[BatchRange]>>,
     /// -1 if no transaction has ended yet.
     coordinator_epoch: i32,
     last_timestamp: Timestamp,
@@ -64,6 +73,8 @@ impl Default for ProducerEntry {
         Self {
             epoch: ProducerEpoch::NONE,
             batches: VecDeque::new(),
+            leader_epoch: LeaderEpoch::UNKNOWN,
+            inherited: None,
             coordinator_epoch: -1,
             last_timestamp: Timestamp::NONE,
             transaction_start: None,
@@ -86,6 +97,7 @@ impl ProducerEntry {
             coordinator_epoch,
             last_timestamp,
             transaction_start,
+            ..Self::default()
         }
     }
 
@@ -127,10 +139,14 @@ impl ProducerEntry {
             return None;
         }
         let (first, last) = (header.base_sequence(), header.last_sequence());
-        self.batches
-            .iter()
-            .find(|batch| batch.base_sequence() == first && batch.last_sequence == last)
-            .copied()
+        let is_same =
+            |batch: &&BatchRange| batch.last_sequence == last && batch.base_sequence() == first;
+        let inherited = || {
+            let found = self.inherited.as_ref()?.iter().find(is_same)?;
+            let age = self.batches.back()?.last_offset.get() - found.last_offset.get();
+            (age < INHERITED_OFFSETS).then_some(found)
+        };
+        self.batches.iter().find(is_same).or_else(inherited).copied()
     }
 
     /// Whether a batch of this or a later epoch is the next one in sequence.
@@ -146,6 +162,11 @@ impl ProducerEntry {
     /// Adds a batch that is in the log. Returns whether it began a transaction.
     pub(super) fn append(&mut self, header: &BatchHeader) -> bool {
         self.adopt_epoch(header.producer_epoch());
+        if header.leader_epoch() != self.leader_epoch {
+            self.leader_epoch = header.leader_epoch();
+            let has_batches = !self.batches.is_empty();
+            self.inherited = has_batches.then(|| self.batches.iter().copied().collect());
+        }
         if self.batches.len() == BATCHES_KEPT {
             self.batches.pop_front();
         }
@@ -174,6 +195,7 @@ impl ProducerEntry {
         if epoch != self.epoch {
             self.epoch = epoch;
             self.batches.clear();
+            self.inherited = None;
         }
     }
 

@@ -57,6 +57,27 @@ fn the_last_five_batches_are_known_and_gaps_are_refused() {
 }
 
 #[test]
+fn the_last_batches_of_the_previous_leader_stay_known() {
+    let mut state = ProducerState::default();
+    let mut record = |epoch, sequence, offset, leader| {
+        let mut batch = batch(1, epoch, sequence, 1, 0);
+        batch.stamp(Offset::new(offset), LeaderEpoch(leader));
+        state.record(&batch);
+        let check = |sequence| said(&state, &self::batch(1, epoch, sequence, 1, 0));
+        [1, 2, 6, 7].map(check)
+    };
+    for number in 0..20 {
+        record(0, number, number.into(), if number < 7 { 1 } else { 2 });
+    }
+    let expected = ["order", "duplicate 2..2", "duplicate 6..6", "order"];
+    assert_eq!(record(0, 20, 20, 2), expected);
+    let wrapping = record(0, 21, (1 << 30) + 5, 2);
+    assert_eq!(wrapping, ["order", "order", "duplicate 6..6", "order"]);
+    let restarted = record(1, 0, (1 << 30) + 5, 2);
+    assert_eq!(restarted, ["accept", "order", "order", "order"]);
+}
+
+#[test]
 fn an_unknown_producer_may_start_anywhere_a_new_epoch_at_zero() {
     let mut state = ProducerState::default();
     assert_eq!(said(&state, &batch(1, 3, 500, 1, 0)), "accept");

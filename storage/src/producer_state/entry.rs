@@ -146,7 +146,11 @@ impl ProducerEntry {
             let age = self.batches.back()?.last_offset.get() - found.last_offset.get();
             (age < INHERITED_OFFSETS).then_some(found)
         };
-        self.batches.iter().find(is_same).or_else(inherited).copied()
+        self.batches
+            .iter()
+            .find(is_same)
+            .or_else(inherited)
+            .copied()
     }
 
     /// Whether a batch of this or a later epoch is the next one in sequence.

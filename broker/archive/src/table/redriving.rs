@@ -1,14 +1,15 @@
 //! Retries records that could not become rows, because a schema was registered too late or the
 //! settings were wrong.
 
+mod lake;
+
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use klamm_admin_api::job::Redrive;
 use klamm_admin_api::to_json;
-use klamm_lake::LakeError;
-use klamm_model::{LeaderEpoch, Offset, Timestamp};
+use klamm_model::{Offset, Timestamp};
 use klamm_table::{
     NotRedriven, Redriven, SchemaChanged, TableConfig, TableCounts, TablePlan, hour_of, offsets_of,
     redrive,
@@ -17,15 +18,11 @@ use klamm_tiering::{ObjectKey, ObjectName, ObjectTag};
 use serde_json::Value;
 
 use super::plans::{PlanFiles, Plans, plans_of};
-use super::settings::config_for_new_files;
 use super::{FILE_BYTES_MAX, TableError, columns, config_of, counts, files, is_wanted, places};
 use crate::Archiver;
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
 use crate::{OpenArchive, led_partitions, report_on_led};
-
-/// How often the errors in an Iceberg table are read, if they are merged meanwhile.
-const ATTEMPTS_MAX: usize = 10;
 
 /// Starts to retry the errors of a topic's partitions that are led here. Fails if a retry is
 /// running.
@@ -55,7 +52,7 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
         let plans = plans.remove(&partition.id().partition).unwrap_or_default();
         let end = super::end(&partition.driver());
         let result = match is_iceberg {
-            true => in_lake(&archiver, &archive, &partition).await?,
+            true => lake::redrive_all(&archiver, &archive, &partition).await?,
             false => in_folders(&archiver, &archive, &partition, plans, end).await?,
         };
         let add = |counts: &mut TableCounts| {
@@ -99,77 +96,6 @@ async fn in_folders(
         }
     }
     Ok(Redrive { redriven, left })
-}
-
-/// Retries the errors of a partition in an Iceberg table.
-async fn in_lake(
-    archiver: &Rc<Archiver>,
-    archive: &OpenArchive,
-    partition: &Rc<ArchivedPartition>,
-) -> Result<Redrive, TableError> {
-    let (lake, index, topic) = (
-        archiver.lake_of(archive, partition)?,
-        partition.id().partition,
-        partition.config(),
-    );
-    let config = config_for_new_files(&partition.id().topic, partition.topic_id(), &topic.table)?;
-    let mut redriven = 0;
-    'table: for _ in 0..ATTEMPTS_MAX {
-        let errors = lake.clone();
-        let found = archive.run(async move {
-            let version = errors.errors.current().await?;
-            let files = errors
-                .errors
-                .select(&version, |it| it.file().may_have(index, Offset::ZERO))
-                .await;
-            files.map(|files| (version, files))
-        });
-        let ((version, files), mut left) = (found.await?, 0);
-        for file in files {
-            if file.file().partition() != Some(index) {
-                return Err(LakeError::Unsupported(
-                    "errors of several partitions in one file".to_owned(),
-                )
-                .into());
-            }
-            let (from, known, read) = (lake.clone(), version.clone(), file.clone());
-            let Some(content) = archive
-                .run(async move { from.errors.rows_of(&known, &read).await })
-                .await?
-            else {
-                continue;
-            };
-            let now = archiver.shard.clock.wall();
-            let attempt = Attempt {
-                // The new files get other names.
-                plan: ObjectName::new(Offset::ZERO, Offset::new(1), LeaderEpoch(0), 0)
-                    .expect("it has an offset"),
-                number: 1,
-                at: file.file().end_of_day().map_or(now, |end| end.min(now)),
-                done: BTreeSet::new(),
-            };
-            let Some(done) = attempt
-                .convert(archiver, archive, partition, &config, content)
-                .await?
-            else {
-                continue;
-            };
-            let (lake, version, rest) = (
-                lake.clone(),
-                version.clone(),
-                (done.errors > 0).then_some(done.rest),
-            );
-            let replace =
-                async move { lake.redrive(index, &version, file, done.files, rest).await };
-            if done.rows > 0 && !archive.run(replace).await? {
-                // The file was merged meanwhile.
-                continue 'table;
-            }
-            (redriven, left) = (redriven + done.rows, left + done.errors);
-        }
-        return Ok(Redrive { redriven, left });
-    }
-    Err(LakeError::Contended.into())
 }
 
 /// One attempt to convert the errors in a file.

@@ -33,6 +33,27 @@ pub(crate) fn alter(
     resource: &Resource,
     changes: &[Change],
 ) -> Result<(), CliError> {
+    send(cluster, resource, changes, false)
+}
+
+/// Asks whether [`alter`] would succeed, and changes nothing.
+///
+/// # Errors
+/// As for [`alter`].
+pub(crate) fn validate(
+    cluster: &Cluster,
+    resource: &Resource,
+    changes: &[Change],
+) -> Result<(), CliError> {
+    send(cluster, resource, changes, true)
+}
+
+fn send(
+    cluster: &Cluster,
+    resource: &Resource,
+    changes: &[Change],
+    only_validates: bool,
+) -> Result<(), CliError> {
     let what = format!("settings of {resource}");
     let request = Request::new(resource, changes)?;
     let broker = match resource {
@@ -43,7 +64,14 @@ pub(crate) fn alter(
     let api = native::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_INCREMENTALALTERCONFIGS;
     let event = ask(cluster, &what, api, broker, |client, options, queue| {
         // SAFETY: all pointers are valid, and librdkafka copies the resources before it returns.
+        // The option exists for this request, so no error is written.
         unsafe {
+            native::rd_kafka_AdminOptions_set_validate_only(
+                options.cast_mut(),
+                only_validates.into(),
+                ptr::null_mut(),
+                0,
+            );
             native::rd_kafka_IncrementalAlterConfigs(
                 client,
                 resources.as_mut_ptr(),

@@ -18,7 +18,7 @@ use crate::config::{self, Resource};
 use crate::connection::{duration, pair};
 use crate::consume::{self, is_lasting};
 use crate::error::CliError;
-use crate::native::settings::{Change, alter};
+use crate::native::settings::{Change, alter, validate};
 use crate::output::{Printer, TypedColumn, cell, note};
 use crate::position::Position;
 
@@ -75,16 +75,14 @@ impl Create {
         proposal
             .settings
             .extend(flush.into_iter().chain(catalog).chain(self.config.clone()));
-        if !self.dry_run {
-            let set = |(key, value): (&String, &String)| Change::Set {
-                key: key.clone(),
-                value: value.clone(),
-            };
-            alter(
-                &cluster,
-                &resource,
-                &proposal.settings.iter().map(set).collect::<Vec<_>>(),
-            )?;
+        let set = |(key, value): (&String, &String)| Change::Set {
+            key: key.clone(),
+            value: value.clone(),
+        };
+        let changes: Vec<_> = proposal.settings.iter().map(set).collect();
+        match self.dry_run {
+            true => validate(&cluster, &resource, &changes)?,
+            false => alter(&cluster, &resource, &changes)?,
         }
         self.show(admin, &proposal)
     }

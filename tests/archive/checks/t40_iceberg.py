@@ -25,6 +25,9 @@ def one_step(world, store, cluster):
     cluster.klamm("topic", "create", "orders", "--partitions", PARTITIONS)
     records.produce(cluster, "orders", range(600), PARTITIONS)
     assert "Nothing has changed" in cluster.klamm("table", "create", "orders", "--dry-run")
+    assert (
+        "klamm.table.flush.ms" in cluster.try_klamm("table", "create", "orders", "--dry-run", "--flush", "1ms").stderr
+    )
     assert not cluster.status("orders")
     began = time.monotonic()
     told = cluster.klamm("table", "create", "orders")

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_data_plane::{entropy, tasks};
+use klamm_data_plane::entropy;
 use klamm_model::{Instant, LeaderEpoch, Offset, RecordBatch, Timestamp};
 use klamm_storage::{BatchCompaction, CleanerConfig};
 use klamm_tiering::{
@@ -16,7 +16,7 @@ use klamm_tiering::{
 
 use crate::local_state::ArchivedPartition;
 use crate::revising::{OBJECT_BYTES, Reviser, RevisionError};
-use crate::task_status::{TaskGuard, TaskStatus};
+use crate::task_status::{TaskStatus, start_task};
 use crate::{Archiver, OpenArchive, removing, table};
 
 /// New objects that cause a compaction whatever their size: a quiet topic would collect small ones.
@@ -75,17 +75,8 @@ pub(crate) fn tend_when_due(
             bound > last.end && now.since(last.checked_at) >= settings.log.retention_check_interval
         })
     });
-    if is_due
-        && settings.cleaner.enabled
-        && !duty(partition).is_put_off(now)
-        && let Some(tended) = TaskGuard::begin(partition, duty)
-    {
-        let (archiver, archive, partition) = (archiver.clone(), archive.clone(), partition.clone());
-        tasks::spawn(async move {
-            let (_tended, _turn) = (tended, archiver.compaction_turns.acquire().await);
-            let result = tend(&archiver, &archive, &partition).await;
-            duty(&partition).tried(&partition, archiver.shard.clock.now(), result);
-        });
+    if is_due && settings.cleaner.enabled {
+        start_task(archiver, archive, partition, duty, tend);
     }
 }
 
@@ -94,6 +85,7 @@ async fn tend(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), RevisionError> {
+    let _turn = archiver.compaction_turns.acquire().await;
     let (now, epoch) = (
         archiver.shard.clock.now(),
         partition.driver().leader_epoch(),

@@ -58,7 +58,7 @@ pub(super) async fn copy(
     let name = ObjectName::new(range.start, range.end, plan.epoch, state.plan_number());
     let name = name.expect("a plan holds something, and has the epoch of a leader");
     let previous = previous_index(archive, objects, range.start).await?;
-    let is_gone = range.end <= partition.driver().archivable_from();
+    let is_gone = range.end <= partition.driver().log_start_offset();
     let segment = match is_gone {
         true => Segment::without_records(name, previous.as_ref()),
         false => {

@@ -14,7 +14,7 @@ pub struct Situation {
     pub state: Option<ArchiveState>,
     /// Where the archive begins according to its manifest, if that is later than the group knows.
     pub shortened_to: Option<Offset>,
-    /// The first record in the log that can be archived.
+    /// The first record in the log.
     pub log_start: Offset,
     /// Records below this offset are on the disks of a majority.
     pub committed: Offset,
@@ -33,6 +33,8 @@ pub struct Situation {
 pub enum Step {
     /// Remove everything below this offset from the archive.
     Shorten(Offset),
+    /// Delete the archive, because it is switched off.
+    Clear,
     /// Write the planned object.
     Write,
     /// Plan the next object, which ends at this offset.
@@ -50,9 +52,9 @@ impl Situation {
         let end = self.state.map_or(self.log_start, |state| state.end());
         let is_empty = self.state.is_none_or(|state| state.is_empty());
         if !self.is_enabled {
-            return match is_empty {
+            return match is_empty && end <= self.log_start {
                 true => Step::Rest,
-                false => Step::Shorten(end),
+                false => Step::Clear,
             };
         }
         // Expired objects do not come back if an unclean election undoes the decision to remove them.
@@ -213,9 +215,14 @@ mod tests {
             closed: Some(at(20)),
             ..usual()
         };
-        assert_eq!(off.next(), Step::Shorten(at(10)));
-        let emptied = Situation {
+        assert_eq!(off.next(), Step::Clear);
+        let expired = Situation {
             state: off.state.map(|state| state.without(at(10))),
+            ..off
+        };
+        assert_eq!(expired.next(), Step::Clear, "the log has earlier records");
+        let emptied = Situation {
+            state: off.state.map(|state| state.cleared(off.log_start)),
             ..off
         };
         assert_eq!(emptied.next(), Step::Rest);

@@ -99,7 +99,7 @@ pub(crate) async fn matching_objects(
             }
         },
         Err(ArchiveError::Hole { from, to, .. }) if to >= state.end() => {
-            match partition.driver().archivable_from().min(state.end()) {
+            match partition.driver().log_start_offset().min(state.end()) {
                 on_disk if from < on_disk => Difference::Lost { from, to: on_disk },
                 _ => Difference::Older(from),
             }

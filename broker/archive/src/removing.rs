@@ -10,11 +10,11 @@ use std::rc::Rc;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
-use klamm_tiering::{ObjectKey, RetentionLimits};
+use klamm_tiering::{ArchiveError, ObjectKey, RetentionLimits, StoreError, layout, list_keys};
 
-use super::agreement::agree_to_begin_at;
+use super::agreement::{agree, agree_to_begin_at};
 use super::step_error::StepError;
-use super::{OpenArchive, table};
+use super::{OpenArchive, location, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
@@ -97,6 +97,39 @@ pub(super) async fn catch_up(
     Ok(())
 }
 
+/// Deletes the archive of a partition, which is switched off. Returns `false` if it stays for now.
+pub(super) async fn clear(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, StepError> {
+    let _turn = partition.local().revising.lock().await;
+    location::confirm(archiver, archive).await?;
+    let (store, group) = (archive.store.clone(), partition.group());
+    let listed = archive.run(async move {
+        // The head goes first: one that ends later than the group's state would mean that the disks are a
+        // backup. Without a head, the objects are found with a listing.
+        let head = layout::head_key(group);
+        store.delete(&head).await?;
+        let mut keys = list_keys(&*store, &layout::manifest_prefix(group), |_| true).await?;
+        keys.retain(|key| *key != head);
+        keys.extend(list_keys(&*store, &layout::objects_prefix(group), |_| true).await?);
+        Ok::<_, ArchiveError>(keys)
+    });
+    let listed = listed.await;
+    partition.local().unload();
+    let keys = listed?;
+    let is_agreed = agree(archiver, partition, |driver, now, outcomes| {
+        driver.clear_archive(now, outcomes);
+    })
+    .await;
+    if is_agreed {
+        partition.local().unload();
+        delete_later(archiver, partition, keys);
+    }
+    Ok(is_agreed)
+}
+
 fn limits(config: &TopicConfig, now: Timestamp, bytes_beyond: u64) -> RetentionLimits {
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let oldest = |age: u64| Timestamp(now.millis().saturating_sub(signed(age)));
@@ -105,6 +138,18 @@ fn limits(config: &TopicConfig, now: Timestamp, bytes_beyond: u64) -> RetentionL
         bytes_max: config.retention_bytes,
         bytes_beyond,
     }
+}
+
+/// Deletes objects in this order.
+pub(super) async fn delete(archive: &OpenArchive, keys: Vec<ObjectKey>) -> Result<(), StoreError> {
+    let store = archive.store.clone();
+    let deleted = archive.run(async move {
+        for key in keys {
+            store.delete(&key).await?;
+        }
+        Ok(())
+    });
+    deleted.await
 }
 
 /// Deletes objects once no reader can be using them.
@@ -122,15 +167,8 @@ pub(super) fn delete_later(
         let Some(archive) = archiver.opened() else {
             return;
         };
-        let store = archive.store.clone();
         let count = keys.len();
-        let deleted = archive.run(async move {
-            for key in keys {
-                store.delete(&key).await?;
-            }
-            Ok::<_, klamm_tiering::StoreError>(())
-        });
-        match deleted.await {
+        match delete(&archive, keys).await {
             Ok(()) => tracing::debug!(partition = %id, count, "deleted from the archive"),
             Err(error) => tracing::warn!(partition = %id, %error,
                 "objects that the archive no longer needs cannot be deleted; this is tried again tomorrow"),

@@ -31,7 +31,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::tasks;
 use klamm_lake::LakeError;
 use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{Instant, Offset};
@@ -57,7 +56,7 @@ pub use self::settings::TABLE_CHECKS;
 use self::settings::config as config_of;
 use super::OpenArchive;
 use super::agreement::{agree, is_settled};
-use super::task_status::{TaskGuard, TaskStatus};
+use super::task_status::{TaskStatus, start_task};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 use crate::location;
@@ -155,7 +154,7 @@ pub(crate) fn is_wanted(partition: &Partition) -> bool {
 /// End of the table: every record below is a row, or will never be one.
 pub(crate) fn end(driver: &PartitionDriver) -> Offset {
     let state = driver.archive();
-    state.map_or(driver.archivable_from(), |state| state.table_end())
+    state.map_or(driver.log_start_offset(), |state| state.table_end())
 }
 
 /// Starts to write rows if enough records are waiting, or have waited for long enough.
@@ -167,12 +166,16 @@ pub(super) fn tend_when_due(
     let now = archiver.shard.clock.now();
     let is_due = is_due(partition, now) || iceberg::is_out_of_step(archiver, partition);
     let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
-    if !(is_due || needs_counts) || duty(partition).is_put_off(now) {
-        return;
-    }
-    if let Some(tended) = TaskGuard::begin(partition, duty) {
-        let (archiver, archive, partition) = (archiver.clone(), archive.clone(), partition.clone());
-        tasks::spawn(tend(archiver, archive, partition, is_due, tended));
+    if is_due || needs_counts {
+        start_task(
+            archiver,
+            archive,
+            partition,
+            duty,
+            async move |archiver, archive, partition| {
+                tend(archiver, archive, partition, is_due).await
+            },
+        );
     }
 }
 
@@ -200,24 +203,19 @@ fn is_due(partition: &ArchivedPartition, now: Instant) -> bool {
 }
 
 async fn tend(
-    archiver: Rc<Archiver>,
-    archive: Rc<OpenArchive>,
-    partition: Rc<ArchivedPartition>,
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
     is_due: bool,
-    _tended: TaskGuard,
-) {
-    let caught_up = async {
-        if counts::needs_loading(&partition) {
-            let _turn = archiver.table_turns.acquire().await;
-            counts::load(&archive, &partition).await?;
-        }
-        if is_due {
-            catch_up(&archiver, &archive, &partition).await?;
-        }
-        Ok::<_, TableError>(())
-    };
-    let caught_up = caught_up.await;
-    duty(&partition).tried(&partition, archiver.shard.clock.now(), caught_up);
+) -> Result<(), TableError> {
+    if counts::needs_loading(partition) {
+        let _turn = archiver.table_turns.acquire().await;
+        counts::load(archive, partition).await?;
+    }
+    if is_due {
+        catch_up(archiver, archive, partition).await?;
+    }
+    Ok(())
 }
 
 /// Writes rows, plan after plan, until the table has caught up.

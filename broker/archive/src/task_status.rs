@@ -1,12 +1,15 @@
 //! Status of one recurring archive task: since when it has had work, and why it last failed.
 
 use std::cell::{Cell, RefCell};
+use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_data_plane::tasks;
 use klamm_model::{Instant, TopicPartition};
 
 use crate::local_state::ArchivedPartition;
+use crate::{Archiver, OpenArchive};
 
 /// Pause before the first retry; doubles after each failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -57,7 +60,7 @@ impl TaskStatus {
     }
 
     /// Whether the task failed recently and its retry is not due yet.
-    pub(super) fn is_put_off(&self, now: Instant) -> bool {
+    fn is_put_off(&self, now: Instant) -> bool {
         let trouble = self.trouble.borrow();
         trouble
             .as_ref()
@@ -88,7 +91,7 @@ impl TaskStatus {
     }
 
     /// Notes the result of an attempt.
-    pub(super) fn tried<E: std::fmt::Display>(
+    fn tried<E: Display>(
         &self,
         partition: &ArchivedPartition,
         now: Instant,
@@ -117,7 +120,8 @@ impl TaskStatus {
         });
     }
 
-    fn mended(&self, partition: &TopicPartition) {
+    /// Notes that an attempt, or a step of it, has succeeded.
+    pub(super) fn mended(&self, partition: &TopicPartition) {
         if self.trouble.take().is_some() {
             tracing::info!(%partition, "archived again");
         }
@@ -127,16 +131,30 @@ impl TaskStatus {
 /// Selects one of a partition's tasks.
 type TaskSelector = fn(&ArchivedPartition) -> &TaskStatus;
 
-/// Marks a task as running until this is dropped.
-pub(super) struct TaskGuard(Rc<ArchivedPartition>, TaskSelector);
-
-impl TaskGuard {
-    /// Returns `None` if the task is already running.
-    pub(super) fn begin(partition: &Rc<ArchivedPartition>, which: TaskSelector) -> Option<Self> {
-        let is_free = !which(partition).is_tended.replace(true);
-        is_free.then(|| Self(partition.clone(), which))
+/// Starts a task and notes its result, unless it is running already, or its retry is not due yet.
+pub(super) fn start_task<E: Display>(
+    archiver: &Rc<Archiver>,
+    archive: &Rc<OpenArchive>,
+    partition: &Rc<ArchivedPartition>,
+    which: TaskSelector,
+    task: impl AsyncFnOnce(&Rc<Archiver>, &OpenArchive, &Rc<ArchivedPartition>) -> Result<(), E>
+    + 'static,
+) {
+    let status = which(partition);
+    if status.is_put_off(archiver.shard.clock.now()) || status.is_tended.replace(true) {
+        return;
     }
+    let (archiver, archive) = (archiver.clone(), archive.clone());
+    let running = TaskGuard(partition.clone(), which);
+    tasks::spawn(async move {
+        let partition = &running.0;
+        let result = task(&archiver, &archive, partition).await;
+        which(partition).tried(partition, archiver.shard.clock.now(), result);
+    });
 }
+
+/// Marks a task as running until this is dropped.
+struct TaskGuard(Rc<ArchivedPartition>, TaskSelector);
 
 impl Drop for TaskGuard {
     fn drop(&mut self) {

@@ -4,7 +4,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::tasks;
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 
@@ -14,7 +13,7 @@ use super::copying::{self, CopyError};
 use super::local_state::PublishedManifest;
 use super::next::{Situation, Step};
 use super::step_error::StepError;
-use super::task_status::{TaskGuard, TaskStatus};
+use super::task_status::{TaskStatus, start_task};
 use super::{OpenArchive, compaction, location, opening, pressure, removing, table};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
@@ -60,11 +59,8 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
         compaction::tend_when_due(archiver, &archive, &partition);
         note_waiting(&partition, now);
         note_end(archiver, &partition);
-        if log(&partition).is_put_off(now) || is_idle(archiver, &partition) {
-            continue;
-        }
-        if let Some(tended) = TaskGuard::begin(&partition, log) {
-            tasks::spawn(tend(archiver.clone(), archive, partition, tended));
+        if !is_idle(archiver, &partition) {
+            start_task(archiver, &archive, &partition, log, tend);
         }
     }
 }
@@ -84,7 +80,7 @@ fn has_archive(partition: &Partition) -> bool {
 fn note_waiting(partition: &ArchivedPartition, now: Instant) {
     let driver = partition.driver();
     let end = driver.archive().map(|archive| archive.end());
-    let is_waiting = driver.committed_offset() > end.unwrap_or(driver.archivable_from());
+    let is_waiting = driver.committed_offset() > end.unwrap_or(driver.log_start_offset());
     log(partition).note_waiting(now, is_waiting);
 }
 
@@ -112,7 +108,7 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
     let config = partition.config();
     let driver = partition.driver();
     let state = driver.archive();
-    let (log_start, committed) = (driver.archivable_from(), driver.decided_offset());
+    let (log_start, committed) = (driver.log_start_offset(), driver.decided_offset());
     let end = state.map_or(log_start, |state| state.end());
     let waits_for = log(partition).waits_for(archiver.shard.clock.now());
     let interval = archiver.shard.config().archive.interval;
@@ -134,22 +130,20 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
 }
 
 async fn tend(
-    archiver: Rc<Archiver>,
-    archive: Rc<OpenArchive>,
-    partition: Rc<ArchivedPartition>,
-    _tended: TaskGuard,
-) {
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<(), StepError> {
     // While a table catches up, a change is almost always pending.
-    while is_settled(&partition).await {
+    while is_settled(partition).await {
         // One turn per object, so that a partition with a long backlog does not hold up the others.
         let _turn = archiver.turns.acquire().await;
-        let tended = tend_once(&archiver, &archive, &partition).await;
-        let is_to_go_on = matches!(tended, Ok(true));
-        log(&partition).tried(&partition, archiver.shard.clock.now(), tended.map(drop));
-        if !is_to_go_on {
-            return;
+        if !tend_once(archiver, archive, partition).await? {
+            break;
         }
+        log(partition).mended(partition.id());
     }
+    Ok(())
 }
 
 /// Writes an object if there is something to write, then does other work that is due. Returns
@@ -163,6 +157,7 @@ async fn tend_once(
     while !is_written {
         let goes_on = match next(archiver, partition) {
             Step::Rest => break,
+            Step::Clear => removing::clear(archiver, archive, partition).await?,
             Step::Shorten(before) => agree_to_begin_at(archiver, partition, before).await,
             Step::Plan(end) => {
                 log(partition).planned(archiver.shard.clock.now());

@@ -241,6 +241,17 @@ impl ArchiveState {
         }
     }
 
+    /// Removes all records, so that the archive can begin again with a log that starts at `offset`. The table
+    /// keeps its rows.
+    #[must_use]
+    pub fn cleared(self, offset: Offset) -> Self {
+        Self {
+            plans: self.plans,
+            table: self.table.map(|table| table.without(offset)),
+            ..Self::beginning_at(offset)
+        }
+    }
+
     /// Removes the records from an offset on, and the current plan.
     #[must_use]
     pub fn ending_at(self, end: Offset) -> Self {

@@ -35,7 +35,6 @@ def check(world):
         records.produce(cluster, topic, range(COUNT, COUNT + 30), PARTITIONS, value)
         cluster.wait_until_caught_up(topic)
         has_the_others(world, cluster, store, topic)
-    keeps_what_is_not_archived(cluster)
     cluster.klamm("topic", "create", "plain")
     assert "archived topic" in cluster.try_klamm("erase", "plain", "--key", KEY, "--yes").stderr
 
@@ -49,21 +48,6 @@ def check(world):
     assert not files_with_erased(world)
     reports_versions(world)
     return f"{len(ERASED)} records are gone from two topics, also after a recovery"
-
-
-def keeps_what_is_not_archived(cluster):
-    cluster.create("toggled")
-    records.produce(cluster, "toggled", range(10))
-    cluster.wait_until_archived("toggled", 10)
-    switch = ["config", "set", "topic", "toggled"]
-    cluster.klamm(*switch, "remote.storage.enable=false", "remote.log.delete.on.disable=true")
-    eventually(
-        "the archive is empty", lambda: '"start":10' in cluster.klamm("archive", "verify", "toggled", "-o", "json")
-    )
-    cluster.klamm(*switch, "remote.storage.enable=true")
-    records.produce(cluster, "toggled", range(10, 20))
-    assert "only on the disks" in cluster.try_klamm("erase", "toggled", "--key", "key-15", "--yes").stderr
-    assert len(records.consume_all(cluster, "toggled")) == 20
 
 
 def reports_versions(world):

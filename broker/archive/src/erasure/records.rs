@@ -13,7 +13,7 @@ use super::{ErasureError, PATIENCE, PAUSE, Selection};
 use crate::deleting::delete_from_disk;
 use crate::local_state::ArchivedPartition;
 use crate::revising::{OBJECT_BYTES, Reviser, RevisionError};
-use crate::{Archiver, OpenArchive, table};
+use crate::{Archiver, OpenArchive, removing, table};
 
 /// The search in a partition that is led here.
 pub(super) struct RecordSearch<'a> {
@@ -203,14 +203,8 @@ impl<'a> RecordSearch<'a> {
                 .run(async move { objects.rewrite(&revision, &old, OBJECT_BYTES, finder).await });
             written.extend(rewritten.await.map_err(RevisionError::from)?.1);
         }
-        let (unused, store) = (reviser.finish(written).await?, self.archive.store.clone());
-        let deleted = self.archive.run(async move {
-            for key in unused {
-                store.delete(&key).await?;
-            }
-            Ok::<_, StoreError>(())
-        });
-        Ok(deleted.await?)
+        let unused = reviser.finish(written).await?;
+        Ok(removing::delete(self.archive, unused).await?)
     }
 
     /// Waits until the archive reaches `end`, and the table `table_end`.

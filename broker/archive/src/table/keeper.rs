@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::tasks;
 use klamm_lake::{Catalog, Keeper, KeeperSettings, Side};
 use klamm_metadata::TableSettings;
 use klamm_model::{Instant, PartitionIndex};
 
 use super::{TableError, columns, definition, is_wanted, places};
 use crate::local_state::ArchivedPartition;
-use crate::task_status::{TaskGuard, TaskStatus};
+use crate::task_status::{TaskStatus, start_task};
 use crate::{Archiver, OpenArchive, location};
 
 /// The shortest and the longest pause between two rounds, which is the table's flush interval otherwise.
@@ -66,16 +65,8 @@ pub(crate) fn tend_when_due(
         .borrow()
         .as_ref()
         .is_none_or(|(at, _)| now.since(*at) >= pause);
-    if is_due
-        && !duty(partition).is_put_off(now)
-        && let Some(tended) = TaskGuard::begin(partition, duty)
-    {
-        tasks::spawn(tend(
-            archiver.clone(),
-            archive.clone(),
-            partition.clone(),
-            tended,
-        ));
+    if is_due {
+        start_task(archiver, archive, partition, duty, tend);
     }
 }
 
@@ -90,29 +81,19 @@ pub(crate) fn resign(archiver: &Archiver, partition: &Rc<Partition>) {
 }
 
 async fn tend(
-    archiver: Rc<Archiver>,
-    archive: Rc<OpenArchive>,
-    partition: Rc<ArchivedPartition>,
-    _tended: TaskGuard,
-) {
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<(), TableError> {
     let (config, began) = (partition.config(), archiver.shard.clock.now());
-    let round = async {
-        location::confirm(&archiver, &archive).await?;
-        match config.table.is_iceberg {
-            true => keep_lake(&archiver, &archive, &partition).await,
-            false => define_in_glue(&archiver, &archive, &partition).await,
-        }
-    };
-    let result = round.await;
-    if result.is_ok() {
-        partition
-            .local()
-            .lake
-            .keeper
-            .last
-            .replace(Some((began, config.table.clone())));
+    location::confirm(archiver, archive).await?;
+    match config.table.is_iceberg {
+        true => keep_lake(archiver, archive, partition).await?,
+        false => define_in_glue(archiver, archive, partition).await?,
     }
-    duty(&partition).tried(&partition, archiver.shard.clock.now(), result);
+    let state = &partition.local().lake.keeper;
+    state.last.replace(Some((began, config.table.clone())));
+    Ok(())
 }
 
 /// Merges files until there are no more to merge.

@@ -95,19 +95,17 @@ impl PartitionDriver {
         self.step(now, Event::Archive(state), outcomes);
     }
 
-    /// A new archive begins with the log, or after the records that compaction has processed.
-    fn archive_or_new(&self) -> ArchiveState {
-        let new = ArchiveState::beginning_at(self.archivable_from());
-        self.archive.unwrap_or(new)
+    /// Proposes to delete the archive, so that the next one has all records that are still in the log. Repeat
+    /// it like [`plan_archive`](Self::plan_archive).
+    pub fn clear_archive(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
+        let state = self.archive_or_new().cleared(self.log.log_start_offset());
+        self.step(now, Event::Archive(state), outcomes);
     }
 
-    /// The first offset in the log that can be archived. What is left of compaction counts only while the
-    /// topic is compacted.
-    pub fn archivable_from(&self) -> Offset {
-        match self.log.config().is_compacted_with_archive {
-            true => self.log.log_start_offset(),
-            false => self.log.log_start_offset().max(self.log.whole_from()),
-        }
+    /// A new archive begins with the log.
+    fn archive_or_new(&self) -> ArchiveState {
+        let new = ArchiveState::beginning_at(self.log.log_start_offset());
+        self.archive.unwrap_or(new)
     }
 
     /// The first offset that clients may read, in the archive or in the log.

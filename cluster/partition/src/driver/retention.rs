@@ -21,7 +21,7 @@ impl PartitionDriver {
         else {
             return Ok(());
         };
-        // Only the rest of the log can be archived.
+        // Segments that wait for the archive keep their indexes.
         let bound = metas[kept].at_offset.min(archive.end());
         self.log
             .forget_entries(bound.min(self.watermarks.commit.offset))

@@ -74,6 +74,7 @@ impl World<'_> {
             Step::Plan(end) => self.drive(at, |process, now, outcomes| {
                 process.driver.plan_archive(now, end, outcomes);
             }),
+            Step::Clear => unreachable!("the archive stays switched on"),
             Step::Shorten(before) => self.agree_to_begin_at(at, before),
         }
         self.archive().check_readable();
@@ -169,7 +170,7 @@ impl World<'_> {
 /// The leader's next step, according to the real code.
 fn next_step(driver: &PartitionDriver, is_due: bool) -> Step {
     let state = driver.archive();
-    let (log_start, committed) = (driver.archivable_from(), driver.committed_offset());
+    let (log_start, committed) = (driver.log_start_offset(), driver.committed_offset());
     let end = state.map_or(log_start, |state| state.end());
     let situation = Situation {
         is_settled: driver.can_change_archive(),

@@ -7,12 +7,13 @@
 //! - `recovery`: time until a cluster that has lost its disks works again.
 //! - `merging`: produce latency while the files of an Iceberg table are merged.
 //! - `sink`: CPU time for a row of an Iceberg table, beside Iceberg's sink for Kafka Connect.
+//! - `memory`: memory for merging ten times the usual files and columns.
 //! - `day`: files and metadata of an Iceberg table after a day.
 //!
 //! Only ratios are meaningful, because all processes share the cores. The S3 server runs with low
 //! priority, since it would normally run elsewhere.
 //!
-//! Needs `target/release/klamm` and `cargo ci versitygw`. `freshness` and `sink` also need Python, and
+//! Needs `target/release/klamm` and `cargo ci versitygw`. `freshness`, `memory` and `sink` also need Python, and
 //! `sink` Java and Maven.
 #![forbid(unsafe_code)]
 #![expect(
@@ -37,23 +38,24 @@ type MeasurementResult = Result<(), String>;
 /// The name and function of a measurement.
 type Part = (&'static str, fn() -> MeasurementResult);
 
-const PARTS: [Part; 8] = [
+const PARTS: [Part; 9] = [
     ("latency", latency::measure),
     ("outage", outage::measure),
     ("reading", reading::measure),
     ("freshness", freshness::measure),
     ("recovery", recovery::measure),
     ("merging", latency::measure_merging),
-    ("sink", compare_with_sink),
+    ("sink", || run_check("T48")),
+    ("memory", || run_check("T50")),
     ("day", day::measure),
 ];
 
-/// Runs the check that has Kafka Connect and its sink. Its last lines have the figures, also if it fails.
-fn compare_with_sink() -> MeasurementResult {
+/// Runs a check that needs the programs of others. Its last lines have the figures, also if it fails.
+fn run_check(name: &str) -> MeasurementResult {
     let mut check = Command::new("python3");
     check
         .current_dir(klamm_test_support::root())
-        .args(["tests/archive", "--full", "T48"]);
+        .args(["tests/archive", "--full", name]);
     check.status().map(drop).map_err(|error| error.to_string())
 }
 

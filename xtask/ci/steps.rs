@@ -99,7 +99,7 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .uses(&[UTIL_LINUX, IP, STRACE, CURL]),
     // Short cases of the suites below.
-    step("archive-short", Short, Side, Tests("python3 tests/archive T2 T22 T24 T25 T40 T46"))
+    step("archive-short", Short, Side, Tests("python3 tests/archive T2 T22 T24 T25 T26 T40 T46"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX])
@@ -227,7 +227,7 @@ const PACKAGES_WITHOUT_TOOLS: &str =
 
 /// The guarantees of the archive, in short versions that take seconds. The simulations run with the
 /// other tests.
-const ARCHIVE: &str = "python3 tests/archive --jobs 4 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T30 T31 T32 T33 T40 T42 T44 T45 T46 T47";
+const ARCHIVE: &str = "python3 tests/archive --jobs 3 T43 T41 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T26 T30 T31 T32 T33 T40 T42 T44 T45 T46 T47 T49 T50";
 
 const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
 

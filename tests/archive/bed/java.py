@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import urllib.parse
 import urllib.request
 
 from runner.programs import environment
@@ -89,5 +88,15 @@ class RestCatalog:
 
     def lose_responses(self, share):
         """Loses this share of the responses to commits, and ends all tokens. Returns the number of losses so far."""
-        with urllib.request.urlopen(f"{self.url}/losses?{urllib.parse.quote(str(share))}") as answer:
+        return self._ask(f"losses?{share}")
+
+    def hold_merges(self):
+        """Makes the commits of merges wait until an engine has deleted rows."""
+        self._ask("hold")
+
+    def has_seen_merge(self):
+        return self._ask("merging")
+
+    def _ask(self, path):
+        with urllib.request.urlopen(f"{self.url}/{path}") as answer:
             return json.load(answer)

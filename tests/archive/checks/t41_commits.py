@@ -23,6 +23,7 @@ def check(world):
     kills, seen, count = 0, 0, PARTITIONS
     with ThreadPoolExecutor() as pool, store.proxy.losing_answers(0.05):
         while kills < world.either(6, 100) or not duckdb.files("iceberg/**/r*.parquet"):
+            assert kills < world.either(40, 200), "nothing is merged"
             numbers = range(count, count := count + RATE * ROUND_SECONDS)
             producing = pool.submit(records.produce, cluster, "orders", records.paced(numbers, RATE), PARTITIONS)
             time.sleep(ROUND_SECONDS / 2)

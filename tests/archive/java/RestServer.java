@@ -5,6 +5,8 @@ import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executors;
 import org.apache.iceberg.catalog.Namespace;
 import org.apache.iceberg.catalog.TableIdentifier;
 import org.apache.iceberg.exceptions.AlreadyExistsException;
@@ -32,6 +34,9 @@ public class RestServer {
     private double lostShare;
     private int losses;
     private int tokens;
+    private final CompletableFuture<Void> merging = new CompletableFuture<>();
+    /** Merges wait for this. */
+    private volatile CompletableFuture<Void> deletion = CompletableFuture.completedFuture(null);
 
     private record Reply(int status, String body) {}
 
@@ -48,12 +53,21 @@ public class RestServer {
         }
         var server = HttpServer.create(new InetSocketAddress("127.0.0.1", Integer.parseInt(arguments[0])), 0);
         server.createContext("/", self::serve);
+        server.setExecutor(Executors.newCachedThreadPool());
         server.start();
     }
 
     private void serve(HttpExchange exchange) throws IOException {
         try (exchange) {
-            var reply = reply(exchange, new String(exchange.getRequestBody().readAllBytes(), StandardCharsets.UTF_8));
+            var request = new String(exchange.getRequestBody().readAllBytes(), StandardCharsets.UTF_8);
+            if (request.contains("\"operation\":\"replace\"")) {
+                merging.complete(null);
+                deletion.join();
+            }
+            var reply = reply(exchange, request);
+            if (request.contains("\"operation\":\"delete\"")) {
+                deletion.complete(null);
+            }
             if (reply != null) {
                 var body = reply.body().getBytes(StandardCharsets.UTF_8);
                 exchange.getResponseHeaders().add("Content-Type", "application/json");
@@ -64,12 +78,19 @@ public class RestServer {
     }
 
     /** Returns null if the response is lost. */
-    private Reply reply(HttpExchange exchange, String body) {
+    private synchronized Reply reply(HttpExchange exchange, String body) {
         var path = exchange.getRequestURI().getPath();
         if (path.equals("/losses")) {
             lostShare = Double.parseDouble(exchange.getRequestURI().getQuery());
             tokens++;
             return new Reply(200, String.valueOf(losses));
+        }
+        if (path.equals("/hold")) {
+            deletion = new CompletableFuture<>();
+            return new Reply(200, "null");
+        }
+        if (path.equals("/merging")) {
+            return new Reply(200, String.valueOf(merging.isDone()));
         }
         if (path.equals("/v1/oauth/tokens")) {
             return body.contains("client_secret=a-secret")

@@ -22,7 +22,7 @@ use crate::{Archiver, OpenArchive, removing, table};
 /// New objects that cause a compaction whatever their size: a quiet topic would collect small ones.
 const DIRTY_OBJECTS_MAX: usize = 100;
 
-/// What a leader knows about its compactions. Its successor starts with all keys again.
+/// A leader's last compaction. Its successor starts with all keys again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastCompaction {
     epoch: LeaderEpoch,

@@ -101,7 +101,7 @@ pub struct Archiver {
     partitions: RefCell<BTreeMap<GroupId, Rc<ArchivedPartition>>>,
     turns: Semaphore,
     table_turns: Semaphore,
-    /// What the Iceberg tables and catalogues of all topics share.
+    /// Shared state of the Iceberg tables and catalogues of all topics.
     lakes: Lakes,
     /// The schema registry.
     pub registry: Arc<Registry>,

@@ -21,7 +21,7 @@ use crate::table::counts::CountsCache;
 use crate::table::earlier::OwnPlan;
 use crate::table::iceberg::LakeState;
 
-/// What only this broker knows about one partition's archive.
+/// The state of one partition's archive that only this broker knows.
 #[derive(Debug, Default)]
 pub struct LocalState {
     /// Objects of the archive, loaded on first use, and the leader epoch in which they were loaded.

@@ -68,11 +68,11 @@ pub(crate) struct Pointer {
     pub(crate) name: String,
     /// The URI of the current metadata.
     pub(crate) location: String,
-    /// What the catalogue needs for the next commit: an ETag, or Glue's description of the table.
+    /// The condition of the next commit: an ETag, or Glue's description of the table.
     token: Value,
 }
 
-/// What a catalogue has under a name.
+/// The result of looking up a name in a catalogue.
 pub(crate) enum Lookup<T> {
     /// Nothing that is in the way.
     Nothing,

@@ -16,7 +16,7 @@ pub enum LakeError {
     /// The catalogue refused a request.
     #[error("the catalogue refuses: {remedy} reason={reason:?}")]
     Refused {
-        /// What an operator has to do.
+        /// The action that an operator has to take.
         remedy: String,
         /// The catalogue's own words.
         reason: String,
@@ -65,7 +65,7 @@ pub enum LakeError {
     Damaged {
         /// The file.
         key: ObjectKey,
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
     /// Other writers were faster in each of several attempts.
@@ -84,7 +84,7 @@ impl LakeError {
     }
 }
 
-/// What is wrong with the bytes of a file.
+/// The reason why the bytes of a file cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct FormatError(pub(crate) &'static str);

@@ -78,7 +78,7 @@ pub(crate) struct Folder {
     side: Side,
 }
 
-/// What the name of a file that Klamm has written says about it.
+/// The origin of a file that Klamm has written, according to its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileOrigin {
     Plan(PartitionIndex, u64),

@@ -42,7 +42,7 @@ pub struct KeeperSettings {
     pub turns: Arc<Semaphore>,
 }
 
-/// What one round has done.
+/// The results of one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeeperReport {
     /// Files that were replaced by merged ones. There may be more to do unless this is 0.
@@ -57,7 +57,7 @@ pub struct KeeperReport {
     pub damage: Option<LakeError>,
 }
 
-/// What the keeper of a topic remembers between rounds. Losing it only delays work.
+/// The state of a topic's keeper between rounds. Losing it only delays work.
 #[derive(Default)]
 pub struct Keeper {
     tables: [TableMemory; 2],

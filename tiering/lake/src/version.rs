@@ -37,7 +37,7 @@ pub struct LiveFile {
 }
 
 impl LiveFile {
-    /// What the table knows about the file.
+    /// The table's description of the file.
     pub fn file(&self) -> &DataFile {
         &self.entry.file
     }

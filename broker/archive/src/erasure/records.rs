@@ -26,7 +26,7 @@ pub(super) struct RecordSearch<'a> {
     pub(super) offsets: BTreeSet<Offset>,
     /// The objects that have them, including those that the archive no longer uses.
     pub(super) objects: BTreeSet<ObjectName>,
-    /// What could not be searched.
+    /// Descriptions of the batches that could not be searched.
     pub(super) damages: Vec<String>,
 }
 

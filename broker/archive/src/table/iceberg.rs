@@ -32,7 +32,7 @@ use crate::http_client::CatalogConnector;
 use crate::local_state::ArchivedPartition;
 use crate::{Archiver, OpenArchive};
 
-/// What the Iceberg tables of all topics share on one broker.
+/// The state that the Iceberg tables of all topics share on one broker.
 pub(crate) struct Lakes {
     connect: CatalogConnector,
     client: OnceCell<Arc<dyn CatalogClient>>,
@@ -44,7 +44,7 @@ pub(crate) struct Lakes {
     import_turns: Semaphore,
 }
 
-/// What one replica knows about the Iceberg tables of its topic.
+/// One replica's state of the Iceberg tables of its topic.
 #[derive(Default)]
 pub struct LakeState {
     /// `None` while the table may have changed in a way that the group does not know.

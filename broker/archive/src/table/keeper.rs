@@ -23,7 +23,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_sec
 /// How often a definition in Glue is checked although nothing has changed. Someone may have dropped it.
 const DEFINITION_TIME: Duration = Duration::from_secs(3600);
 
-/// What the keeper remembers between rounds.
+/// The keeper's state between rounds.
 #[derive(Default)]
 pub(super) struct KeeperState {
     /// The time of the last successful round, and the settings that it had.

@@ -15,7 +15,7 @@ use super::TableError;
 use super::iceberg::{ServedTable, served_tables};
 use crate::Archiver;
 
-/// What a new table gets besides its formats. With a minute, its requests to S3 cost a few dollars a month.
+/// The settings of a new table besides its formats. With a minute, its requests to S3 cost a few dollars a month.
 const SETTINGS: [(&str, &str); 4] = [
     ("remote.storage.enable", "true"),
     ("klamm.table.enable", "true"),

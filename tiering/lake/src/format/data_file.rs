@@ -42,7 +42,7 @@ pub struct DataFile {
     pub(crate) bounds: [Bounds; 3],
 }
 
-/// What the rows of a file mean.
+/// The meaning of the rows in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Content {
     Data,

@@ -24,7 +24,7 @@ pub(crate) struct Entry {
     pub(crate) file: DataFile,
 }
 
-/// What the snapshot that wrote a manifest did to one of its files.
+/// The status of a file in the snapshot that wrote its manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Existing = 0,

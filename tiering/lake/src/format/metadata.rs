@@ -338,3 +338,19 @@ fn list<'a>(json: &'a mut Value, name: &str) -> &'a mut Vec<Value> {
     }
     json[name].as_array_mut().expect("it is a list now")
 }
+
+#[test]
+fn snapshots_stay_as_long_as_the_properties_say() {
+    let check = |properties: Value, expected: usize| {
+        let mut metadata = Metadata::new("", "", ("a", "b"), Timestamp(0));
+        let snapshot = |at| json!({"snapshot-id": at, "sequence-number": at, "timestamp-ms": at});
+        metadata.json["snapshots"] = (0..300).map(snapshot).collect();
+        metadata.json["properties"] = properties;
+        let expired = metadata.expired(Timestamp(300));
+        assert_eq!(expired.len(), expected, "{}", metadata.json["properties"]);
+    };
+    check(json!({}), 201);
+    check(json!({SNAPSHOT_AGE_PROPERTY: "250"}), 50);
+    check(json!({SNAPSHOTS_KEPT_PROPERTY: "200"}), 101);
+    check(json!({"gc.enabled": "false"}), 0);
+}

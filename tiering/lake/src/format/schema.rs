@@ -29,7 +29,7 @@ pub(crate) struct Field {
     pub(crate) name: String,
     pub(crate) is_required: bool,
     pub(crate) kind: Kind,
-    /// What other engines have added, such as a comment.
+    /// Attributes that other engines have added, such as a comment.
     other: Map<String, Value>,
 }
 

@@ -20,7 +20,7 @@ const MANIFEST_FILES: usize = 1000;
 /// Manifests that are not full are joined when there are this many, because each query reads them all.
 const SMALL_MANIFESTS_MAX: usize = 8;
 
-/// What a commit does.
+/// The effect of a commit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Change {
     pub(crate) added: Vec<NewFile>,

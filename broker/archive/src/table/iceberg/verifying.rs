@@ -6,7 +6,7 @@ use std::ops::Range;
 use klamm_lake::{Lake, LakeError, Side};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 
-/// What the tables have of one partition.
+/// One partition's share of the tables.
 #[derive(Debug, Default)]
 pub(crate) struct ListedRows {
     rows: OffsetSet,

@@ -20,6 +20,8 @@ use crate::version::LiveFile;
 
 /// How often the files are listed again, because a merge has copied rows meanwhile.
 const ROUNDS_MAX: usize = 20;
+/// Files that one commit replaces. Each commit competes with those that add rows.
+const FILES_IN_COMMIT: usize = 32;
 
 /// The search for some rows of one topic.
 pub struct RowSearch {
@@ -168,19 +170,17 @@ impl RowSearch {
             let keys = live.iter().map(key_of).collect::<Result<Vec<_>, _>>()?;
             self.search_in(keys.clone()).await?;
             let deletes = table.deletes(&version).await?;
-            for (file, _) in live
+            let concerned = live
                 .into_iter()
                 .zip(keys)
-                .filter(|(_, key)| self.found.contains_key(key))
-            {
-                let files = vec![file];
-                let kept = table
-                    .rewrite(&version, &deletes, &files, Some(&self.filter))
-                    .await?;
+                .filter(|(_, key)| self.found.contains_key(key));
+            // Other brokers replace the files of several partitions too, which would fail a whole commit.
+            let (own, shared): (Vec<_>, Vec<_>) = concerned
+                .map(|(file, _)| file)
+                .partition(|file| file.file().partition().is_some());
+            for files in own.chunks(FILES_IN_COMMIT).chain(shared.chunks(1)) {
                 table
-                    .replace(&table.prepare(&version, files, kept, false).await?, |_| {
-                        true
-                    })
+                    .drop_rows(&version, &deletes, files, &self.filter)
                     .await?;
                 had_rows = true;
             }

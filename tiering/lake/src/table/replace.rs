@@ -43,7 +43,7 @@ impl Deletes {
     }
 }
 
-/// A change that puts one file, or none, in the place of others.
+/// A change that puts files in the place of others.
 pub(crate) struct Replacement {
     change: Change,
     generation: u64,
@@ -53,6 +53,15 @@ impl Replacement {
     #[must_use]
     pub(crate) fn setting(mut self, property: &str, value: String) -> Self {
         self.change = self.change.setting(property, value);
+        self
+    }
+
+    /// Joins two replacements that were prepared for the same version.
+    fn and(mut self, other: Self) -> Self {
+        self.change.added.extend(other.change.added);
+        if let (Some(own), Some(other)) = (&mut self.change.removal, other.change.removal) {
+            own.files.extend(other.files);
+        }
         self
     }
 }
@@ -80,6 +89,28 @@ impl Table {
         let content = self.rewrite(version, deletes, &files, None).await?;
         let replacement = self.prepare(version, files, content, true).await?;
         self.replace(&replacement, |_| true).await
+    }
+
+    /// Replaces each file with one that lacks the selected rows, in one commit. Nothing happens if one of
+    /// them has changed meanwhile.
+    pub(crate) async fn drop_rows(
+        &self,
+        version: &Version,
+        deletes: &Deletes,
+        files: &[LiveFile],
+        is_dropped: &Arc<dyn RowFilter>,
+    ) -> Result<(), LakeError> {
+        let mut replacements = Vec::new();
+        for file in files.chunks(1) {
+            let kept = self
+                .rewrite(version, deletes, file, Some(is_dropped))
+                .await?;
+            replacements.push(self.prepare(version, file.to_vec(), kept, false).await?);
+        }
+        if let Some(all) = replacements.into_iter().reduce(Replacement::and) {
+            self.replace(&all, |_| true).await?;
+        }
+        Ok(())
     }
 
     /// Removes a partition's rows at or after `end`, while the partition is at the position `at`. They are

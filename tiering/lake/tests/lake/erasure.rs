@@ -52,6 +52,29 @@ async fn rows_leave_all_snapshots_although_a_merge_copies_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn small_files_share_commits() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 40).await;
+    let sequence = async || {
+        let version = lake.rows.current().await.unwrap();
+        version.json()["last-sequence-number"].as_i64().unwrap()
+    };
+    let before = sequence().await;
+    let in_each_file = |_: PartitionIndex, offset: Offset| offset.get() % 5 == 0;
+    let mut search = RowSearch::new(
+        world.clone(),
+        TOPIC_ID,
+        &[String::new()],
+        Arc::new(in_each_file),
+    );
+    search.search().await.unwrap();
+    search.erase(Some(&lake)).await.unwrap();
+    check_all(&lake, 0, (0..200).filter(|offset| offset % 5 != 0)).await;
+    assert_eq!(sequence().await - before, 3, "the last ends the history");
+}
+
+#[tokio::test(start_paused = true)]
 async fn files_in_folders_keep_their_names_and_their_plans() {
     let world = World::new(0);
     let plan = ObjectName::new(Offset::new(15), Offset::new(20), LeaderEpoch(0), 1).unwrap();

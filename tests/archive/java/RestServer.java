@@ -65,7 +65,7 @@ public class RestServer {
                 deletion.join();
             }
             var reply = reply(exchange, request);
-            if (request.contains("\"operation\":\"delete\"")) {
+            if (request.contains("\"operation\":\"delete\"") && reply.status() == 200) {
                 deletion.complete(null);
             }
             if (reply != null) {

@@ -85,6 +85,10 @@ impl Metadata {
             "properties": {
                 own.0: own.1,
                 "write.parquet.compression-codec": "zstd",
+                // By default, an engine's change fails if rows arrive meanwhile that might match it.
+                "write.delete.isolation-level": "snapshot",
+                "write.update.isolation-level": "snapshot",
+                "write.merge.isolation-level": "snapshot",
                 "write.metadata.previous-versions-max": PREVIOUS_KEPT.to_string(),
             },
             "refs": {}, "snapshots": [], "snapshot-log": [], "metadata-log": [],

@@ -5,7 +5,7 @@ use crate::MeasurementResult;
 use crate::world::{World, acknowledged};
 
 /// The topics are measured alternately, because the machine's speed changes.
-const ROUNDS: usize = 2;
+const ROUNDS: usize = 3;
 
 const ARCHIVED: &str = "remote.storage.enable=true";
 const TABLE: [&str; 3] = [

@@ -13,6 +13,7 @@ from runner.programs import environment, eventually
 
 PARTITIONS = 6
 RATE = 20_000
+SECONDS = 30
 
 WORKER = """\
 bootstrap.servers={brokers}
@@ -40,12 +41,11 @@ iceberg.catalog.warehouse=s3://archives/warehouse
 
 
 def check(world):
-    seconds = world.either(30, 90)
     store = world.bucket(is_distant=True)
     cluster = world.cluster(store)
     (broker,) = cluster.brokers
     chance = random.Random(1)
-    values = [records.measurement(number, chance).encode() for number in range(RATE * seconds)]
+    values = [records.measurement(number, chance).encode() for number in range(RATE * SECONDS)]
     for topic in ["archived", "table"]:
         cluster.create(topic, PARTITIONS)
     for topic in ["sink", "control-iceberg"]:
@@ -53,21 +53,28 @@ def check(world):
     produce(cluster, "table", values[:1000])
     cluster.klamm("table", "create", "table", "--flush", "1s")
 
-    def work(process, topic, wait):
+    def work(process, topic, wait, rounds=1):
         """Returns microseconds for each record."""
         before = process.cpu_seconds()
-        produce(cluster, topic, values)
+        for _ in range(rounds):
+            produce(cluster, topic, values)
         wait(topic)
-        return (process.cpu_seconds() - before) * 1e6 / len(values)
+        return (process.cpu_seconds() - before) * 1e6 / len(values) / rounds
 
-    archived, table = (work(broker.process, topic, cluster.wait_until_caught_up) for topic in ["archived", "table"])
+    archived = work(broker.process, "archived", cluster.wait_until_caught_up)
+    # In the full form, there is time to merge the merged files into one of the final size.
+    table = work(broker.process, "table", cluster.wait_until_caught_up, world.either(1, 12))
     own, merged = table - archived, lake.merges(cluster)
+    sizes = lake.served(cluster, store).load_table("klamm.table").inspect.files()["file_size_in_bytes"].to_pylist()
     assert merged
 
     worker = start_sink(world, store, cluster)
     # The first round warms up the JVM.
     _, sink = (work(worker, "sink", lambda _: wait_for_sink(cluster)) for _ in range(2))
-    told = f"{own:.1f} µs a row with {merged:.0f} merged files, and {sink:.1f} µs in the sink: {own / sink:.2f} of that"
+    told = (
+        f"{own:.1f} µs a row, with {merged:.0f} merged files and a largest one of {max(sizes) / 1e6:.0f} MB; "
+        f"{sink:.1f} µs in the sink: {own / sink:.2f} of that"
+    )
     assert own <= 12 and own <= sink / 5, told
     return told
 

@@ -119,7 +119,8 @@ pub(super) enum RecoveryError {
     #[error("the archive has no deleted topic {0}")]
     NotDeleted(String),
     #[error(
-        "only a new cluster can be recovered, and this one has topics: delete them, or start brokers with empty disks"
+        "only a new cluster can be recovered, and this one has topics: if it is not recovered already, \
+         start brokers with empty disks"
     )]
     NotEmpty,
     #[error(

@@ -70,8 +70,8 @@ pub(super) const FILE_BYTES_MAX: u64 = 4 << 30;
 pub enum TableError {
     /// A new table would have the name of this topic's.
     #[error(
-        "the topic {0} has a table of the same name: with klamm.table.format=iceberg for both, each name ends \
-         with a part of its topic's id"
+        "the topic {0} has a table of the same name, for its rows or its errors: switch this table on with \
+         `klamm config set` and klamm.table.format=iceberg, and both names end with a part of their topic's id"
     )]
     NameTaken(klamm_model::TopicName),
     /// The log could not be read to plan the next files.

@@ -36,10 +36,12 @@ pub(super) struct Create {
     /// A setting of the topic in the place of the proposed one; repeatable
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = pair)]
     config: Vec<(String, String)>,
-    /// Only show the columns and the settings
+    /// Only show the columns, and check the settings
     #[arg(long)]
     dry_run: bool,
 }
+
+const ENABLE: &str = "klamm.table.enable";
 
 const COLUMNS: &[TypedColumn<ProposedColumn>] = &[
     ("COLUMN", |it| cell(&it.name)),
@@ -48,16 +50,20 @@ const COLUMNS: &[TypedColumn<ProposedColumn>] = &[
 
 impl Create {
     pub(super) fn run(self, admin: &Admin) -> Result<(), CliError> {
+        if self.config.iter().any(|(name, _)| name == ENABLE) {
+            return Err(CliError::Usage(format!("-c cannot change {ENABLE}")));
+        }
         let cluster = Cluster::connect(&admin.options.connection())?;
         let (topic, resource) = (&self.topic, Resource::Topic(self.topic.clone()));
         let sample = json!(sample(&cluster, topic)?).to_string();
         let is_enabled = |it: &rdkafka::admin::ConfigEntry| {
-            it.name == "klamm.table.enable" && it.value.as_deref() == Some("true")
+            it.name == ENABLE && it.value.as_deref() == Some("true")
         };
-        if !self.dry_run && config::entries(&cluster, &resource)?.iter().any(is_enabled) {
+        if config::entries(&cluster, &resource)?.iter().any(is_enabled) {
             return Err(CliError::Refused {
                 what: format!("topic {topic} has a table"),
-                why: "`klamm table ddl` says how to query it, and `klamm config set` changes it, also to klamm.table.format=iceberg".to_owned(),
+                why: "`klamm table ddl` says how to query it, and `klamm config set` changes it"
+                    .to_owned(),
             });
         }
         let answer = admin.post_to_any(&format!("/table-proposals/{topic}"), &sample)?;
@@ -123,10 +129,14 @@ impl Create {
             Some(catalog) if catalog.starts_with("glue:") => "athena",
             _ => "duckdb",
         };
+        let condition = match self.catalog {
+            Some(_) => " if the catalogue accepts it",
+            None => "",
+        };
         text += &match self.dry_run {
             true => "\nNothing has changed.\n".to_owned(),
             false => format!(
-                "\n{topic} has a table, and its first rows are there in a few seconds.\n  \
+                "\n{topic} has a table, and its first rows are there in a few seconds{condition}.\n  \
                  klamm table ddl {topic} --engine {engine}    says how to query it; also for trino and spark\n  \
                  klamm tier status {topic}    shows its rows, and what is in their way\n"
             ),

@@ -32,11 +32,13 @@ def one_step(world, store, cluster):
     began = time.monotonic()
     told = cluster.klamm("table", "create", "orders")
     assert "id" in told and "klamm table ddl orders" in told, told
+    cluster.klamm("table", "ddl", "orders", "--engine", "duckdb")
     cluster.wait_for_rows("orders", 600)
     seconds = time.monotonic() - began
     duckdb = world.duckdb(cluster, store, "orders")
     assert duckdb.one(ROWS) == (600, 600, sum(range(600)))
-    assert "has a table" in cluster.try_klamm("table", "create", "orders").stderr
+    assert "has a table" in cluster.try_klamm("table", "create", "orders", "--dry-run").stderr
+    assert "cannot change" in cluster.try_klamm("table", "create", "orders", "-c", "klamm.table.enable=false").stderr
 
     cluster.klamm("topic", "create", "Orders")
     assert "a table of the same name" in cluster.try_klamm("table", "create", "Orders").stderr

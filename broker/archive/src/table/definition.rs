@@ -73,7 +73,6 @@ pub async fn definition(
         catalog_url,
     } = wanted;
     archiver.open_when_needed();
-    let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
     let served = iceberg::served_tables(archiver);
     let (ddl, latest) = match served
         .into_iter()
@@ -95,6 +94,7 @@ pub async fn definition(
             (table.ddl(engine), table.latest(engine))
         }
         None => {
+            let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
             // DuckDB cannot read a location without files.
             let needs_files = engine == Engine::DuckDb;
             let table = of_folders(

@@ -74,6 +74,7 @@ def check(world):
 def fill(cluster):
     """Creates what the examples name. Returns the producer of an open transaction."""
     table = ["-c", "remote.storage.enable=true", "-c", "klamm.table.enable=true", "-c", "klamm.table.flush.ms=1000"]
+    table += ["-c", "klamm.table.format=iceberg"]
     eventually("the topic", lambda: cluster.try_klamm("topic", "create", "orders", *table).returncode == 0)
     settings = {"bootstrap.servers": cluster.addresses, "transactional.id": "import", "transaction.timeout.ms": 900_000}
     producer = confluent_kafka.Producer(settings)
@@ -85,7 +86,7 @@ def fill(cluster):
     producer.produce("orders", '{"total": 2}')
     producer.flush()
     cluster.klamm("group", "reset", "billing", "--topic", "orders", "--to", "beginning", "--execute")
-    eventually("the table", lambda: cluster.try_klamm("table", "ddl", "orders", "--engine", "duckdb").returncode == 0)
+    cluster.wait_for_rows("orders", 1)
     return producer
 
 

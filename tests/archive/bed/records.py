@@ -21,6 +21,11 @@ def value(number):
     return f'{{"id": {number}, "text": "{"x" * (number % 100)}"}}'
 
 
+def noise(number):
+    """Returns a value of one kilobyte that can hardly be compressed."""
+    return f'{{"id": {number}, "text": "{hashlib.shake_128(b"%d" % number).hexdigest(500)}"}}'
+
+
 def measurement(number, chance):
     """Returns a value like that of a device."""
     return (

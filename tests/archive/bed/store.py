@@ -163,9 +163,11 @@ class Proxy:
 
         thrower = threading.Thread(target=throw_dice, daemon=True)
         thrower.start()
-        yield
-        is_over.set()
-        thrower.join()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thrower.join()
         self.remove("limit_data")
 
     def _ask(self, method, path, **content):

@@ -1,6 +1,5 @@
 """A leader that is frozen during an upload and continues after another one took over does no harm."""
 
-import hashlib
 import json
 import threading
 import time
@@ -22,13 +21,13 @@ def check(world):
     cluster = world.cluster(store, size=3)
     settings = {"klamm_table_flush_ms": 1000, "local_retention_ms": 1000}
     cluster.create("orders", klamm_table_enable="true", **settings)
-    records.produce(cluster, "orders", range(RECORDS), value=value)
+    records.produce(cluster, "orders", range(RECORDS), value=records.noise)
     epochs = Epochs(world.duckdb(cluster, store, "orders"))
     for nth in range(1, rounds + 1):
         cluster.wait_until_archived("orders", nth * RECORDS)
         store.proxy.add("bandwidth", "upstream", rate=KILOBYTES_PER_SECOND)
         writes = cluster.requests("put")
-        records.produce(cluster, "orders", range(nth * RECORDS, (nth + 1) * RECORDS), value=value)
+        records.produce(cluster, "orders", range(nth * RECORDS, (nth + 1) * RECORDS), value=records.noise)
         eventually("records and rows are on their way", lambda writes=writes: cluster.requests("put") >= writes + 2)
         (partition,) = cluster.status("orders")
         assert partition["log"]["end"] < partition["log_end"], "the upload is over"
@@ -45,17 +44,12 @@ def check(world):
         else:
             zombie.process.go_on()
             store.proxy.remove("bandwidth")
-    audit(world, cluster, store, "orders", (rounds + 1) * RECORDS, value=value)
+    audit(world, cluster, store, "orders", (rounds + 1) * RECORDS, value=records.noise)
     epochs.check()
     return (
         f"{(rounds + 1) * RECORDS} records, each once, after {rounds} leaders were frozen; "
         f"the manifest's epoch rose from {epochs.seen[0]} to {epochs.seen[-1]} in {len(epochs.seen)} looks"
     )
-
-
-def value(number):
-    """Returns a value that cannot be compressed."""
-    return f'{{"id": {number}, "text": "{hashlib.shake_128(b"%d" % number).hexdigest(500)}"}}'
 
 
 class Epochs:

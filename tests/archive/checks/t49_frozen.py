@@ -4,7 +4,7 @@ from bed import lake, records
 from bed.audit import audit
 from runner.programs import eventually
 
-from .t08_zombie import KILOBYTES_PER_SECOND, value
+from .t08_zombie import KILOBYTES_PER_SECOND
 
 # Their file takes three seconds to upload, and is small enough to be merged.
 RECORDS = 600
@@ -18,7 +18,7 @@ def check(world):
 
     def produce():
         nonlocal count
-        records.produce(cluster, "orders", range(count, count := count + RECORDS), value=value)
+        records.produce(cluster, "orders", range(count, count := count + RECORDS), value=records.noise)
 
     produce()
     cluster.wait_until_caught_up("orders")
@@ -34,5 +34,5 @@ def check(world):
     eventually("the files are merged", lambda: duckdb.files("iceberg/**/r*.parquet") or produce())
     zombie.process.go_on()
     produce()
-    audit(world, cluster, store, "orders", count, value=value)
+    audit(world, cluster, store, "orders", count, value=records.noise)
     return f"{count} records, each once"

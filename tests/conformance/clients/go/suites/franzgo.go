@@ -12,13 +12,16 @@ import (
 //go:embed testdata/versions_test.go
 var versions []byte
 
-// installFranzGo compiles a copy of the module. The tests are unchanged.
+// installFranzGo compiles a copy of the module. The tests are unchanged, except for one race.
 func installFranzGo() {
 	module := filepath.Join(folder, "franz-go")
 	checks.Must(os.CopyFS(module, os.DirFS(download("github.com/twmb/franz-go"))))
 	source := filepath.Join(module, "pkg/kgo")
 	// Files are initialised in the order of their names, and helpers_test.go reads the brokers' addresses.
 	checks.Must(os.WriteFile(filepath.Join(source, "klamm_versions_test.go"), versions, 0o644))
+	// Test848RegexBrokerResolves stops at records from two topics, even if one is __consumer_offsets.
+	const note = "seen[ft.Topic] = true"
+	replace(filepath.Join(source, "consumer_test.go"), note, "if slices.Contains(want, ft.Topic) { "+note+" }")
 	compile("franz-go", source, ".")
 	// The other tests are unit tests. They never reach a broker, and some dial made-up addresses.
 	listTests("franz-go", filepath.Join(source, "*_test.go"), func(test string) bool {

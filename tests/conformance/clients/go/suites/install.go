@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -18,6 +19,13 @@ func download(module string) string {
 	var found struct{ Dir string }
 	checks.Must(json.Unmarshal(goCommand(".", "mod", "download", "-json", module), &found))
 	return found.Dir
+}
+
+// replace changes the only place in a file that has this text. A new version of a module may lack it.
+func replace(file, before, after string) {
+	text := checks.Get(os.ReadFile(file))
+	checks.Require(bytes.Count(text, []byte(before)) == 1, "%s does not have %q once", file, before)
+	checks.Must(os.WriteFile(file, bytes.Replace(text, []byte(before), []byte(after), 1), 0o644))
 }
 
 // compile writes the test program SUITE.test.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	_ "embed"
 	"fmt"
 	"net/http/httptest"
@@ -22,14 +21,9 @@ var cluster []byte
 func installSarama() {
 	source := filepath.Join(folder, "sarama")
 	checks.Must(os.CopyFS(source, os.DirFS(download("github.com/IBM/sarama"))))
-	helpers := filepath.Join(source, "functional_test.go")
-	text := checks.Get(os.ReadFile(helpers))
 	for _, name := range []string{"setupToxiProxies", "startDockerTestBroker", "stopDockerTestBroker"} {
-		// If a version has renamed one, its tests would use their own addresses again.
-		checks.Require(bytes.Contains(text, []byte("func "+name+"(")), "Sarama has no function %s", name)
-		text = bytes.Replace(text, []byte("func "+name+"("), []byte("func _("), 1)
+		replace(filepath.Join(source, "functional_test.go"), "func "+name+"(", "func _(")
 	}
-	checks.Must(os.WriteFile(helpers, text, 0o644))
 	checks.Must(os.WriteFile(filepath.Join(source, "klamm_cluster_test.go"), cluster, 0o644))
 	compile("sarama", source, "-tags=functional", ".")
 	listTests("sarama", filepath.Join(source, "functional_*_test.go"), func(string) bool { return true })

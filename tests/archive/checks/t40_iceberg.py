@@ -37,6 +37,7 @@ def one_step(world, store, cluster):
     seconds = time.monotonic() - began
     duckdb = world.duckdb(cluster, store, "orders")
     assert duckdb.one(ROWS) == (600, 600, sum(range(600)))
+    assert "has a table" in cluster.try_klamm("table", "create", "orders").stderr
     assert "has a table" in cluster.try_klamm("table", "create", "orders", "--dry-run").stderr
     assert "cannot change" in cluster.try_klamm("table", "create", "orders", "-c", "klamm.table.enable=false").stderr
 

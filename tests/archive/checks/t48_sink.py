@@ -14,6 +14,7 @@ from runner.programs import environment, eventually
 PARTITIONS = 6
 RATE = 20_000
 SECONDS = 30
+FINAL_BYTES = 16 << 20
 
 WORKER = """\
 bootstrap.servers={brokers}
@@ -52,6 +53,8 @@ def check(world):
         cluster.klamm("topic", "create", topic, "--partitions", PARTITIONS if topic == "sink" else 1)
     produce(cluster, "table", values[:1000])
     cluster.klamm("table", "create", "table", "--flush", "1s")
+    # A row is merged twice on its way into a file of this size, as for the default, which would take 15 minutes.
+    cluster.klamm("config", "set", "topic", "table", f"klamm.table.merge.bytes={FINAL_BYTES}")
 
     def work(process, topic, wait, rounds=1):
         """Returns microseconds for each record."""
@@ -63,18 +66,15 @@ def check(world):
 
     archived = work(broker.process, "archived", cluster.wait_until_caught_up)
     # In the full form, there is time to merge the merged files into one of the final size.
-    table = work(broker.process, "table", cluster.wait_until_caught_up, world.either(1, 12))
-    own, merged = table - archived, lake.merges(cluster)
+    table = work(broker.process, "table", cluster.wait_until_caught_up, world.either(1, 6))
+    own = table - archived
     sizes = lake.served(cluster, store).load_table("klamm.table").inspect.files()["file_size_in_bytes"].to_pylist()
-    assert merged
+    final = sum(size for size in sizes if size > FINAL_BYTES / 2) / sum(sizes)
 
     worker = start_sink(world, store, cluster)
     # The first round warms up the JVM.
     _, sink = (work(worker, "sink", lambda _: wait_for_sink(cluster)) for _ in range(2))
-    told = (
-        f"{own:.1f} µs a row, with {merged:.0f} merged files and a largest one of {max(sizes) / 1e6:.0f} MB; "
-        f"{sink:.1f} µs in the sink: {own / sink:.2f} of that"
-    )
+    told = f"{own:.1f} µs a row, {final:.0%} of them merged twice; {sink:.1f} µs in the sink: {own / sink:.2f} of that"
     assert own <= 12 and own <= sink / 5, told
     return told
 

@@ -12,8 +12,9 @@
 //! client gets an error from the Kafka protocol instead of SCRAM's `e=...`, as from Kafka.
 //!
 //! [`credential`] creates and checks what is stored of a password, [`decoy`] hides which users
-//! exist.
+//! exist. [`ScramClient`] is the other half, for the sources of mirrors.
 
+mod client;
 pub mod credential;
 pub mod decoy;
 mod message;
@@ -28,6 +29,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use klamm_model::{ScramCredential, ScramMechanism};
 
 use crate::refusal::{ClaimedName, Refusal};
+pub use client::ScramClient;
 use credential::{hash, hmac};
 use message::ClientFinal;
 pub(crate) use message::ClientFirst;

@@ -1,4 +1,4 @@
-//! AWS's Signature Version 4: checks the requests of AWS SDKs, and signs those for Lambda.
+//! AWS's Signature Version 4: checks the requests of AWS SDKs, and signs those for Lambda and MSK.
 //!
 //! The crate `aws-sigv4` only signs, and chooses the headers itself. A check has to use those that
 //! the client has named.
@@ -7,6 +7,8 @@ use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
 use aws_lc_rs::{constant_time, digest, hmac};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use klamm_model::Timestamp;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
@@ -139,6 +141,55 @@ pub fn sign(request: Request<'_>, scope: Scope<'_>, secret: &str) -> String {
     let signature = signature(request, &names, scope, time, secret);
     let (key, path) = (scope.access_key, scope_path(scope, time).join("/"));
     format!("{ALGORITHM} Credential={key}/{path}, SignedHeaders={names}, Signature={signature}")
+}
+
+/// How long an [`msk_token`] is valid, in seconds.
+const MSK_TOKEN_SECONDS: u32 = 900;
+
+/// The bearer token with which a client logs in at Amazon MSK: a presigned URL for `kafka-cluster:Connect`.
+pub fn msk_token(
+    region: &str,
+    (access_key, secret, session_token): (&str, &str, Option<&str>),
+    now: Timestamp,
+) -> String {
+    let (host, time) = (format!("kafka.{region}.amazonaws.com"), format_time(now));
+    let scope = Scope {
+        access_key,
+        region,
+        service: "kafka-cluster",
+    };
+    let credential = encoded(&format!(
+        "{access_key}/{}",
+        scope_path(scope, &time).join("/")
+    ));
+    let session = session_token.map_or(String::new(), |token| {
+        format!("&X-Amz-Security-Token={}", encoded(token))
+    });
+    let path = format!(
+        "/?Action=kafka-cluster%3AConnect&X-Amz-Algorithm={ALGORITHM}&X-Amz-Credential={credential}\
+         &X-Amz-Date={time}&X-Amz-Expires={MSK_TOKEN_SECONDS}{session}&X-Amz-SignedHeaders=host"
+    );
+    let request = Request {
+        method: "GET",
+        path: &path,
+        headers: &[("host", host.as_bytes())],
+        body: &[],
+    };
+    let signature = signature(request, "host", scope, &time, secret);
+    URL_SAFE_NO_PAD.encode(format!(
+        "https://{host}{path}&X-Amz-Signature={signature}&User-Agent=klamm"
+    ))
+}
+
+fn encoded(text: &str) -> String {
+    let parts =
+        text.bytes().map(
+            |byte| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+                true => char::from(byte).to_string(),
+                false => format!("%{byte:02X}"),
+            },
+        );
+    parts.collect()
 }
 
 /// The value of [`DATE_HEADER`].

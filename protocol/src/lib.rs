@@ -17,6 +17,7 @@ pub mod error_code;
 mod fetch_request;
 mod fetch_response;
 pub mod fetch_session;
+pub mod foreign;
 pub mod frame;
 pub mod messages;
 mod produce_request;

@@ -12,7 +12,7 @@
 //! [`DECODE_BYTES_PER_FRAME_BYTE`]: crate::wire::DECODE_BYTES_PER_FRAME_BYTE
 
 mod offsets;
-mod shape;
+pub(crate) mod shape;
 
 #[cfg(any(test, feature = "sample"))]
 pub use shape::sample::sample_frame;

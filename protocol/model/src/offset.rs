@@ -8,7 +8,7 @@
 use std::fmt;
 
 /// The position of a record in its partition. Visible to clients, but not to Raft.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Offset(i64);
 
 impl Offset {

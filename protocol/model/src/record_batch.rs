@@ -26,6 +26,7 @@ mod facts;
 #[cfg(test)]
 mod golden;
 mod header;
+mod legacy;
 mod marker;
 mod records;
 mod renumber;
@@ -35,6 +36,7 @@ mod varint;
 pub use builder::BatchBuilder;
 pub use facts::{RecordFacts, RecordFactsIter};
 pub use header::{BatchHeader, Compression, TimestampType};
+pub use legacy::LegacyError;
 pub use marker::Marker;
 pub use records::{Header, Record, RecordError, Records};
 pub use retain::without_empty_batches;

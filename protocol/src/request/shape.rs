@@ -1,4 +1,4 @@
-//! Checks the body of a request, without building the message, to ensure that decoding it is safe.
+//! Checks the body of a message, without building the message, to ensure that decoding it is safe.
 //!
 //! The `kafka-protocol` crate reserves memory for an array of n elements as soon as it has read n,
 //! so four bytes could request gigabytes. This check ensures that the frame has enough bytes for
@@ -13,14 +13,14 @@ use crate::api::ApiKey;
 use crate::wire::{Fault, Reader};
 
 /// A field, and the versions that have it.
-struct Field {
+pub(crate) struct Field {
     from: i16,
     to: i16,
     kind: Kind,
 }
 
 /// The format of a field.
-enum Kind {
+pub(crate) enum Kind {
     /// A fixed number of bytes.
     Fixed(usize),
     /// A nullable string.
@@ -35,19 +35,19 @@ enum Kind {
     Optional(&'static [Field]),
 }
 
-const fn field(from: i16, kind: Kind) -> Field {
+pub(crate) const fn field(from: i16, kind: Kind) -> Field {
     between(from, i16::MAX, kind)
 }
 
-const fn between(from: i16, to: i16, kind: Kind) -> Field {
+pub(crate) const fn between(from: i16, to: i16, kind: Kind) -> Field {
     Field { from, to, kind }
 }
 
-const fn structs<T>(fields: &'static [Field]) -> Kind {
+pub(crate) const fn structs<T>(fields: &'static [Field]) -> Kind {
     Kind::Structs(size_of::<T>(), fields)
 }
 
-const fn list<T>(element: &'static Kind) -> Kind {
+pub(crate) const fn list<T>(element: &'static Kind) -> Kind {
     Kind::List(size_of::<T>(), element)
 }
 
@@ -56,7 +56,11 @@ pub(super) fn check(reader: &mut Reader, key: ApiKey, version: i16) -> Result<()
     walk_struct(reader, table::fields(key), version)
 }
 
-fn walk_struct(reader: &mut Reader, fields: &[Field], version: i16) -> Result<(), Fault> {
+pub(crate) fn walk_struct(
+    reader: &mut Reader,
+    fields: &[Field],
+    version: i16,
+) -> Result<(), Fault> {
     for field in fields {
         if field.from <= version && version <= field.to {
             walk(reader, &field.kind, version)?;

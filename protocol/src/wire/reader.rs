@@ -31,6 +31,12 @@ impl Reader {
         }
     }
 
+    /// Multiplies the budget.
+    pub(crate) fn with_budget_times(mut self, factor: usize) -> Self {
+        self.budget_bytes *= factor;
+        self
+    }
+
     /// Switches to compact strings, arrays and bytes, with tagged fields at the end of structs
     /// (KIP-482).
     pub(crate) fn set_flexible(&mut self, flexible: bool) {

@@ -104,6 +104,20 @@ impl Signer {
         Ok(())
     }
 
+    /// A token for a login at Amazon MSK.
+    ///
+    /// # Errors
+    /// There are no credentials.
+    pub async fn msk_token(&self) -> Result<String, String> {
+        let (region, found) = (self.region().await?, self.credentials().await?);
+        let keys = (
+            found.access_key_id(),
+            found.secret_access_key(),
+            found.session_token(),
+        );
+        Ok(sigv4::msk_token(&region, keys, (self.clock)()))
+    }
+
     async fn environment(&self) -> &SdkConfig {
         let load = async || {
             let client = Builder::new().tls_provider(Provider::Rustls(CryptoMode::AwsLc));

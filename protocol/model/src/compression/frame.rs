@@ -88,6 +88,17 @@ fn check_lz4(bytes: &[u8]) -> Result<(), &'static str> {
 }
 
 /// Checks the blocks. Java misreads an empty block.
+/// An LZ4 frame of record format 0, with the header checksum that other programs expect.
+pub(crate) fn repaired_lz4(frame: &[u8]) -> Vec<u8> {
+    let mut frame = frame.to_vec();
+    let has_content_size = frame.get(4).is_some_and(|flags| flags & (1 << 3) != 0);
+    let end = if has_content_size { 14 } else { 6 };
+    if frame.len() > end {
+        frame[end] = (xxh32(&frame[4..end]) >> 8) as u8;
+    }
+    frame
+}
+
 fn check_lz4_blocks(mut rest: &[u8], checksum_bytes: usize) -> Result<(), &'static str> {
     const UNCOMPRESSED: u32 = 1 << 31;
     loop {

@@ -13,6 +13,8 @@ pub struct BatchBuilder {
     records: BytesMut,
     record: BytesMut,
     count: i32,
+    /// The offset of the next record, minus that of the first.
+    next_delta: i32,
     base_timestamp: Timestamp,
     max_timestamp: Timestamp,
     compression: Compression,
@@ -38,6 +40,7 @@ impl BatchBuilder {
             records: BytesMut::new(),
             record: BytesMut::new(),
             count: 0,
+            next_delta: 0,
             base_timestamp: Timestamp::NONE,
             max_timestamp: Timestamp::NONE,
             compression: Compression::None,
@@ -97,8 +100,9 @@ impl BatchBuilder {
         let record = &mut self.record;
         record.clear();
         record.put_i8(0); // attributes: none are defined
-        varint::put(record, timestamp.millis() - self.base_timestamp.millis());
-        varint::put(record, i64::from(self.count));
+        let base = self.base_timestamp.millis();
+        varint::put(record, timestamp.millis().wrapping_sub(base));
+        varint::put(record, i64::from(self.next_delta));
         put_nullable(record, key);
         put_nullable(record, value);
         varint::put(record, headers.len() as i64);
@@ -110,6 +114,12 @@ impl BatchBuilder {
         varint::put(&mut self.records, record.len() as i64);
         self.records.extend_from_slice(record);
         self.count += 1;
+        self.next_delta += 1;
+    }
+
+    /// Leaves out offsets, so that the next record has this distance from the first.
+    pub(super) fn skip_to(&mut self, delta: i32) {
+        self.next_delta = delta;
     }
 
     /// The finished batch. Panics if it has no record.
@@ -121,7 +131,7 @@ impl BatchBuilder {
             codec => codec.deflate(self.level, &self.records),
         };
         header.set_length_of_records(records.len());
-        header.set_last_offset_delta(self.count - 1);
+        header.set_last_offset_delta(self.next_delta - 1);
         header.set_timestamps(self.base_timestamp, self.max_timestamp);
         header.set_record_count(self.count);
         let mut batch = RecordBatch::from_parts(header, records);

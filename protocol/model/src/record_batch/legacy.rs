@@ -1,0 +1,253 @@
+//! Converts entries of the record formats 0 and 1, which old topics of other clusters still contain.
+//!
+//! ```text
+//! offset i64, size i32, CRC-32 u32, magic i8, attributes i8, timestamp i64 (format 1), key, value
+//! ```
+//! Key and value begin with an i32 length, and -1 is null. The value of a compressed entry holds further
+//! entries. In format 1 their offsets are relative, and the outer entry has the offset of the last one.
+//! Source: Kafka's `LegacyRecord` and `AbstractLegacyRecordBatch`.
+
+use bytes::{Buf, Bytes};
+
+use super::{BatchBuilder, BatchHeader, Compression, RecordBatch};
+use crate::compression::repaired_lz4;
+use crate::{ByteReader, LeaderEpoch, Offset, Timestamp};
+
+/// Why an entry of an old format cannot be converted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LegacyError {
+    /// The entry is not complete. That is normal at the end of a response.
+    #[error("an entry of an old record format is incomplete")]
+    Truncated,
+    /// The entry is damaged.
+    #[error("an entry of an old record format has {0}")]
+    Malformed(&'static str),
+}
+
+use LegacyError::{Malformed, Truncated};
+
+const CODEC_BITS: u8 = 0b111;
+const LOG_APPEND_TIME: u8 = 1 << 3;
+
+struct Entry {
+    offset: i64,
+    magic: u8,
+    attributes: u8,
+    timestamp: Timestamp,
+    key: Option<Bytes>,
+    value: Option<Bytes>,
+}
+
+impl RecordBatch {
+    /// Whether `bytes` begin with an entry of format 0 or 1.
+    pub fn is_legacy(bytes: &[u8]) -> bool {
+        matches!(bytes.get(16), Some(0 | 1))
+    }
+
+    /// Takes the first entry from `bytes`, and returns a batch with the same offsets, records and codec.
+    /// An entry always gives the same batch.
+    pub fn parse_legacy(bytes: &mut Bytes, inflated_bytes_max: usize) -> Result<Self, LegacyError> {
+        let outer = Entry::take(bytes)?;
+        let codec = match outer.attributes & CODEC_BITS {
+            0 => Compression::None,
+            1 => Compression::Gzip,
+            2 => Compression::Snappy,
+            3 => Compression::Lz4,
+            _ => return Err(Malformed("an unknown codec")),
+        };
+        let (last, magic) = (outer.offset, outer.magic);
+        let append_time =
+            (magic == 1 && outer.attributes & LOG_APPEND_TIME != 0).then_some(outer.timestamp);
+        let mut rest = outer.inflated(codec, inflated_bytes_max)?;
+        let mut builder = BatchBuilder::new().compression(codec, codec.default_level());
+        let mut next = match codec {
+            Compression::None => outer,
+            _ => Entry::take_inner(&mut rest)?,
+        };
+        let (first, mut delta) = (next.offset, 0);
+        loop {
+            builder.skip_to(delta);
+            builder.append(
+                next.timestamp,
+                next.key.as_deref(),
+                next.value.as_deref(),
+                &[],
+            );
+            if rest.is_empty() {
+                break;
+            }
+            next = Entry::take_inner(&mut rest)?;
+            let later = next
+                .offset
+                .checked_sub(first)
+                .and_then(|delta| i32::try_from(delta).ok());
+            delta = later
+                .filter(|later| (delta + 1..i32::MAX).contains(later))
+                .ok_or(Malformed("offsets that do not rise"))?;
+        }
+        let base = match magic {
+            0 => Some(first),
+            _ => last.checked_sub(i64::from(delta)),
+        };
+        let base = base
+            .filter(|base| *base < i64::MAX / 2)
+            .and_then(Offset::checked);
+        let mut batch = builder.build();
+        batch.stamp(
+            base.ok_or(Malformed("an impossible offset"))?,
+            LeaderEpoch::UNKNOWN,
+        );
+        if let Some(time) = append_time {
+            batch.stamp_log_append_time(time);
+        }
+        Ok(batch)
+    }
+}
+
+impl Entry {
+    fn take(bytes: &mut Bytes) -> Result<Self, LegacyError> {
+        let mut head = bytes
+            .get(..BatchHeader::LOG_OVERHEAD_BYTES)
+            .ok_or(Truncated)?;
+        let offset = head.get_i64();
+        let size = usize::try_from(head.get_i32()).map_err(|_| Malformed("a negative size"))?;
+        let whole = bytes.try_split(BatchHeader::LOG_OVERHEAD_BYTES + size);
+        let body = whole
+            .map_err(|_| Truncated)?
+            .slice(BatchHeader::LOG_OVERHEAD_BYTES..);
+        let (stored, checked) = body.split_first_chunk().ok_or(Malformed("no checksum"))?;
+        let mut checksum = flate2::Crc::new();
+        checksum.update(checked);
+        if checksum.sum() != u32::from_be_bytes(*stored) {
+            return Err(Malformed("a wrong checksum"));
+        }
+        Self::fields(offset, body.slice(4..)).ok_or(Malformed("fields that do not fit its size"))
+    }
+
+    fn take_inner(bytes: &mut Bytes) -> Result<Self, LegacyError> {
+        match Self::take(bytes) {
+            Ok(entry) if entry.attributes & CODEC_BITS != 0 => Err(Malformed("nested compression")),
+            Err(Truncated) => Err(Malformed("incomplete contents")),
+            taken => taken,
+        }
+    }
+
+    fn fields(offset: i64, mut body: Bytes) -> Option<Self> {
+        let (magic, attributes) = (body.try_get_u8().ok()?, body.try_get_u8().ok()?);
+        let timestamp = match magic {
+            0 => Timestamp::NONE,
+            1 => Timestamp(body.try_get_i64().ok()?),
+            _ => return None,
+        };
+        let mut nullable = || match usize::try_from(body.try_get_i32().ok()?) {
+            Ok(length) => body.try_split(length).ok().map(Some),
+            Err(_) => Some(None),
+        };
+        let (key, value) = (nullable()?, nullable()?);
+        Some(Self {
+            offset,
+            magic,
+            attributes,
+            timestamp,
+            key,
+            value,
+        })
+    }
+
+    /// The entries inside a compressed one.
+    fn inflated(&self, codec: Compression, bytes_max: usize) -> Result<Bytes, LegacyError> {
+        let value = match (codec, &self.value) {
+            (Compression::None, _) | (_, None) => return Ok(Bytes::new()),
+            (Compression::Lz4, Some(value)) if self.magic == 0 => repaired_lz4(value).into(),
+            (_, Some(value)) => value.clone(),
+        };
+        codec
+            .inflate(&value, bytes_max)
+            .map_err(|_| Malformed("contents that are damaged or too large"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BufMut;
+
+    use super::*;
+
+    fn entry(offset: i64, (magic, attributes): (u8, u8), value: &[u8]) -> Vec<u8> {
+        let mut body = vec![magic, attributes];
+        if magic == 1 {
+            body.put_i64(1_000 + offset);
+        }
+        body.put_i32(-1);
+        body.put_i32(value.len() as i32);
+        body.put_slice(value);
+        let (mut whole, mut checksum) = (Vec::new(), flate2::Crc::new());
+        checksum.update(&body);
+        whole.put_i64(offset);
+        whole.put_i32(body.len() as i32 + 4);
+        whole.put_u32(checksum.sum());
+        [whole, body].concat()
+    }
+
+    fn wrapped(offset: i64, magic: u8, inner: &[i64]) -> Vec<u8> {
+        let inner: Vec<_> = inner
+            .iter()
+            .flat_map(|offset| entry(*offset, (magic, 0), b"v"))
+            .collect();
+        entry(offset, (magic, 1), &Compression::Gzip.deflate(-1, &inner))
+    }
+
+    /// The offset and the timestamp of each record.
+    fn converted(bytes: Vec<u8>) -> Result<Vec<(i64, i64)>, LegacyError> {
+        let batch = RecordBatch::parse_legacy(&mut bytes.into(), 1_000)?;
+        let batch = RecordBatch::parse(&mut batch.to_bytes()).unwrap();
+        let records: Vec<_> = batch.records(1_000).unwrap().map(Result::unwrap).collect();
+        assert_eq!(records.last().unwrap().offset, batch.last_offset());
+        Ok(records
+            .iter()
+            .map(|record| (record.offset.get(), record.timestamp.millis()))
+            .collect())
+    }
+
+    #[test]
+    fn records_keep_their_offsets_and_timestamps() {
+        assert_eq!(converted(entry(7, (0, 0), b"v")), Ok(vec![(7, -1)]));
+        assert_eq!(converted(entry(7, (1, 0), b"v")), Ok(vec![(7, 1_007)]));
+        assert_eq!(
+            converted(wrapped(9, 0, &[5, 9])),
+            Ok(vec![(5, -1), (9, -1)])
+        );
+        assert_eq!(
+            converted(wrapped(9, 1, &[1, 4])),
+            Ok(vec![(6, 1_001), (9, 1_004)])
+        );
+    }
+
+    #[test]
+    fn damage_is_an_error() {
+        let mut flipped = entry(7, (1, 0), b"v");
+        *flipped.last_mut().unwrap() ^= 1;
+        assert_eq!(converted(flipped), Err(Malformed("a wrong checksum")));
+        assert_eq!(
+            converted(entry(7, (1, 0), b"v")[..20].to_vec()),
+            Err(Truncated)
+        );
+        assert_eq!(
+            converted(wrapped(9, 1, &[4, 4])),
+            Err(Malformed("offsets that do not rise"))
+        );
+        assert_eq!(
+            converted(wrapped(2, 1, &[0, 4])),
+            Err(Malformed("an impossible offset"))
+        );
+        assert_eq!(
+            converted(wrapped(9, 1, &[])),
+            Err(Malformed("incomplete contents"))
+        );
+        let many = Vec::from_iter(0..100);
+        assert_eq!(
+            converted(wrapped(99, 1, &many)),
+            Err(Malformed("contents that are damaged or too large"))
+        );
+    }
+}

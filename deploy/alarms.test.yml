@@ -459,6 +459,43 @@ tests:
         expr: *firing
         exp_samples: []
 
+  - name: a mirror is late, stops, leaves records behind, and has a group on both sides
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="a", instance="b1"}'
+        values: 1x60
+      - series: 'klamm_mirror_lag_seconds{job="klamm", cluster="a", instance="b1", mirror="old", topic="orders"}'
+        values: 0+60x14 0x45
+      - series: 'klamm_mirror_partitions{job="klamm", cluster="a", instance="b1", mirror="old", state="stopped"}'
+        values: 0x19 1x4 0x35
+      - series: 'klamm_mirror_late_records{job="klamm", cluster="a", instance="b1", mirror="old", topic="orders"}'
+        values: 0x29 3x4 0x25
+      - series: 'klamm_mirror_groups{job="klamm", cluster="a", instance="b1", mirror="old", state="both"}'
+        values: 0x39 1x20
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 13m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammMirrorIsLate", cluster="a"}', value: 1}
+      - eval_time: 22m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammMirrorStopped", cluster="a"}', value: 1}
+      - eval_time: 32m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammMirrorLeftRecordsBehind", cluster="a"}', value: 1}
+      - eval_time: 45m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 52m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammMirrorGroupOnBothSides", cluster="a"}', value: 1}
+
   - name: a subscription fails, gives up a record, and devices are turned away
     interval: 1m
     input_series:

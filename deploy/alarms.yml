@@ -162,6 +162,37 @@ groups:
           summary: The subscription {{ $labels.subscription }} has given up records
           action: Read the header klamm.error of its dead letters, fix the cause, and run `klamm push redrive`.
 
+      - alert: KlammMirrorIsLate
+        expr: max by (cluster, mirror) (klamm_mirror_lag_seconds) > 60
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The mirror {{ $labels.mirror }} has been more than a minute behind for 10 minutes
+          action: Run `klamm mirror status {{ $labels.mirror }}`.
+
+      - alert: KlammMirrorStopped
+        expr: sum by (cluster, mirror) (klamm_mirror_partitions{state="stopped"}) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Partitions of the mirror {{ $labels.mirror }} have stopped
+          action: Run `klamm mirror status {{ $labels.mirror }}`, which names the choices.
+
+      - alert: KlammMirrorLeftRecordsBehind
+        expr: max by (cluster, mirror, topic) (klamm_mirror_late_records) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The source has records of {{ $labels.topic }} after its promotion
+          action: Find the producer that still writes there, and copy its records.
+
+      - alert: KlammMirrorGroupOnBothSides
+        expr: sum by (cluster, mirror) (klamm_mirror_groups{state="both"}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: A group of the mirror {{ $labels.mirror }} has read on both sides for 10 minutes
+          action: Run `klamm mirror status {{ $labels.mirror }}`, and stop its members on one side.
+
       - alert: KlammDevicesTurnedAway
         expr: sum by (cluster) (increase(klamm_ingest_refusals_total{reason="unavailable"}[2m])) > 0
         for: 10m

@@ -20,6 +20,7 @@ mod forwarding;
 mod gathering;
 mod iceberg;
 mod latency;
+mod mirrors;
 mod openapi;
 mod pushes;
 mod replays;

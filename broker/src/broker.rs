@@ -24,6 +24,7 @@ use klamm_data_plane::telemetry::Subscriptions;
 use klamm_metadata::{ResourceKind, Subscription};
 use klamm_protocol::fetch_session::FetchSessions;
 use klamm_settings::logging::LogControl;
+use klamm_source::TokenIssuer;
 
 use crate::access::AuditLog;
 use crate::accounts::Accounts;
@@ -31,6 +32,7 @@ use crate::cleaner::Cleaner;
 use crate::controller::Controller;
 use crate::coordinator::Coordinators;
 use crate::copies::Copies;
+use crate::mirrors::Mirrors;
 use crate::moves::Mover;
 use crate::operations::Operations;
 use crate::pushes::Pushes;
@@ -55,6 +57,7 @@ pub(crate) struct Broker {
     pub(crate) operations: Rc<Operations>,
     pub(crate) replays: Rc<Replays>,
     pub(crate) pushes: Rc<Pushes>,
+    pub(crate) mirrors: Rc<Mirrors>,
     pub(crate) quotas: QuotaManager,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
     /// The metrics that clients are asked to send.
@@ -78,7 +81,7 @@ impl Broker {
         controller: Rc<Controller>,
         archiver: Rc<Archiver>,
         cleaner: Rc<Cleaner>,
-        (replays, pushes): (Rc<Replays>, Rc<Pushes>),
+        (replays, pushes, issuer): (Rc<Replays>, Rc<Pushes>, TokenIssuer),
         accounts: Accounts,
         health: Arc<Health>,
         log: LogControl,
@@ -123,6 +126,12 @@ impl Broker {
                 controller.clone(),
                 coordinators.clone(),
                 archiver.clone(),
+            )),
+            mirrors: Rc::new(Mirrors::new(
+                controller.clone(),
+                coordinators.clone(),
+                archiver.clone(),
+                issuer,
             )),
             mover: Rc::new(Mover::new(shard.clone(), cleaner.clone())),
             shard,

@@ -128,7 +128,7 @@ fn next_due(cleaner: &Cleaner) -> Option<DueCompaction> {
     let topics = cleaner.shard.topics.borrow();
     let due = topics
         .partitions()
-        .filter(|partition| !busy.contains(partition.id()))
+        .filter(|partition| !busy.contains(partition.id()) && !partition.keeps_records())
         // Skip partitions that move to another log directory: segments copied already would have to
         // be copied again.
         .filter(|partition| cleaner.shard.log_dirs.moves().of(partition.id()).is_none())
@@ -194,7 +194,7 @@ async fn clean(
         let Some(group) = result? else {
             break;
         };
-        if !partition.config().cleanup_policy.compact {
+        if !partition.config().cleanup_policy.compact || partition.keeps_records() {
             tracing::info!(partition = %partition.id(),
                 "compaction stopped: the topic is no longer compacted");
             cleaner.threads.run(move || compaction.discard(group)).await;

@@ -117,6 +117,7 @@ impl Cli {
                 return command.run(klamm_cli::BinaryHooks {
                     command_line: Self::command(),
                     import_firehose,
+                    check_source: |request| klamm_source::check(request, crate::tokens::issue),
                 });
             }
         };
@@ -139,6 +140,7 @@ const OUTSIDE: BinaryHooks = BinaryHooks {
     get: https::get,
     connect_catalog: catalog_client::connect,
     replay: klamm_cli::replay_arguments,
+    issue_token: crate::tokens::issue,
 };
 
 fn import_firehose(stream: &str, table: Option<&str>) -> Result<String, String> {

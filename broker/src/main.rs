@@ -5,6 +5,7 @@ mod bucket;
 mod catalog_client;
 mod cli;
 mod https;
+mod tokens;
 
 use std::process::ExitCode;
 

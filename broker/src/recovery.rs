@@ -25,6 +25,7 @@ mod deleted;
 mod groups;
 mod history;
 pub(crate) mod lost_cluster;
+mod mirrors;
 pub(crate) mod old_disks;
 pub(crate) mod old_replicas;
 mod report;

@@ -40,6 +40,7 @@ use klamm_data_plane::shard::{Shard, in_sync};
 use klamm_data_plane::tasks;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, InitialUsersError};
+pub use klamm_source::{TokenIssuer, TokenRequest};
 use klamm_storage::{Disk, FileDisk, LogDirError};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::mpsc;
@@ -209,6 +210,8 @@ pub struct BinaryHooks {
     pub connect_catalog: CatalogConnector,
     /// Returns the command that runs a replay.
     pub replay: ReplayProgram,
+    /// Gets the tokens with which mirrors log in.
+    pub issue_token: TokenIssuer,
 }
 
 /// Runs the broker until it receives SIGTERM or SIGINT. `log` controls what it logs.

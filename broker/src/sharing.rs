@@ -26,7 +26,6 @@ use klamm_metadata::{GroupConfig, ResourceKind};
 use klamm_model::{BrokerId, TopicId};
 use klamm_protocol::ErrorCode;
 
-pub(crate) use self::dead_letters::append_here;
 pub(crate) use self::queue::{Delivery, Queue};
 pub(crate) use self::session::{CLOSING_EPOCH, OPENING_EPOCH, Session, Wait};
 use crate::controller::Controller;

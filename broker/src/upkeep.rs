@@ -66,6 +66,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     tasks::spawn(open_missing(shard.clone()));
     tasks::spawn(disks::watch(shard.clone()));
     cleaner::start(&broker.cleaner);
+    broker.mirrors.metadata_changed();
     let intervals = [
         config.log.recovery_point_checkpoint_interval,
         config.log.log_start_checkpoint_interval,
@@ -185,7 +186,7 @@ fn apply_retention(archiver: &Rc<Archiver>) {
     let shard = &archiver.shard;
     let now = shard.checked_wall();
     for partition in shard.partitions() {
-        let may_delete = archiver.may_delete_locally(&partition);
+        let may_delete = archiver.may_delete_locally(&partition) && !partition.keeps_records();
         let dropped = {
             let mut driver = partition.driver_mut();
             driver.forget_old_entries().and_then(|()| match may_delete {

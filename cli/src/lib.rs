@@ -38,6 +38,8 @@ mod interrupt;
 mod isolation;
 mod jobs;
 mod lines;
+mod migrate;
+mod mirror;
 #[cfg(test)]
 mod mock;
 mod native;
@@ -97,6 +99,10 @@ pub enum Command {
     Replay(Box<replay::Replay>),
     /// Delivers the records of a topic to a web service or a Lambda function (Klamm only).
     Push(push::Push),
+    /// Reports what would change if a Kafka cluster moved to Klamm.
+    Migrate(migrate::Migrate),
+    /// Copies the topics of another cluster with the same offsets, and moves them here or back (Klamm only).
+    Mirror(mirror::Mirror),
     /// Shows the ports at which devices write over HTTP and MQTT, with their counts (Klamm only).
     Devices(devices::Devices),
     /// Restores a cluster that has lost all its disks from its archive (Klamm only).
@@ -147,6 +153,8 @@ pub struct BinaryHooks {
     /// Converts the description of a Firehose stream, and optionally of its Glue table, into topic
     /// settings. Fails with a description of what is wrong with them.
     pub import_firehose: fn(&str, Option<&str>) -> Result<String, String>,
+    /// Surveys a cluster for `klamm migrate check`.
+    pub check_source: migrate::SourceCheck,
 }
 
 impl Command {
@@ -165,6 +173,8 @@ impl Command {
             Self::Reassign(reassign) => reassign.run(),
             Self::Replay(replay) => replay.run(),
             Self::Push(push) => push.run(),
+            Self::Migrate(migrate) => migrate.run(outside.check_source),
+            Self::Mirror(mirror) => mirror.run(),
             Self::Devices(devices) => devices.run(),
             Self::Recover(recover) => recover.run(),
             Self::Undelete(undelete) => undelete.run(),

@@ -44,7 +44,7 @@ use bytes::Bytes;
 use klamm_model::raft::{HardState, MetaEntry, MetaKind};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{
-    Instant, LeaderEpoch, LogIndex, Offset, Term, Timestamp, TopicId, TopicPartition,
+    Instant, LeaderEpoch, LogIndex, Offset, ProducerId, Term, Timestamp, TopicId, TopicPartition,
 };
 
 use crate::disk::{self, Disk, DiskError};
@@ -405,6 +405,16 @@ impl Log {
     /// See [`ProducerState::note_refused`].
     pub fn note_refused(&mut self, header: &BatchHeader, now: Timestamp) {
         self.producers.note_refused(header, now);
+    }
+
+    /// See [`ProducerState::note_accepted`].
+    pub fn note_accepted(&mut self, producer_id: ProducerId) {
+        self.producers.note_accepted(producer_id);
+    }
+
+    /// See [`ProducerState::forget_copied`].
+    pub fn forget_copied_producers(&mut self, ids_end: ProducerId, end: Offset) {
+        self.producers.forget_copied(ids_end, end);
     }
 
     /// Forgets producers that have been idle for `producer.id.expiration.ms`.

@@ -110,6 +110,23 @@ impl ProducerState {
         }
     }
 
+    /// Checks a batch that another cluster will append: it must not overtake a refused one.
+    pub fn check_refused(&self, header: &BatchHeader) -> Result<(), ProducerRefusal> {
+        self.refused.check(header)
+    }
+
+    /// Notes that another cluster has appended a batch of this producer, and checks its later ones.
+    pub fn note_accepted(&mut self, producer_id: ProducerId) {
+        self.refused.remove(producer_id);
+    }
+
+    /// Forgets the batches below `end` of the producers whose ids are below `ids_end`. Those batches were
+    /// copied from another cluster, where the same ids belong to other producers.
+    pub fn forget_copied(&mut self, ids_end: ProducerId, end: Offset) {
+        self.entries
+            .retain(|id, entry| *id >= ids_end || entry.forget_before(end));
+    }
+
     fn end_transaction(&mut self, batch: &RecordBatch) -> Option<AbortedTransaction> {
         let marker = Marker::read(batch)?;
         let header = batch.header();

@@ -39,6 +39,7 @@ const BROKER: &[Layer] = &[
         ("access", "what clients may do"),
         ("accounts", "what clients log in with"),
         ("copies", "replaces a replica's log by a copy of another's"),
+        ("mirrors", "follows the topics of other clusters"),
         ("moves", "moves replicas between log directories"),
         ("pushes", "the process that delivers push subscriptions"),
         ("recovery", "restores clusters and topics from the archive"),
@@ -54,6 +55,7 @@ const BROKER: &[Layer] = &[
         ("controller", "metadata changes, and what follows from them"),
     ],
     &[
+        ("appending", "appends to a partition on any broker"),
         ("backoff", "pauses between retries"),
         ("jobs", "starts processes that are clients of the cluster"),
         ("relay", "carries requests to the admin port's thread"),

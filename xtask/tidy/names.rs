@@ -6,8 +6,8 @@ use crate::tree::{assert_none, files};
 
 /// Nouns that end like a participle.
 const NOUNS: &[&str] = &[
-    "Bed", "Binding", "Encoding", "Greeting", "Listing", "Mapping", "Meaning", "Need", "Nesting",
-    "Seed", "Setting", "Sibling", "Timing", "Warning",
+    "Bed", "Binding", "Encoding", "Finding", "Greeting", "Listing", "Mapping", "Meaning", "Need",
+    "Nesting", "Seed", "Setting", "Sibling", "Timing", "Warning",
 ];
 
 /// Irregular participles, and words that say nothing alone.

@@ -57,6 +57,12 @@ impl Channel {
         Self::new(Stream::Tcp(stream), Some(Session::new(session)))
     }
 
+    /// Connects in the network of a simulation; `None` in a real broker.
+    pub async fn simulated(host: &str, port: u16) -> Option<io::Result<Self>> {
+        let connected = crate::simulation::machine()?.connect(host, port).await;
+        Some(connected.map(|socket| Stream::Simulated(socket).into()))
+    }
+
     /// Lets these workers perform large reads and writes. The channel cannot be
     /// [detached](Self::detach) afterwards.
     pub fn with_workers(mut self, workers: &Rc<Workers>) -> Self {

@@ -16,8 +16,8 @@ use klamm_model::{
 };
 use klamm_storage::log_dir::{DeleteLogTicket, LogCheckpoint};
 use klamm_storage::{
-    Disk, DiskError, FirstLog, FoundPartition, Log, LogConfig, LogDir, LogDirError, LogDirIdentity,
-    LogDirOptions, OpenLogError, Sibling,
+    CopyError, Disk, DiskError, FirstLog, FoundPartition, Log, LogConfig, LogDir, LogDirError,
+    LogDirIdentity, LogDirOptions, LogManifest, OpenLogError, Sibling,
 };
 use tokio::sync::RwLock;
 
@@ -492,6 +492,14 @@ pub(crate) struct OpeningLog {
 }
 
 impl OpeningLog {
+    /// Creates the log that `manifest` describes, unless the partition has one.
+    pub(crate) fn begin_if_missing(&self, manifest: &LogManifest) -> Result<(), CopyError> {
+        match self.dir.topic_id_of(&self.partition) {
+            Some(_) => Ok(()),
+            None => self.dir.begin_log(&self.partition, self.topic_id, manifest),
+        }
+    }
+
     /// Opens the log, and recovers or creates it if necessary.
     pub(crate) fn run(self, now: Timestamp) -> Result<Log, OpenLogError> {
         self.dir

@@ -1,18 +1,19 @@
 //! Opens partitions from their files: recovers the log, and starts the replica on it.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_metadata::{
-    LogEnd, MetadataImage, PartitionImage, ResourceKind, TopicConfig, TopicImage,
+    LogEnd, MetadataImage, MirrorLink, PartitionImage, ResourceKind, TopicConfig, TopicImage,
 };
-use klamm_model::{BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
+use klamm_model::{BrokerId, Offset, PartitionIndex, Term, Timestamp, TopicId, TopicPartition};
 use klamm_partition::assignment::first_members;
 use klamm_partition::unclean::{self, ElectionAftermath};
 use klamm_partition::{CopyFrom, DriverParams, OpenError, PartitionDriver};
 use klamm_replication::{EntryId, Members, ReplicaId, UncleanElection};
 use klamm_settings::BrokerConfig;
-use klamm_storage::{CopyError, Log, LogConfig, OfflineError, OpenLogError};
+use klamm_storage::{CopyError, Log, LogConfig, LogManifest, OfflineError, OpenLogError};
 
 use crate::background::Background;
 use crate::clock::Clock;
@@ -59,6 +60,8 @@ pub struct PartitionToOpen {
     pub is_preferred: bool,
     /// The last unclean election of the group, if there was one.
     pub unclean_election: Option<UncleanElection>,
+    /// The link of the topic, if it is or was a mirror.
+    pub link: Option<Arc<MirrorLink>>,
 }
 
 impl PartitionToOpen {
@@ -66,6 +69,13 @@ impl PartitionToOpen {
     /// log.
     pub(crate) fn identity(&self) -> (ReplicaId, Option<UncleanElection>) {
         (self.replica, self.unclean_election)
+    }
+
+    /// The log with which the founders of a mirror partition begin. Later replicas copy theirs.
+    fn first_log(&self) -> Option<LogManifest> {
+        let linked = self.link.as_ref()?.partition(self.id.partition)?;
+        let is_needed = linked.term > Term::ZERO && !self.members.voters.is_empty();
+        is_needed.then(|| LogManifest::continuing_at(linked.start, linked.term, None))
     }
 }
 
@@ -93,11 +103,12 @@ impl Opener<'_> {
             .map(|wanted| {
                 let config = log_config(&wanted.config, self.config);
                 let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
-                let now = self.clock.wall();
-                (
-                    wanted,
-                    self.background.start_work(move || open_log(open, now)),
-                )
+                let (first, now) = (wanted.first_log(), self.clock.wall());
+                let work = move || {
+                    first.map_or(Ok(()), |first| open.begin_if_missing(&first))?;
+                    open_log(open, now)
+                };
+                (wanted, self.background.start_work(work))
             })
             .collect();
         let mut opened = Vec::with_capacity(opening.len());
@@ -201,6 +212,7 @@ impl Opener<'_> {
             writer,
             (traffic, Load::new(self.clock.now())),
         );
+        partition.set_link(wanted.link);
         partition.take_in(&mut outcomes);
         Ok(partition)
     }
@@ -309,6 +321,7 @@ pub fn topic_config(config: &BrokerConfig, image: &MetadataImage, topic: &str) -
 
 /// Describes a partition to be opened; `None` if this broker has no replica of it.
 pub(crate) fn wanted(
+    image: &MetadataImage,
     topic: &TopicImage,
     index: PartitionIndex,
     broker: BrokerId,
@@ -325,6 +338,7 @@ pub(crate) fn wanted(
         members: first_members(partition, replica),
         is_preferred: partition.preferred_leader() == Some(broker),
         unclean_election: partition.unclean_election.and_then(unclean_election),
+        link: image.link(topic.id).cloned(),
     })
 }
 

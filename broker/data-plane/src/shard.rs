@@ -18,6 +18,7 @@ pub mod leadership;
 pub mod log_starts;
 pub mod lost_cluster;
 mod metadata_log;
+mod reading;
 mod syncing;
 mod ticks;
 pub mod topics;
@@ -329,6 +330,7 @@ impl Shard {
         match partition.take_leadership() {
             Some(Leadership::Won(epoch)) => {
                 self.counters().elections.add(1);
+                partition.forget_copied_producers();
                 let led = self.begin_in_sync(partition, epoch);
                 self.peers.lead(vec![led]);
                 self.report(PartitionEvent::Led(partition.clone()));
@@ -421,7 +423,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Applies the current settings of their topics to partitions.
+    /// Applies the current settings and links of their topics to partitions.
     pub fn reconfigure<'a>(&self, partitions: impl Iterator<Item = &'a Rc<Partition>>) {
         let (config, image) = (self.config(), self.image());
         let now = self.clock.now();
@@ -436,6 +438,10 @@ impl Shard {
             known = Some((name, settings.clone()));
             let log_config = opening::log_config(&settings, &config);
             partition.set_config(now, settings, log_config);
+            let link = image.link(partition.topic_id()).cloned();
+            if link != partition.link() {
+                partition.set_link(link);
+            }
             changed.push(partition.clone());
         }
         // A new `flush.messages` may have made records visible immediately.

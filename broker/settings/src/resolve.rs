@@ -95,6 +95,8 @@ pub(super) fn resolve_with(
         http,
         ingest,
         push: r.push()?,
+        mirror_bytes_per_second: r.number("klamm.mirror.bytes.per.second").unsigned_abs(),
+        mirrors_use_aws_role: r.flag("klamm.mirror.aws.role.enable"),
     })
 }
 

@@ -13,6 +13,7 @@ mod groups;
 mod identity;
 mod ingest;
 mod log;
+mod mirrors;
 mod network;
 mod security;
 mod topic_defaults;
@@ -29,6 +30,7 @@ pub static BROKER_SETTINGS: Table = Table::new(&[
     log::ROWS,
     cleaner::ROWS,
     archive::ROWS,
+    mirrors::ROWS,
     groups::ROWS,
     transactions::ROWS,
     absent::ROWS,
@@ -50,6 +52,7 @@ pub(super) const PARTS: &[(&str, &[Setting])] = &[
     ("Housekeeping of the log", log::ROWS),
     ("Compaction", cleaner::ROWS),
     ("The archive", archive::ROWS),
+    ("Mirrors", mirrors::ROWS),
     ("Producers, consumer groups and offsets", groups::ROWS),
     ("Transactions", transactions::ROWS),
     ("Settings of Kafka without effect here", absent::ROWS),

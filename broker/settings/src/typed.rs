@@ -72,6 +72,10 @@ pub struct BrokerConfig {
     pub ingest: IngestConfig,
     /// Push delivery.
     pub push: PushConfig,
+    /// `klamm.mirror.bytes.per.second`.
+    pub mirror_bytes_per_second: u64,
+    /// `klamm.mirror.aws.role.enable`.
+    pub mirrors_use_aws_role: bool,
 }
 
 /// The broker's id and its log directories.

@@ -150,7 +150,7 @@ pub(super) async fn state(call: Call<'_>, state: StateOf) -> Outcome {
     Ok(json(&state.await?))
 }
 
-fn job_response(begun: Result<Value, JobStartError>) -> Outcome {
+pub(super) fn job_response(begun: Result<Value, JobStartError>) -> Outcome {
     begun.map(|state| json(&state)).map_err(|reason| {
         let status = match reason {
             JobStartError::NotController => StatusCode::MISDIRECTED_REQUEST,

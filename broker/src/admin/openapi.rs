@@ -1,7 +1,7 @@
 //! The OpenAPI document for all routes: those of the admin port, and those under `/v1` on the port of
 //! the console.
 //!
-//! It is put together from five files. What many routes have in common is added here: errors, the
+//! It is put together from six files. What many routes have in common is added here: errors, the
 //! header for changes, and the routes that the console passes on to the admin port.
 
 use serde_json::{Map, Value, json};
@@ -14,16 +14,19 @@ const BROKER: &str = include_str!("openapi/broker.json");
 const PUSH: &str = include_str!("openapi/push.json");
 /// Those for Iceberg tables and erasure.
 const LAKE: &str = include_str!("openapi/lake.json");
+/// Those for mirrors.
+const MIRRORS: &str = include_str!("openapi/mirrors.json");
 /// The console's own routes.
 const CONSOLE: &str = include_str!("openapi/console.json");
 
 /// The beginnings of the paths that are also served under `/v1`.
-const RELAYED: [&str; 7] = [
+const RELAYED: [&str; 8] = [
     "/table-proposals",
     "/cluster",
     "/replays",
     "/devices",
     "/push",
+    "/mirrors",
     "/acls/check",
     "/openapi.json",
 ];
@@ -37,11 +40,12 @@ const DESCRIPTION: &str = "Paths under /v1 are served on the port of the console
     1970, and null means unknown.";
 
 pub(super) fn document() -> Value {
-    let [mut document, mut broker, push, lake, mut console] =
-        [CLUSTER, BROKER, PUSH, LAKE, CONSOLE]
+    let [mut document, mut broker, push, lake, mirrors, mut console] =
+        [CLUSTER, BROKER, PUSH, LAKE, MIRRORS, CONSOLE]
             .map(|text| serde_json::from_str::<Value>(text).expect("a test reads the document"));
     merge(&mut broker, push);
     merge(&mut broker, lake);
+    merge(&mut broker, mirrors);
     for (_, operation) in operations(&mut broker) {
         let text = json!({"text/plain": {"schema": {"type": "string"}}});
         for status in ["400", "401", "403", "503"] {

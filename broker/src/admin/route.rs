@@ -13,7 +13,7 @@ use self::Service::{Cluster, Controller, Metrics, Own};
 use super::archive::{ERASURE, RECOVERY, REDRIVING, VERIFICATION};
 use super::call::{Call, Outcome};
 use super::cluster::ClusterRoute;
-use super::{acls, archive, cluster, devices, iceberg, latency, pushes, replays, routes};
+use super::{acls, archive, cluster, devices, iceberg, latency, mirrors, pushes, replays, routes};
 
 /// The handlers themselves check permissions that depend on the body.
 #[rustfmt::skip]
@@ -43,6 +43,11 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("GET /push", Describe, Own(|call| Box::pin(pushes::list(call)))),
     ("POST /push", Alter, Controller(|call| Box::pin(pushes::create(call)))),
     ("POST /push/{*NAME}", Alter, Controller(|call| Box::pin(pushes::change(call)))),
+    ("GET /mirrors", Describe, Own(|call| Box::pin(mirrors::list(call)))),
+    ("POST /mirrors", Alter, Controller(|call| Box::pin(mirrors::create(call)))),
+    ("POST /mirrors/{*NAME}", Alter, Controller(|call| Box::pin(mirrors::change(call)))),
+    ("GET /mirror-verification", Describe, Own(|call| Box::pin(archive::state(call, mirrors::VERIFICATION)))),
+    ("POST /mirror-verification", Alter, Own(|call| Box::pin(mirrors::verify(call)))),
     ("GET /tables/redriving", Describe, Own(|call| Box::pin(archive::state(call, REDRIVING)))),
     ("POST /tables/redriving", Alter, Own(|call| Box::pin(archive::redrive(call)))),
     ("POST /tables/firehose", Alter, Own(|call| Box::pin(archive::import(call)))),

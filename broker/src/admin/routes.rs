@@ -40,6 +40,11 @@ GET /devices        the ports for devices of all brokers, with their counts\n\
 GET /push           all push subscriptions, with their progress\n\
 POST /push          creates a subscription; the body is a JSON object with the options of `klamm push create`\n\
 POST /push/NAME/pause, resume, redrive, rotate or delete\n\
+GET /mirrors        the status of all mirrors; ?name=NAME selects one\n\
+POST /mirrors       creates a mirror; the body is a JSON object with its options\n\
+POST /mirrors/NAME/set, pause, resume, take, promote, revert, resync or delete\n\
+POST /mirror-verification?topic=NAME\n\
+\x20                   compares the partitions that this broker leads with their source; GET shows the result\n\
 GET /recovery       progress of the recovery, and the lost cluster that can be recovered; ?job=NUMBER selects a run\n\
 POST /recovery      restores the archive's topics to this new cluster; ?trial=true changes nothing, ?fresh=true\n\
 \x20                   starts without them, ?topic=NAME restores a deleted topic, ?deleted=true lists deleted topics,\n\

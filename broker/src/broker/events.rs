@@ -39,8 +39,12 @@ impl Broker {
             PartitionEvent::Led(partition) => {
                 self.coordinators.partition_led(&partition);
                 worker::note_end(&self.archiver, &partition);
+                self.mirrors.leadership_changed(&partition);
             }
-            PartitionEvent::Lost(partition) => self.coordinators.partition_lost(&partition),
+            PartitionEvent::Lost(partition) => {
+                self.coordinators.partition_lost(&partition);
+                self.mirrors.leadership_changed(&partition);
+            }
             PartitionEvent::CopyWanted(partition, from) => self.copies.begin(partition, from),
         }
     }

@@ -112,6 +112,15 @@ fn notify_features(
                 credential: None,
                 ..
             } => revoke(shard, before, user),
+            MetadataRecord::MirrorLink { topic, .. } => {
+                let topics = shard.topics.borrow();
+                shard.reconfigure(
+                    topics
+                        .by_id(*topic)
+                        .into_iter()
+                        .flat_map(|topic| topic.partitions()),
+                );
+            }
             MetadataRecord::ClientQuota { .. } => quotas_changed = true,
             MetadataRecord::RegisterBroker { id, .. } => connect_to(shard, *id),
             MetadataRecord::UnregisterBroker { id } => {
@@ -138,6 +147,8 @@ fn notify_features(
             | MetadataRecord::Balancing { .. }
             | MetadataRecord::Replay { .. }
             | MetadataRecord::Push { .. }
+            | MetadataRecord::Mirror { .. }
+            | MetadataRecord::MirrorGroup { .. }
             | MetadataRecord::Acl { .. }
             | MetadataRecord::RemoveAcl { .. }
             | MetadataRecord::ScramCredential { .. }
@@ -153,6 +164,7 @@ fn notify_features(
         }
     }
     broker.pushes.metadata_changed();
+    broker.mirrors.metadata_changed();
     if quotas_changed {
         broker.resolve_quotas();
     }

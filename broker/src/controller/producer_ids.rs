@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::lost_cluster;
+use klamm_metadata::image::OWN_PRODUCER_IDS_FROM;
 use klamm_model::{ProducerId, Timestamp};
 use tokio::sync::Mutex;
 
@@ -26,6 +27,11 @@ impl ProducerIds {
     /// Returns the next id. Requests a new block from the controller when the old one is used up;
     /// `None` if there is none at the moment.
     pub(crate) async fn next(&self, controller: &Rc<Controller>) -> Option<ProducerId> {
+        // Since the first mirror, ids come from a range that no other cluster uses.
+        let is_shared = self.rest.borrow().start < OWN_PRODUCER_IDS_FROM.0;
+        if is_shared && controller.shard.image().next_producer_id() >= OWN_PRODUCER_IDS_FROM {
+            self.rest.take();
+        }
         if let Some(id) = self.take() {
             return Some(id);
         }

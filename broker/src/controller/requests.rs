@@ -145,6 +145,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::Settle(_)
         | Request::ShareState(_)
         | Request::Append(..)
+        | Request::Mirror(_)
         | Request::Report
         | Request::Admin(_)
         | Request::Operate(_)

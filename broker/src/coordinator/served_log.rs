@@ -482,7 +482,9 @@ fn refusal(error: &StageError) -> AppendError {
         StageError::NoSpace | StageError::Offline => AppendError::Storage,
         StageError::BatchTooLarge { .. } => AppendError::TooLarge,
         StageError::Overloaded => AppendError::NotAvailable,
-        StageError::Producer(_) | StageError::NotEnlisted => AppendError::Fenced,
+        StageError::Producer(_) | StageError::NotEnlisted | StageError::Mirrored => {
+            AppendError::Fenced
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use klamm_archive::deleting::delete_before;
 use klamm_data_plane::tasks;
+use klamm_metadata::MirrorPhase;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_model::Offset;
 use klamm_protocol::ErrorCode;
@@ -105,7 +106,10 @@ async fn delete(
     if partition.id().topic.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if partition.config().cleanup_policy.is_compact_only() {
+    let is_mirrored = partition
+        .link()
+        .is_some_and(|link| link.phase != MirrorPhase::Promoted);
+    if partition.config().cleanup_policy.is_compact_only() || is_mirrored {
         return Err(ErrorCode::PolicyViolation);
     }
     let before = {

@@ -22,6 +22,7 @@ use klamm_protocol::messages::{StrBytes, text_of};
 use super::call::Call;
 use super::succession;
 use crate::coordinator;
+use crate::mirrors::groups::Purpose;
 
 /// An error code, with its message if there is one.
 pub(crate) type Failure = (i16, Option<StrBytes>);
@@ -32,6 +33,36 @@ pub(crate) type Failure = (i16, Option<StrBytes>);
 /// NOT_COORDINATOR earlier could be sent back here by a broker that knows nothing of the move, and
 /// librdkafka gives up on a commit after a few such attempts.
 pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply) + 'static) {
+    let purpose = match &request {
+        Request::Join(_) | Request::ConsumerHeartbeat(_) | Request::StreamsHeartbeat(_) => {
+            Some(Purpose::Join)
+        }
+        Request::OffsetCommit(_) => Some(Purpose::Commit),
+        _ => None,
+    };
+    match purpose.and_then(|purpose| call.broker.mirrors.admission(request.group_id(), purpose)) {
+        None => ask_coordinator(call, request, respond),
+        Some(admission) => after(call, admission, |call, admitted| match admitted {
+            Ok(()) => ask_coordinator(call, request, respond),
+            Err(error) => respond(call, request.refused(error)),
+        }),
+    }
+}
+
+/// Continues with a request once mirrors have decided about its group. Later requests of the connection wait.
+pub(crate) fn after<T>(
+    call: Call,
+    admission: impl Future<Output = T> + 'static,
+    then: impl FnOnce(Call, T) + 'static,
+) {
+    let hold = call.slot.connection().hold();
+    tasks::spawn(async move {
+        then(call, admission.await);
+        drop(hold);
+    });
+}
+
+fn ask_coordinator(call: Call, request: Request, respond: impl FnOnce(Call, Reply) + 'static) {
     let broker = call.broker.clone();
     let shard = broker.shard.clone();
     let place = coordinator::place_of(&shard, OFFSETS_TOPIC, request.group_id());

@@ -32,7 +32,9 @@ pub(crate) fn handle(call: Call, mut request: MetadataRequest) {
         return call.reply(refusal(&request));
     }
     let mut asked = MetadataQuery::new(&call, &mut request);
-    let missing = std::mem::take(&mut asked.missing);
+    let mut missing = std::mem::take(&mut asked.missing);
+    // The source may have the topic, or get it soon.
+    missing.retain(|name| !call.broker.mirrors.selects(name.as_str()));
     if missing.is_empty() && call.broker.shard.peers.is_alone() {
         let response = answer(&call, &request, &asked);
         return call.reply(response);

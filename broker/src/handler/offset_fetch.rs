@@ -3,6 +3,7 @@
 //! The response has three forms: up to version 7 for one group, with its topics at the top level;
 //! from version 8 for many groups; from version 10 with topics by id.
 
+use futures_util::future::join_all;
 use klamm_coordinator::reply::{FetchedOffset, FetchedTopic};
 use klamm_coordinator::request::{FetchTopic, OffsetFetch};
 use klamm_coordinator::{Epoch, GroupError};
@@ -21,6 +22,7 @@ use klamm_protocol::messages::{StrBytes, TopicName, text_of, topic_id_of, uuid_o
 use crate::coordinator::topic_ids;
 use crate::handler::call::Call;
 use crate::handler::{groups, own_tools};
+use crate::mirrors::groups::Purpose;
 
 /// The first version in which a request may name many groups.
 const BATCH_FROM: i16 = 8;
@@ -28,16 +30,40 @@ const BATCH_FROM: i16 = 8;
 const GROUP_ERROR_FROM: i16 = 2;
 /// The first version in which topics are named by id only.
 const TOPIC_IDS_FROM: i16 = 10;
+/// The groups of one request whose offsets are first copied from a mirror's source.
+const REFRESHED_MAX: usize = 8;
 /// Stands for "no offset is committed".
 const NO_OFFSET: i64 = -1;
 
 pub(crate) fn handle(call: Call, request: OffsetFetchRequest) {
+    let ids = request
+        .groups
+        .iter()
+        .map(|group| &group.group_id)
+        .chain((call.version() < BATCH_FROM).then_some(&request.group_id));
+    let permitted = ids.filter(|id| {
+        call.broker.mirrors.exist() && call.rights.shows(Operation::Describe, Resource::group(id))
+    });
+    let copies: Vec<_> = permitted
+        .filter_map(|id| call.broker.mirrors.admission(id, Purpose::Read))
+        .take(REFRESHED_MAX)
+        .collect();
+    match copies.is_empty() {
+        true => answer(call, &request),
+        // After a failure, the last copy is returned.
+        false => groups::after(call, join_all(copies), move |call, _| {
+            answer(call, &request)
+        }),
+    }
+}
+
+fn answer(call: Call, request: &OffsetFetchRequest) {
     let response = if call.version() >= BATCH_FROM {
         let groups = request.groups.iter();
         let groups = groups.map(|group| fetch_group(&call, group, request.require_stable));
         OffsetFetchResponse::default().with_groups(groups.collect())
     } else {
-        fetch_one(&call, &request)
+        fetch_one(&call, request)
     };
     call.reply(response);
 }

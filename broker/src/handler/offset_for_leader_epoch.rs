@@ -54,8 +54,7 @@ fn find(
     }
     leader_epoch::check(wanted.current_leader_epoch, driver.leader_epoch())?;
     let asked = LeaderEpoch(wanted.leader_epoch);
-    Ok(driver
-        .log()
-        .epoch_end_offset(asked)
+    Ok(partition
+        .epoch_end_offset(&driver, asked)
         .map(|(epoch, end)| (epoch.0, end.get())))
 }

@@ -5,6 +5,7 @@
 //! written them (all). The path is the same.
 
 mod admit;
+mod mirrored;
 mod pending;
 mod transaction;
 mod validation;
@@ -139,7 +140,7 @@ fn stage(
         };
         match outcome {
             Ok(Some(reply)) => pending.staged(part, reply),
-            // The batch waits for the coordinator of its transaction.
+            // The batch waits for the coordinator of its transaction, or for a mirror.
             Ok(None) => {}
             Err(reply) => pending.refused(part, reply),
         }

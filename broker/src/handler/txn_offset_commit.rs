@@ -14,6 +14,7 @@ use crate::coordinator::offsets_partition;
 use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
 use crate::handler::transactions::{self, EnlistErrors};
+use crate::mirrors::groups::Purpose;
 
 /// The first version in which the group's coordinator adds the offsets to the transaction (KIP-890).
 const ADDS_OFFSETS_FROM: i16 = 5;
@@ -46,7 +47,23 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
             topics: std::mem::take(&mut wanted.topics),
         },
     };
-    let Some(partition) = offsets_partition(&call.broker.shard, &request.group_id) else {
+    let transactional_id = request.transactional_id.to_string();
+    match call
+        .broker
+        .mirrors
+        .admission(&request.group_id, Purpose::Commit)
+    {
+        None => enlist(call, wanted, commit, &transactional_id),
+        Some(admission) => groups::after(call, admission, move |call, admitted| match admitted {
+            Ok(()) => enlist(call, wanted, commit, &transactional_id),
+            Err(error) => answer(call, wanted, &Err(error)),
+        }),
+    }
+}
+
+/// Adds the offsets to the transaction, and commits them.
+fn enlist(call: Call, wanted: PermittedCommit, commit: TxnOffsetCommit, transactional_id: &str) {
+    let Some(partition) = offsets_partition(&call.broker.shard, &commit.commit.group_id) else {
         let refused = Err(GroupError::NotCoordinator);
         return answer(call, wanted, &refused);
     };
@@ -56,7 +73,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
     };
     let coordinators = call.broker.coordinators.clone();
     let enlisting = coordinators.clone();
-    let transactional_id = request.transactional_id.to_string();
+    let producer = commit.producer;
     let resume = move |enlisted: Result<(), TransactionError>| {
         if let Err(error) = enlisted {
             let errors = EnlistErrors {
@@ -76,7 +93,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
     Enlistments::add(
         &enlisting,
         &partition,
-        (&transactional_id, producer),
+        (transactional_id, producer),
         version,
         Box::new(resume),
     );

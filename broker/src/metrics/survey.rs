@@ -22,6 +22,7 @@ use self::archive::ArchiveSurvey;
 use self::cluster::ClusterSurvey;
 use self::transactions::TransactionSurvey;
 use crate::broker::Broker;
+use crate::mirrors::survey::MirrorSurvey;
 use crate::operations::CertificateState;
 use crate::operations::lag::{self, GroupLags};
 
@@ -59,6 +60,7 @@ pub(crate) struct Survey {
     pub(crate) transactions: TransactionSurvey,
     /// Each subscription, whether it is paused, and its progress on this broker.
     pub(crate) pushes: Vec<(String, bool, PushProgress)>,
+    pub(crate) mirrors: Vec<MirrorSurvey>,
     /// CPU time that the data plane's thread has used.
     pub(crate) cpu: Duration,
 }
@@ -146,6 +148,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
             reports.remove(name).unwrap_or_default(),
         )
     }));
+    survey.mirrors = broker.mirrors.survey();
     survey.cpu = process::thread_cpu_time();
     survey
 }

@@ -7,6 +7,7 @@
 mod cluster;
 mod coordinators;
 mod ingest;
+mod mirrors;
 mod push;
 
 use klamm_data_plane::counters::store_requests::Verb;
@@ -107,6 +108,7 @@ pub fn metrics() -> impl Iterator<Item = &'static Metric> {
         coordinators::ROWS,
         ingest::ROWS,
         push::ROWS,
+        mirrors::ROWS,
         PROCESS,
     ];
     parts.into_iter().flatten()

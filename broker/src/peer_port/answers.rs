@@ -6,6 +6,7 @@ use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::{clocks, log_starts};
 use klamm_protocol::ErrorCode;
 
+use crate::appending;
 use crate::broker::Broker;
 use crate::controller;
 use crate::operations::{commands, reports};
@@ -64,10 +65,13 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if let Request::Append(target, batch) = request {
         return of_code(
-            sharing::append_here(shard, target, batch)
+            appending::append_here(shard, target, batch)
                 .await
                 .map_err(ErrorCode::code),
         );
+    }
+    if let Request::Mirror(query) = request {
+        return broker.mirrors.answer(&query).await;
     }
     let transactions = &broker.coordinators.transactions;
     if let Request::Enlist(enlist) = request {

@@ -114,7 +114,12 @@ fn topics(found: &[FoundTopic], offsets: &Value) -> Vec<CommitTopic> {
             let found = topic.partitions.get(usize::try_from(*partition).ok()?)?;
             Some(CommitPartition {
                 partition: *partition,
-                offset: (*offset).min(found.next.get()),
+                // A mirror gets the later records again.
+                offset: if topic.link.is_some() {
+                    *offset
+                } else {
+                    (*offset).min(found.next.get())
+                },
                 leader_epoch: -1,
                 metadata: None,
             })
@@ -138,15 +143,7 @@ async fn commit(
     if topics.is_empty() {
         return Ok(());
     }
-    let mut request = Request::OffsetCommit(OffsetCommit {
-        group_id: group.to_owned(),
-        generation: -1,
-        member_id: String::new(),
-        instance_id: None,
-        retention_time_ms: None,
-        knows_member_epochs: true,
-        topics,
-    });
+    let mut request = Request::OffsetCommit(OffsetCommit::anonymous(group, topics));
     if let (Request::OffsetCommit(commit), true) = (&request, is_shared) {
         request = commit.for_share_group();
     }

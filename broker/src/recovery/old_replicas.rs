@@ -207,7 +207,7 @@ pub(super) async fn replace_log(
     let replace = || {
         shard.log_dirs.set_aside(id, topic.id)?;
         let dir = shard.log_dirs.place(id);
-        Ok(restore::begin_log(&dir, id, topic.id, &manifest)?)
+        Ok(dir.begin_log(id, topic.id, &manifest)?)
     };
     let replaced = replace();
     hosting::reopen(shard, id, topic.id).await;

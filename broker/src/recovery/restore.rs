@@ -10,7 +10,7 @@ use klamm_metadata::NewTopic;
 use klamm_metadata::controller::{NewPartitions, Reassignment};
 use klamm_model::archive::ArchiveState;
 use klamm_model::{BrokerId, PartitionIndex, ProducerId, Term, TopicId, TopicName, TopicPartition};
-use klamm_storage::{CopyError, GroupId, LogDir, LogManifest};
+use klamm_storage::{GroupId, LogManifest};
 use klamm_tiering::{ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -140,8 +140,13 @@ async fn begin_logs(
     for ((topic, index, found), state) in partitions.into_iter().zip(states) {
         let partition = TopicPartition::new(topic.name.clone(), index);
         let (dir, topic_id) = (recovery.shard.log_dirs.place(&partition), topic.id);
-        let manifest = LogManifest::continuing_at(found.next, last_term(found), state);
-        let begin = move || begin_log(&dir, &partition, topic_id, &manifest);
+        let linked = topic.link.as_ref().and_then(|link| link.partition(index));
+        let above_source = linked.map_or(Term::ZERO, |linked| {
+            Term::new(linked.term.get() + EPOCHS_SKIPPED as u64)
+        });
+        let manifest =
+            LogManifest::continuing_at(found.next, last_term(found).max(above_source), state);
+        let begin = move || dir.begin_log(&partition, topic_id, &manifest);
         beginning.push(recovery.shard.background.start_work(begin));
     }
     for begun in beginning {
@@ -220,19 +225,6 @@ pub(super) async fn manifest(
     Ok(LogManifest::continuing_at(next, term, state.await?))
 }
 
-pub(super) fn begin_log(
-    dir: &LogDir,
-    partition: &TopicPartition,
-    topic_id: TopicId,
-    manifest: &LogManifest,
-) -> Result<(), CopyError> {
-    let mut log = dir.begin_copy(partition, topic_id, manifest)?;
-    log.finish()?;
-    // There is no old log whose files would have to be deleted.
-    drop(dir.install_copy(&mut log)?);
-    Ok(())
-}
-
 async fn create(
     recovery: &Rc<Recovery>,
     topics: &[FoundTopic],
@@ -259,6 +251,14 @@ async fn create(
         let mut decision = decider.restore_topics(&new);
         let skipping = next_producer_id.and_then(|next| decider.skip_producer_ids(next));
         decision.records.extend(skipping);
+        let restored = topics
+            .iter()
+            .zip(&decision.reply)
+            .filter(|(_, (_, outcome))| outcome.is_ok());
+        let links = restored.filter_map(|(topic, _)| {
+            super::mirrors::link_record(decider, topic, recovery.shard.clock.wall())
+        });
+        decision.records.extend(links);
         decision
     });
     let created = created.await.map_err(RecoveryError::Metadata)?;

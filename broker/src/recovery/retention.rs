@@ -37,6 +37,7 @@ mod tests {
     fn check(retention: Option<i64>, hours_deleted: i64, expected: Option<i64>) {
         let configs = retention.map(|ms| ("retention.ms".to_owned(), ms.to_string()));
         let mut topic = FoundTopic {
+            link: None,
             name: TopicName::new("orders").expect("it is legal"),
             id: TopicId::ZERO,
             replicas: 1,

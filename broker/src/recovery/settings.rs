@@ -1,5 +1,5 @@
 //! Saves and restores settings that do not belong to a topic: cluster-wide broker settings, quotas,
-//! access control lists and users. They are saved together with the topics.
+//! access control lists, users and mirrors. They are saved together with the topics.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use klamm_metadata::controller::{AlterResource, EntityParts, QuotaAlteration, Qu
 use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
 
-use super::{Recovery, acls, users};
+use super::{Recovery, acls, mirrors, users};
 use crate::controller;
 
 /// Key of a quota's entity, in the form that AlterClientQuotas uses: a part without a name means
@@ -37,6 +37,7 @@ pub(super) fn written(shard: &Shard) -> Value {
         "quotas": quotas.collect::<Vec<_>>(),
         "acls": acls::written(image),
         "users": users::written(shard),
+        "mirrors": mirrors::written(image),
     })
 }
 
@@ -76,6 +77,7 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     {
         tracing::warn!(%refusal, "a quota could not be restored");
     }
+    mirrors::restore(recovery, &written["mirrors"]).await?;
     users::restore(recovery, &written["users"]).await?;
     acls::restore(recovery, &written["acls"]).await
 }

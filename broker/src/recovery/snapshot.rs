@@ -26,7 +26,7 @@ use tokio::sync::Mutex;
 
 use super::history::History;
 use super::{Recovery, RecoveryError};
-use super::{claim, deleted, settings};
+use super::{claim, deleted, mirrors, settings};
 use crate::coordinator::topic_ids;
 
 /// Version of the objects written by this module.
@@ -333,13 +333,20 @@ fn topics(recovery: &Recovery) -> Vec<Value> {
 
 fn written(image: &MetadataImage, topic: &TopicImage) -> Value {
     let first = topic.partitions.first();
-    json!({
+    let mut written = json!({
         "name": topic.name.as_str(),
         "id": topic.id.to_string(),
         "partitions": topic.partitions.len(),
         "replicas": first.map_or(0, |first| first.target().count()),
         "configs": image.configs(ResourceKind::Topic, topic.name.as_str()),
-    })
+    });
+    if let Some(link) = image
+        .link(topic.id)
+        .and_then(|link| mirrors::written_link(link))
+    {
+        written["mirror"] = link;
+    }
+    written
 }
 
 /// Remembers a deleted topic, because the list of topics may not contain it yet. `before` is the

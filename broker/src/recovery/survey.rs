@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use klamm_admin_api::recovery::DeletedTopic;
 use klamm_archive::completeness::{Moment, complete_until};
-use klamm_metadata::TopicConfig;
 use klamm_metadata::topic_config::Configs;
+use klamm_metadata::{MirrorLink, TopicConfig};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_storage::GroupId;
 use klamm_tiering::{
@@ -58,6 +58,8 @@ pub(super) struct FoundTopic {
     pub(super) configs: Configs,
     pub(super) is_archived: bool,
     pub(super) partitions: Vec<FoundPartition>,
+    /// The link of a topic that follows a source.
+    pub(super) link: Option<MirrorLink>,
     /// When the topic was deleted; `None` if it was not.
     pub(super) deleted: Option<Timestamp>,
     /// The new `retention.ms`, if it was [raised](super::retention).
@@ -130,6 +132,20 @@ impl FoundPartition {
 }
 
 impl FoundTopic {
+    /// A mirror topic skips no offsets for lost records, because its source still has them.
+    fn continue_mirror(&mut self) {
+        for (partition, linked) in self
+            .partitions
+            .iter_mut()
+            .zip(self.link.iter().flat_map(|link| &link.partitions))
+        {
+            partition.next = partition
+                .records
+                .as_ref()
+                .map_or(linked.start, |records| records.range.end);
+        }
+    }
+
     fn has_records(&self) -> bool {
         let mut partitions = self.partitions.iter();
         partitions.any(|partition| partition.has_records_from(Offset::ZERO))
@@ -175,6 +191,7 @@ pub(super) async fn survey(
     let saved = groups(&*store).await?;
     note_groups(&saved.latest, &mut topics);
     let safe_until = note_progress(&*store, &mut topics, &defaults).await?;
+    topics.iter_mut().for_each(FoundTopic::continue_mirror);
     find_rows(&store, &mut topics, &defaults).await?;
     let positions = saved.positions(&topics, safe_until);
     let groups = positions
@@ -249,7 +266,10 @@ pub(super) async fn survey_deleted(
         }
     };
     let chosen = chosen.ok_or_else(|| RecoveryError::NotDeleted(wanted.topic.clone()))?;
-    let mut topic = topics.swap_remove(chosen);
+    let mut topic = FoundTopic {
+        link: None,
+        ..topics.swap_remove(chosen)
+    };
     find_rows(store, std::slice::from_mut(&mut topic), defaults).await?;
     Ok(Survey {
         written: topic.deleted.map_or(0, Timestamp::millis),
@@ -289,6 +309,8 @@ fn topic(value: &Value, defaults: &TopicConfig) -> Option<FoundTopic> {
         is_archived: defaults.with(&configs).remote.is_enabled,
         configs,
         partitions: vec![FoundPartition::NOTHING; count],
+        link: super::mirrors::read_link(&value["mirror"])
+            .filter(|link| link.partitions.len() == count),
         deleted: value["deleted"].as_i64().map(Timestamp),
         prolonged_to: None,
         unfinished: UnfinishedFiles::default(),

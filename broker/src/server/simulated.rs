@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_admin_api::mirror::{MirrorChange, MirrorCommand, MirrorOptions, Mirrors};
 use klamm_data_plane::background::Background;
 use klamm_data_plane::channel::Listener;
 use klamm_data_plane::clock::Clock;
@@ -102,6 +103,34 @@ impl SimulatedBroker {
         forcing::force_election(&self.0.operations, &self.0.recovery, true).await
     }
 
+    /// Carries out `klamm mirror create`, on the controller.
+    ///
+    /// # Errors
+    /// Why it is refused.
+    pub async fn create_mirror(&self, options: MirrorOptions) -> Result<MirrorChange, String> {
+        self.0
+            .mirrors
+            .create(options)
+            .await
+            .map_err(|error| error.to_string())
+    }
+
+    /// Carries out another command of `klamm mirror`; `None` if there is no such command.
+    pub async fn command_mirror(
+        &self,
+        name: &str,
+        action: &str,
+        command: &MirrorCommand,
+    ) -> Option<Result<MirrorChange, String>> {
+        let done = self.0.mirrors.command(name, action, command).await;
+        done.map(|done| done.map_err(|error| error.to_string()))
+    }
+
+    /// The status of all mirrors.
+    pub async fn mirrors(&self) -> Mirrors {
+        self.0.mirrors.status(None).await
+    }
+
     /// What this broker knows about the cluster.
     pub async fn snapshot(&self) -> Snapshot {
         self.0.operations.snapshot().await
@@ -119,6 +148,7 @@ fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
         open_bucket,
         get: |_| Box::pin(std::future::pending()),
         connect_catalog: |_, _| unreachable!("a simulation has no catalogues"),
+        issue_token: |_| Box::pin(std::future::pending()),
         replay: |_, _| Err("a simulation starts no processes".to_owned()),
     };
     let runtime = Handle::current();

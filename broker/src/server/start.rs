@@ -180,7 +180,7 @@ pub(super) async fn start(
             archive_runtime,
         )),
         Rc::new(Cleaner::new(shard.clone(), cleaner)),
-        (Rc::new(replays), Rc::new(pushes)),
+        (Rc::new(replays), Rc::new(pushes), outside.issue_token),
         accounts,
         health.clone(),
         log,
@@ -320,6 +320,7 @@ async fn open_metadata(
         },
         is_preferred: false,
         unclean_election: None,
+        link: None,
     };
     let mut opened = opener.open(vec![wanted]).await;
     opened.pop().ok_or(ServeError::MetadataPartition)

@@ -8,15 +8,13 @@ use std::ops::Range;
 use bytes::Bytes;
 use klamm_coordinator::delivery::{DeadRecords, Fate};
 use klamm_data_plane::opening::topic_config;
-use klamm_data_plane::peer::{Answer, Group, Request};
-use klamm_data_plane::shard::Shard;
+use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;
 use klamm_model::record_batch::{BatchBuilder, Record};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
-use klamm_partition::AppendOrigin;
-use klamm_protocol::ErrorCode;
 
 use super::{Queue, WRITE_TIME, read};
+use crate::appending::append;
 use crate::backoff::Backoff;
 use crate::controller::requests;
 
@@ -73,25 +71,7 @@ async fn write(queue: &Queue, mut dead: DeadRecords) -> Result<Range<Offset>, St
         false => Vec::new(),
     };
     let batch = letters(queue, &dead, &originals);
-    let appending = async {
-        let Some(leader) = sharing.other_leader(target) else {
-            return append_here(&sharing.shard, target, batch).await;
-        };
-        match sharing
-            .shard
-            .peers
-            .ask(leader, &Request::Append(target, batch))
-            .await
-        {
-            Some(Answer::Done) => Ok(()),
-            Some(Answer::Refused { code, .. }) => {
-                Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
-            }
-            _ => Err(ErrorCode::NotLeaderOrFollower),
-        }
-    };
-    let appended = tokio::time::timeout(WRITE_TIME, appending).await;
-    let appended = appended.unwrap_or(Err(ErrorCode::RequestTimedOut));
+    let appended = append(&sharing.shard, target, batch).await;
     appended.map_err(|error| format!("topic {topic} does not accept them: {}", error.name()))?;
     let count = dead.offsets.end.since(dead.offsets.start);
     sharing
@@ -100,20 +80,6 @@ async fn write(queue: &Queue, mut dead: DeadRecords) -> Result<Range<Offset>, St
         .dead_letters
         .add(count.unsigned_abs());
     Ok(dead.offsets)
-}
-
-/// Appends letters to a partition that this broker leads.
-pub(crate) async fn append_here(
-    shard: &Shard,
-    target: Group,
-    mut batch: Bytes,
-) -> Result<(), ErrorCode> {
-    let partition = shard.hosted(target).ok_or(ErrorCode::NotLeaderOrFollower)?;
-    let batch = RecordBatch::parse(&mut batch).map_err(|_| ErrorCode::CorruptMessage)?;
-    shard
-        .append_and_wait(&partition, batch, AppendOrigin::Client)
-        .await
-        .map(drop)
 }
 
 /// The partition for the letters.

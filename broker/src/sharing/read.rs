@@ -142,26 +142,17 @@ impl FoundBatches {
 
 async fn read_log(
     queue: &Queue,
-    Range { start, end }: Range<Offset>,
+    offsets: Range<Offset>,
     bytes: usize,
 ) -> Result<ReadResult, ErrorCode> {
-    for _ in 0..POPULATE_ROUNDS_MAX {
-        let attempt = queue
-            .partition
-            .driver_mut()
-            .log_mut()
-            .try_read(start, end, bytes, true);
-        match attempt.map_err(|error| failed(queue, &error))? {
-            Attempt::Done(read) => return Ok(read),
-            Attempt::Cold(ticket) => populate(queue, ticket).await?,
-        }
-    }
     let read = queue
-        .partition
-        .driver_mut()
-        .log_mut()
-        .read(start, end, bytes, true);
-    read.map_err(|error| failed(queue, &error))
+        .sharing
+        .shard
+        .read_log(&queue.partition, offsets, bytes)
+        .await;
+    queue.check()?;
+    read.map_err(|error| failed(queue, &error))?
+        .ok_or(ErrorCode::NotLeaderOrFollower)
 }
 
 async fn populate(queue: &Queue, ticket: PopulateTicket) -> Result<(), ErrorCode> {

@@ -45,7 +45,19 @@ impl ClientFile {
         })
     }
 
+    /// Like [`read`](Self::read), but leaves the properties of the login as they are. A broker will use
+    /// them, which has more mechanisms than this client.
+    pub(crate) fn read_with_login(path: Option<&Path>) -> Result<Self, CliError> {
+        path.map_or(Ok(Self::default()), |path| {
+            Self::parse_with(&files::read_text(path)?, path, true)
+        })
+    }
+
     fn parse(text: &str, path: &Path) -> Result<Self, CliError> {
+        Self::parse_with(text, path, false)
+    }
+
+    fn parse_with(text: &str, path: &Path, keeps_login: bool) -> Result<Self, CliError> {
         let named = |why: String| format!("{}: {why}", path.display());
         let lines = klamm_properties::parse(text)
             .unwrap_or_default()
@@ -59,6 +71,9 @@ impl ClientFile {
         let leave_out =
             |key: &str, why| note(&named(format!("{} is ignored: {why}", printable(key))));
         properties.retain(|key, value| {
+            if keeps_login && key.starts_with("sasl.") {
+                return true;
+            }
             let is_foreign = OF_OTHER_PROGRAMS.iter().any(|start| key.starts_with(start));
             if is_foreign || (is_java && java::is_ignored(key, value)) {
                 return false;
@@ -90,7 +105,10 @@ impl ClientFile {
             });
         }
         Ok(Self {
-            login_error: java::convert_login(&mut properties).err().map(named),
+            login_error: (!keeps_login)
+                .then(|| java::convert_login(&mut properties).err())
+                .flatten()
+                .map(named),
             tls_error: stores::convert(&mut properties).err().map(named),
             properties,
         })

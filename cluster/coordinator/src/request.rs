@@ -301,6 +301,19 @@ pub struct ResolvedPattern {
 }
 
 impl OffsetCommit {
+    /// The commit of a client that is not a member.
+    pub fn anonymous(group_id: &str, topics: Vec<CommitTopic>) -> Self {
+        Self {
+            group_id: group_id.to_owned(),
+            generation: -1,
+            member_id: String::new(),
+            instance_id: None,
+            retention_time_ms: None,
+            knows_member_epochs: true,
+            topics,
+        }
+    }
+
     /// The request that lets a share group begin at these offsets.
     pub fn for_share_group(&self) -> Request {
         let starts = self.topics.iter().flat_map(|topic| {

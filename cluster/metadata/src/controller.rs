@@ -27,6 +27,7 @@ mod client_quotas;
 mod configs;
 mod delegation_tokens;
 mod features;
+mod mirrors;
 mod partitions;
 mod pushes;
 mod reassignments;
@@ -46,6 +47,7 @@ pub use client_quotas::{AlterQuotasReply, EntityParts, QuotaAlteration, QuotaOp}
 pub use configs::{AlterOperation, AlterReply, AlterResource, ConfigChange};
 pub use delegation_tokens::{NewDelegationToken, TokenLifetimes};
 pub use features::{FeatureLevels, FeatureUpdate};
+pub use mirrors::LinkChange;
 pub use partitions::{CreatePartitionsReply, Election, NewPartitions, elect_leader};
 pub use reassignments::{
     OngoingReassignment, Reassignment, TopicReassignments, list_reassignments,

@@ -45,6 +45,9 @@ impl Eq for Setting {}
 const NOT_OURS: &str = "Klamm does not know this setting. It has no effect.";
 /// These rows stand for unknown names, which can still be set for brokers.
 static OTHER: Setting = setting("*", Kind::String, None).at_once().says(NOT_OURS);
+static ORIGIN: Setting = setting(crate::image::ORIGIN_SETTING, Kind::String, None).says(
+    "The ids of the clusters that the records of this mirror topic come from, nearest first.",
+);
 static OTHER_SECRET: Setting = setting("*", Kind::Password, None).at_once().says(NOT_OURS);
 
 /// Describes resources from the point of view of one broker.
@@ -90,10 +93,22 @@ impl Describer<'_> {
     fn topic(&self, name: &str) -> Result<Vec<ConfigEntry>, Refusal> {
         TopicName::new(name)?;
         self.image.topic(name).ok_or(Refusal::UnknownTopic)?;
-        Ok(topic_entries(
-            self.image.configs(ResourceKind::Topic, name),
-            &self.layers,
-        ))
+        let mut entries =
+            topic_entries(self.image.configs(ResourceKind::Topic, name), &self.layers);
+        let link = self
+            .image
+            .link_of(name)
+            .filter(|link| link.phase.is_mirror());
+        entries.extend(link.map(|link| ConfigEntry {
+            row: &ORIGIN,
+            name: ORIGIN.name.to_owned(),
+            value: Some(link.origin.clone()),
+            // Tools that copy a topic's own settings must leave it out.
+            source: ConfigSource::Default,
+            read_only: true,
+            synonyms: Vec::new(),
+        }));
+        Ok(entries)
     }
 
     fn group(&self, name: &str) -> Vec<ConfigEntry> {

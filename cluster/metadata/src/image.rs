@@ -20,11 +20,17 @@ use crate::user::UserImage;
 
 mod duties;
 mod levels;
+mod mirrors;
 mod partition;
 mod snapshot;
 
 pub use duties::{BalanceMode, Duty, DutyOrder};
 pub use levels::*;
+use mirrors::MirrorImage;
+pub use mirrors::{
+    COPIED_SETTINGS, Fence, FenceState, GroupHome, LinkedPartition, MirrorLink, MirrorPhase,
+    ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, SUCCESSOR_SETTING,
+};
 pub use partition::{LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
 
 /// The metadata at one position of the metadata log. Cloning is cheap, since clones share their
@@ -52,11 +58,13 @@ pub struct MetadataImage {
     users: UserImage,
     delegation_tokens: RedBlackTreeMapSync<String, Arc<DelegationToken>>,
     next_producer_id: i64,
+    shared_producer_ids_end: i64,
     features: RedBlackTreeMapSync<String, u16>,
     /// The level of [`KLAMM_VERSION`] with which the cluster started.
     first_level: Option<u16>,
     replays: RedBlackTreeMapSync<String, Arc<ReplayImage>>,
     pushes: RedBlackTreeMapSync<String, Arc<PushImage>>,
+    mirrors: MirrorImage,
     archive_generation: Option<u64>,
 }
 
@@ -446,6 +454,9 @@ impl MetadataImage {
                     return Err(MisplacedRecord::ProducerIdsGoBack { from, to });
                 }
                 self.next_producer_id = to;
+                if *next < OWN_PRODUCER_IDS_FROM {
+                    self.shared_producer_ids_end = to;
+                }
             }
             MetadataRecord::Feature { name, level: 0 } => drop(self.features.remove_mut(name)),
             MetadataRecord::Feature { name, level } => {
@@ -477,6 +488,22 @@ impl MetadataImage {
                 Some(push) => self.pushes.insert_mut(name.clone(), Arc::new(push.clone())),
                 None => drop(self.pushes.remove_mut(name)),
             },
+            MetadataRecord::Mirror { name, definition } => {
+                self.mirrors.define(name, definition.as_deref())
+            }
+            MetadataRecord::MirrorLink { topic, link } => {
+                self.topic_by_id(*topic)
+                    .ok_or(MisplacedRecord::NoTopic(*topic))?;
+                match link {
+                    Some(link) => self.mirrors.links.insert_mut(*topic, link.clone()),
+                    None => drop(self.mirrors.links.remove_mut(topic)),
+                }
+            }
+            MetadataRecord::MirrorGroup {
+                mirror,
+                group,
+                home,
+            } => self.mirrors.set_home(mirror, group, *home),
             MetadataRecord::ArchiveClaim { generation, .. } => {
                 self.archive_generation = Some(*generation);
             }
@@ -555,6 +582,7 @@ impl MetadataImage {
             .cloned()
             .ok_or(MisplacedRecord::NoTopic(id))?;
         self.names.remove_mut(&id);
+        self.mirrors.links.remove_mut(&id);
         self.topics.remove_mut(&name);
         let kind = ResourceKind::Topic;
         self.configs.remove_mut(&ConfigResource {

@@ -1,5 +1,5 @@
 //! Cluster metadata: brokers, topics, placement, reassignments, configurations, client quotas,
-//! access control lists, users, delegation tokens. Pure.
+//! access control lists, users, delegation tokens, mirrors. Pure.
 //!
 //! - [`MetadataImage`] is the state of the cluster. All readers share it through an `Arc`.
 //! - [`MetadataRecord`] is one change, with a compact encoding. An image changes only by applying
@@ -43,6 +43,7 @@ pub use image::{
     MetadataImage, MisplacedRecord, PartitionImage, PushImage, ROW_RULES_LEVEL, ReplayImage,
     ReplayState, ReplicaImage, ResourceKind, SNAPSHOTS_LEVEL, TopicImage, UncleanElection,
 };
+pub use image::{Fence, FenceState, GroupHome, LinkedPartition, MirrorLink, MirrorPhase};
 pub use layers::{BrokerLayers, ConfigSource, ConfigSynonym};
 pub use record::{CorruptRecord, ListenerAddress, MetadataRecord, PeerAddress};
 pub use refusal::Refusal;

@@ -5,6 +5,7 @@ mod encode;
 mod format;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use klamm_model::{
     BrokerId, PartitionIndex, ProducerId, ScramCredential, ScramMechanism, TopicId, TopicName,
@@ -14,8 +15,8 @@ use crate::acl::Acl;
 use crate::client_quota::{QuotaEntity, QuotaKey, QuotaLimit};
 use crate::delegation_token::DelegationToken;
 use crate::image::{
-    ConfigResource, DutyOrder, PartitionImage, PushImage, ReplayImage, ReplicaImage,
-    UncleanElection,
+    ConfigResource, DutyOrder, GroupHome, MirrorLink, PartitionImage, PushImage, ReplayImage,
+    ReplicaImage, UncleanElection,
 };
 pub use decode::CorruptRecord;
 
@@ -174,6 +175,29 @@ pub enum MetadataRecord {
         /// `None` deletes it.
         push: Option<PushImage>,
     },
+    /// A mirror was created, changed or deleted.
+    Mirror {
+        /// The name of the mirror.
+        name: String,
+        /// A `klamm_mirror::Definition`, in JSON; `None` deletes the mirror with its groups.
+        definition: Option<String>,
+    },
+    /// The link between a topic and a mirror's source has changed.
+    MirrorLink {
+        /// The id of the topic.
+        topic: TopicId,
+        /// `None` removes the link.
+        link: Option<Arc<MirrorLink>>,
+    },
+    /// A group of a mirror's source was found, has moved, or is gone.
+    MirrorGroup {
+        /// The name of the mirror.
+        mirror: String,
+        /// The id of the group.
+        group: String,
+        /// `None` forgets the group.
+        home: Option<GroupHome>,
+    },
     /// The cluster has an archive. From now on it refuses locations without the archive's mark.
     ArchiveClaim {
         /// The highest generation that the mark may have. A higher one shows that the disks are older
@@ -217,6 +241,12 @@ pub struct ListenerAddress {
 }
 
 impl MetadataRecord {
+    /// The record that gives a topic this link.
+    pub fn link(topic: TopicId, link: Option<&Arc<MirrorLink>>) -> Self {
+        let link = link.cloned();
+        Self::MirrorLink { topic, link }
+    }
+
     /// The record that gives a partition the assignment in `image`.
     pub fn partition(topic: TopicId, index: PartitionIndex, image: PartitionImage) -> Self {
         Self::Partition {

@@ -329,6 +329,18 @@ pub enum Refusal {
     #[error("the subscription was changed at the same time: try again")]
     PushChanged,
 
+    // Mirrors.
+    #[error("there are already {0} mirrors, which is the limit")]
+    MirrorsMax(usize),
+    #[error("the mirror was changed at the same time: try again")]
+    MirrorChanged,
+    #[error("the topic {0} is not promoted: promote it or delete it first")]
+    NotPromoted(TopicName),
+    #[error(
+        "the topic follows its source in the mirror {0}: change it there, or use `klamm mirror set {0} --set NAME=VALUE`"
+    )]
+    MirrorTopic(String),
+
     #[error("there are no producer ids left")]
     NoProducerIds,
 }
@@ -454,11 +466,15 @@ impl Refusal {
             | Self::ReplayDone
             | Self::PushesMax(_)
             | Self::PushChanged
+            | Self::MirrorsMax(_)
+            | Self::MirrorChanged
+            | Self::NotPromoted(_)
             | Self::UnknownElectionType(_) => 42,
             Self::TooManyPartitions
             | Self::TooManyAdditionalPartitions
             | Self::PartitionsMax(_)
             | Self::ReplicasMax { .. }
+            | Self::MirrorTopic(_)
             | Self::TooManyAcls => 44,
             Self::NoDelegationToken => 62,
             Self::NotARenewer => 63,

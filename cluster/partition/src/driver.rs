@@ -52,7 +52,7 @@ use staging::StagingArea;
 use steps::Steps;
 pub use times::{ByTime, LookupError};
 pub use types::{
-    AppendOrigin, HoldingReport, OfflineReason, OpenError, Outcome, StageError, StagedBatch,
+    AppendOrigin, HoldingReport, Intake, OfflineReason, OpenError, Outcome, StageError, StagedBatch,
 };
 use watermarks::Watermarks;
 use writes::Writes;
@@ -90,6 +90,7 @@ pub struct PartitionDriver {
     log: Log,
     replica: GuardedReplica,
     staging: StagingArea,
+    intake: Intake,
     /// Whether somebody waits for an fsync of staged batches.
     sync_staged: bool,
     steps: Steps,
@@ -237,6 +238,11 @@ impl PartitionDriver {
     /// The last entry, counting staged batches.
     pub fn staged_index(&self) -> LogIndex {
         self.staging.end_index()
+    }
+
+    /// The offset after the last staged record.
+    pub fn staged_offset(&self) -> Offset {
+        self.staging.end_offset()
     }
 
     /// The last entry that consumers may read.

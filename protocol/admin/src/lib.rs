@@ -28,6 +28,11 @@ macro_rules! names {
             Other(String),
         }
 
+        impl $type {
+            /// The names that this version knows.
+            pub const KNOWN: &[Self] = &[$(Self::$variant,)*];
+        }
+
         impl Default for $type {
             fn default() -> Self {
                 Self::Other("unknown".to_owned())
@@ -66,6 +71,7 @@ pub mod cluster;
 pub mod devices;
 pub mod job;
 pub mod latency;
+pub mod mirror;
 pub mod push;
 pub mod recovery;
 pub mod replay;

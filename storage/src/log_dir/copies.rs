@@ -86,6 +86,20 @@ impl LogDir {
         Ok(DeleteLogTicket::new(Arc::clone(&self.disk), path))
     }
 
+    /// Creates the empty log that `manifest` describes, for a partition that has none. Blocks on the disk.
+    pub fn begin_log(
+        &self,
+        topic_partition: &TopicPartition,
+        topic_id: TopicId,
+        manifest: &LogManifest,
+    ) -> Result<(), CopyError> {
+        let mut log = self.begin_copy(topic_partition, topic_id, manifest)?;
+        log.finish()?;
+        // There is no old log whose files would have to be deleted.
+        drop(self.install_copy(&mut log)?);
+        Ok(())
+    }
+
     /// Does steps 3 and 4 of the [module](self), if they are not done yet. Returns the new path of
     /// the old log, if there is one.
     pub(super) fn place_copy(

@@ -195,6 +195,16 @@ impl ProducerEntry {
         self.transaction_start.take()
     }
 
+    /// Forgets what happened below `end`. Returns whether anything is left.
+    pub(super) fn forget_before(&mut self, end: Offset) -> bool {
+        self.batches.retain(|batch| batch.last_offset >= end);
+        self.inherited
+            .take_if(|inherited| inherited.iter().any(|batch| batch.last_offset < end));
+        // The offset of its marker is not known.
+        self.coordinator_epoch = -1;
+        !self.batches.is_empty() || self.transaction_start.is_some()
+    }
+
     fn adopt_epoch(&mut self, epoch: ProducerEpoch) {
         if epoch != self.epoch {
             self.epoch = epoch;

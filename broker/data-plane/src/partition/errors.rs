@@ -10,6 +10,7 @@ pub fn of_stage(error: &StageError) -> ErrorCode {
         StageError::NotLeader => ErrorCode::NotLeaderOrFollower,
         StageError::Producer(refusal) => of_producer(refusal),
         StageError::NotEnlisted => ErrorCode::InvalidTxnState,
+        StageError::Mirrored => ErrorCode::NotEnoughReplicas,
         StageError::BatchTooLarge { .. } => ErrorCode::RecordListTooLarge,
         StageError::NoSpace | StageError::Offline => ErrorCode::KafkaStorageError,
         // Kafka has no code for a disk that has fallen behind; this one is retried.

@@ -101,10 +101,12 @@ pub enum Request {
     SkipToArchiveEnd(Vec<Group>),
     /// Asks the coordinator of a share group to load or store the state of a partition.
     ShareState(ShareState),
-    /// Asks the leader of a partition to append a batch of dead letters.
+    /// Asks the leader of a partition to append a batch of dead letters, or of saved records.
     Append(Group, Bytes),
     /// Creates a topic that a group needs, unless it exists.
     CreateTopic(NewTopic),
+    /// A `klamm_mirror::Query`, in JSON.
+    Mirror(Bytes),
 }
 
 /// The answer to a [`Request`].
@@ -175,6 +177,7 @@ mod kind {
     pub(super) const SHARE_STATE: u8 = 24;
     pub(super) const APPEND: u8 = 25;
     pub(super) const CREATE_TOPIC: u8 = 26;
+    pub(super) const MIRROR: u8 = 27;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -201,6 +204,7 @@ impl Request {
             | Self::ContinueAlone(_)
             | Self::SkipToArchiveEnd(_) => Levels::CROSS_CHECKS,
             Self::ShareState(_) | Self::Append(..) | Self::CreateTopic(_) => Levels::MODERN_GROUPS,
+            Self::Mirror(_) => Levels::MIRRORS,
             _ => Levels::FIRST,
         }
     }
@@ -282,6 +286,10 @@ impl Request {
                 out.put_u8(kind::CREATE_TOPIC);
                 groups::put_topic(&mut out, topic);
             }
+            Self::Mirror(query) => {
+                out.put_u8(kind::MIRROR);
+                put_document(&mut out, query);
+            }
             Self::Report => out.put_u8(kind::REPORT),
             Self::Operate(command) => {
                 out.put_u8(kind::OPERATE);
@@ -362,6 +370,7 @@ impl Request {
             kind::SHARE_STATE => Self::ShareState(ShareState::take(bytes)?),
             kind::APPEND => Self::Append(take_group(bytes)?, bytes.try_split_u32()?),
             kind::CREATE_TOPIC => Self::CreateTopic(groups::take_topic(bytes)?),
+            kind::MIRROR => Self::Mirror(bytes.try_split_u32()?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
@@ -589,6 +598,7 @@ mod tests {
                 state: Bytes::from_static(b"state"),
             }),
             Request::Append(group, Bytes::from_static(b"batch")),
+            Request::Mirror(Bytes::from_static(b"{}")),
             Request::CreateTopic(NewTopic {
                 num_partitions: 3,
                 configs: vec![("k".to_owned(), Some("v".to_owned()))],

@@ -21,7 +21,6 @@ use super::wire::{
     LENGTH_BYTES, WireError, frame_length,
 };
 use crate::channel::{Arrival, Channel, Reader, Stream};
-use crate::simulation;
 use crate::wakeup::Alarm;
 
 /// How long connecting and exchanging greetings may take.
@@ -174,11 +173,9 @@ pub async fn connect(
     encryption: &Encryption,
 ) -> Result<(Channel, GreetingAcceptance), LinkError> {
     let connecting = async {
-        let channel = match simulation::machine() {
+        let channel = match Channel::simulated(&address.host, address.port).await {
             None => encryption.connect(address).await?,
-            Some(machine) => {
-                Stream::Simulated(machine.connect(&address.host, address.port).await?).into()
-            }
+            Some(simulated) => simulated?,
         };
         greet(channel, greeting).await
     };

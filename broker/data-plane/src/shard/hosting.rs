@@ -182,7 +182,7 @@ fn wanted(
                 Some(last) if last.topic_id == topic.id => last.config.clone(),
                 _ => opening::topic_config(&config, image, topic.name.as_str()),
             };
-            let one = opening::wanted(topic, index, shard.node_id, &settings);
+            let one = opening::wanted(image, topic, index, shard.node_id, &settings);
             // A record may name a partition more than once.
             let is_new = |one: &PartitionToOpen| wanted.last().is_none_or(|last| last.id != one.id);
             let is_free =
@@ -309,7 +309,7 @@ fn wanted_now(
     let image = shard.image();
     let topic = image.topic_by_id(topic_id)?;
     let settings = opening::topic_config(&shard.config(), &image, topic.name.as_str());
-    opening::wanted(topic, partition.partition, shard.node_id, &settings)
+    opening::wanted(&image, topic, partition.partition, shard.node_id, &settings)
 }
 
 /// Takes a partition out of service: this broker no longer holds a replica.

@@ -53,6 +53,8 @@ const ROUTES: &[(&str, Service)] = &[
     ("ANY /v1/replays", Admin(AdminRoute::OfController)),
     ("ANY /v1/replays/{*relayed}", Admin(AdminRoute::OfController)),
     ("GET /v1/devices", Admin(AdminRoute::Own)),
+    ("ANY /v1/mirrors", Admin(AdminRoute::OfController)),
+    ("ANY /v1/mirrors/{*relayed}", Admin(AdminRoute::OfController)),
     ("ANY /v1/push", Admin(AdminRoute::OfController)),
     ("ANY /v1/push/{*relayed}", Admin(AdminRoute::OfController)),
     ("GET /v1/tables/{relayed}", Admin(AdminRoute::Table)),

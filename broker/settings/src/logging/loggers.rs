@@ -30,6 +30,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::handler",
     "klamm_broker::ingest",
     "klamm_broker::log_dirs",
+    "klamm_broker::mirrors",
     "klamm_broker::moves",
     "klamm_broker::net",
     "klamm_broker::opening",

@@ -18,6 +18,7 @@ use klamm_model::record_batch::Marker;
 use klamm_model::{
     BrokerId, Instant, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicPartition,
 };
+use klamm_partition::Intake;
 use klamm_storage::MarkerEpoch;
 
 use super::Transactions;
@@ -51,7 +52,8 @@ pub(crate) fn look(coordinators: &Rc<Coordinators>) {
     let (mut open, mut due) = (BTreeMap::new(), Vec::new());
     for partition in transactions.shard.partitions() {
         let driver = partition.driver();
-        if !driver.is_leader() || driver.offline().is_some() {
+        // The transactions of a mirror belong to the coordinators of its source.
+        if !driver.is_leader() || driver.offline().is_some() || driver.intake() == Intake::Mirror {
             continue;
         }
         for (first, producer_id) in driver.log().producers().open_transactions() {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use klamm_archive::reading::ArchiveFetch;
 use klamm_data_plane::partition::errors;
 use klamm_model::{LeaderEpoch, Offset, ProducerId};
-use klamm_partition::PartitionDriver;
+use klamm_partition::{Intake, PartitionDriver};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{AbortedTransaction, EpochEndOffset, FetchablePartition};
 use klamm_storage::PopulateTicket;
@@ -234,7 +234,8 @@ fn read_from(
     }
     let from = driver.after_gap(from);
     if from < driver.log_start_offset() && !driver.may_be_archived(from)
-        || from > driver.log_end_offset()
+        // A consumer that comes from the source may be ahead of the mirror.
+        || from > driver.log_end_offset() && driver.intake() != Intake::Mirror
     {
         return Err(ErrorCode::OffsetOutOfRange.into());
     }
@@ -326,7 +327,8 @@ fn diverging_epoch(
     if last_fetched.term().is_none() {
         return Ok(None);
     }
-    let ended = driver.log().epoch_end_offset(last_fetched);
+    let partition = planned.partition.as_ref().map_err(|error| *error)?;
+    let ended = partition.epoch_end_offset(driver, last_fetched);
     let (epoch, end) = ended.ok_or(ErrorCode::OffsetOutOfRange)?;
     let diverges = epoch < last_fetched || end < from;
     Ok(diverges.then(|| EpochEndOffset {

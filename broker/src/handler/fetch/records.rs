@@ -69,7 +69,9 @@ pub(super) fn read(
             read_log(planned, driver, from..offsets.end, limits)?
         };
         let mut pieces = Vec::new();
-        if !read.records.is_empty() && (is_archived || driver.log().is_compacted_at(from)) {
+        if !read.records.is_empty()
+            && (is_archived || may_have_empty_batches(planned, driver, from))
+        {
             pieces = without_empty_batches(&read.records);
             let next = driver.after_gap(read.next_offset);
             if pieces.is_empty() && (driver.log_start_offset()..offsets.end).contains(&next) {
@@ -87,6 +89,19 @@ pub(super) fn read(
             is_archived,
         });
     }
+}
+
+/// A mirror fills the gaps of its source, also in the active segment.
+fn may_have_empty_batches(
+    planned: &PlannedPartition,
+    driver: &PartitionDriver,
+    from: Offset,
+) -> bool {
+    driver.log().is_compacted_at(from)
+        || planned
+            .partition
+            .as_ref()
+            .is_ok_and(|partition| partition.is_copied_at(from))
 }
 
 fn nothing(at: Offset) -> ReadResult {

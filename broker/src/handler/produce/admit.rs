@@ -14,14 +14,14 @@ use klamm_data_plane::shard::Shard;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 use klamm_model::record_batch::BatchHeader;
-use klamm_partition::{AppendOrigin, StageError, StagedBatch};
+use klamm_partition::{AppendOrigin, Intake, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::validate::{ProduceError, ValidBatch};
 
-use super::Acks;
 use super::pending::{PartitionReply, PendingProduce};
 use super::transaction::Transaction;
 use super::validation::{Validator, Verdict};
+use super::{Acks, mirrored};
 use crate::broker::Broker;
 use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
@@ -82,16 +82,32 @@ fn note_refusal(partition: &Partition, header: &BatchHeader, error: ErrorCode, n
 
 /// A valid batch that is about to be staged.
 #[derive(Clone)]
-struct AdmittedBatch {
+pub(super) struct AdmittedBatch {
     shard: Rc<Shard>,
-    partition: Rc<Partition>,
-    validated: ValidBatch,
+    pub(super) partition: Rc<Partition>,
+    pub(super) validated: ValidBatch,
     when: AckWhen,
-    pending: Rc<PendingProduce>,
-    part: usize,
+    pub(super) pending: Rc<PendingProduce>,
+    pub(super) part: usize,
 }
 
 impl AdmittedBatch {
+    /// Stages or refuses a batch that has waited.
+    pub(super) fn stage_late(self, origin: Result<AppendOrigin, PartitionReply>, now: Timestamp) {
+        let (pending, part) = (self.pending.clone(), self.part);
+        let (partition, header) = (self.partition.clone(), *self.validated.batch.header());
+        match origin.and_then(|origin| {
+            self.stage(origin)
+                .map_err(|error| refused_at_staging(&partition, &error))
+        }) {
+            Ok(reply) => pending.staged(part, reply),
+            Err(reply) => {
+                note_refusal(&partition, &header, reply.error, now);
+                pending.finish_late(part, reply);
+            }
+        }
+    }
+
     fn stage(self, origin: AppendOrigin) -> Result<PartitionReply, StageError> {
         // The batch may have waited for a worker, or for its coordinator.
         if self.partition.is_deleted() {
@@ -173,7 +189,7 @@ impl Admission {
         }
         let (reply, pending) = (reply.clone(), pending.clone());
         self.enlist(transaction, partition, move |enlisted| {
-            pending.refuse_late(part, enlisted.err().unwrap_or(reply));
+            pending.finish_late(part, enlisted.err().unwrap_or(reply));
         });
         Ok(None)
     }
@@ -258,6 +274,10 @@ impl Admission {
             pending: pending.clone(),
             part,
         };
+        if partition.driver().intake() != Intake::Own {
+            mirrored::divert(&self.broker.mirrors, &self.connection, staging, self.now);
+            return Ok(None);
+        }
         match &self.transaction {
             Some(transaction) => self.stage_in(transaction, staging),
             None => staging.stage(AppendOrigin::Client).map(Some),
@@ -286,21 +306,7 @@ impl Admission {
         };
         let (partition, now) = (staging.partition.clone(), self.now);
         self.enlist(transaction, &partition, move |enlisted| {
-            let (pending, part) = (staging.pending.clone(), staging.part);
-            let (partition, header) =
-                (staging.partition.clone(), *staging.validated.batch.header());
-            let staged = enlisted.and_then(|()| {
-                staging
-                    .stage(origin)
-                    .map_err(|error| refused_at_staging(&partition, &error))
-            });
-            match staged {
-                Ok(reply) => pending.staged(part, reply),
-                Err(reply) => {
-                    note_refusal(&partition, &header, reply.error, now);
-                    pending.refuse_late(part, reply);
-                }
-            }
+            staging.stage_late(enlisted.map(|()| origin), now);
         });
         Ok(None)
     }

@@ -123,7 +123,7 @@ impl PendingProduce {
 
     /// Like [`refused`](Self::refused), after other parts may be done: sends the response if this was
     /// the last one.
-    pub(super) fn refuse_late(self: Rc<Self>, part: usize, reply: PartitionReply) {
+    pub(super) fn finish_late(self: Rc<Self>, part: usize, reply: PartitionReply) {
         self.refused(part, reply);
         if self.waiting.get() == 0 {
             self.answer();

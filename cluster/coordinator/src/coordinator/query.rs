@@ -205,6 +205,12 @@ impl GroupCoordinator {
         all
     }
 
+    /// Whether a group exists, and is not empty.
+    pub fn has_members(&self, group_id: &str) -> bool {
+        let group = self.groups.get(group_id);
+        group.is_some_and(|group| group.state() != GroupState::Empty)
+    }
+
     /// Number of groups of each type in each state. Those without groups are omitted.
     pub fn count_groups(&self) -> BTreeMap<(GroupType, GroupState), usize> {
         let mut counts = BTreeMap::new();

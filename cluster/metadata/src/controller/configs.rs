@@ -107,6 +107,7 @@ impl Controller<'_> {
                     if resource.kind == ResourceKind::Topic {
                         let config = self.topic_defaults.with(&wanted);
                         self.check_level_for(&config)?;
+                        self.check_own_settings(name, &wanted)?;
                     }
                     if resource.kind == ResourceKind::ClientMetrics {
                         self.image.require_level(
@@ -270,7 +271,7 @@ impl Controller<'_> {
     }
 
     /// Checks the settings of a resource. `records` has the earlier changes of the same request.
-    fn check(
+    pub(super) fn check(
         &self,
         resource: &ConfigResource,
         configs: &Configs,
@@ -311,7 +312,11 @@ impl Controller<'_> {
         Ok(())
     }
 
-    fn difference(&self, resource: &ConfigResource, wanted: &Configs) -> Vec<MetadataRecord> {
+    pub(super) fn difference(
+        &self,
+        resource: &ConfigResource,
+        wanted: &Configs,
+    ) -> Vec<MetadataRecord> {
         let current = self.image.configs(resource.kind, &resource.name);
         let record = |key: &str, value: Option<&str>| MetadataRecord::Config {
             resource: resource.clone(),

@@ -28,7 +28,7 @@ pub enum Election {
 }
 
 /// The partitions that a request may still add.
-struct Allowance {
+pub(super) struct Allowance {
     of_request: usize,
     room: Room,
 }
@@ -47,10 +47,7 @@ impl Controller<'_> {
         let mut records = Vec::new();
         let mut reply = CreatePartitionsReply::new();
         let mut answered = std::collections::BTreeSet::new();
-        let mut left = Allowance {
-            of_request: PARTITIONS_PER_REQUEST_MAX,
-            room: self.room(),
-        };
+        let mut left = self.allowance();
         for topic in topics {
             if !answered.insert(topic.topic.as_str()) {
                 continue;
@@ -58,7 +55,8 @@ impl Controller<'_> {
             let outcome = if twice.contains(topic.topic.as_str()) {
                 Err(Refusal::DuplicateTopicName)
             } else {
-                self.add_partitions(topic, &mut left, &mut records)
+                self.check_own_topic(&topic.topic)
+                    .and_then(|()| self.add_partitions(topic, &mut left, &mut records))
             };
             reply.push((topic.topic.clone(), outcome));
         }
@@ -68,7 +66,14 @@ impl Controller<'_> {
         Decision { records, reply }
     }
 
-    fn add_partitions(
+    pub(super) fn allowance(&self) -> Allowance {
+        Allowance {
+            of_request: PARTITIONS_PER_REQUEST_MAX,
+            room: self.room(),
+        }
+    }
+
+    pub(super) fn add_partitions(
         &self,
         request: &NewPartitions,
         left: &mut Allowance,

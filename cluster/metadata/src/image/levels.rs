@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 14;
+pub const KLAMM_VERSION_LEVEL: u16 = 15;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -53,6 +53,9 @@ pub const PUSH_LEVEL: u16 = 13;
 /// topics, and erasure. An older broker would complete plans without listing their files, and would keep
 /// using objects that were replaced.
 pub const LAKE_LEVEL: u16 = 14;
+
+/// The level of [`KLAMM_VERSION`] that introduced mirrors.
+pub const MIRRORS_LEVEL: u16 = 15;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

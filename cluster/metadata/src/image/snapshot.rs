@@ -46,10 +46,12 @@ impl MetadataImage {
             users,
             delegation_tokens,
             next_producer_id,
+            shared_producer_ids_end,
             features,
             first_level,
             replays,
             pushes,
+            mirrors,
             archive_generation,
         } = self;
         let mut all = Vec::new();
@@ -111,13 +113,18 @@ impl MetadataImage {
                 accepts_loss: false,
             }),
         );
+        all.extend(mirrors.records());
+        if shared_producer_ids_end != next_producer_id {
+            let next = ProducerId(*shared_producer_ids_end);
+            all.push(MetadataRecord::ProducerIds { next });
+        }
         let (next, is_active) = (ProducerId(*next_producer_id), *is_balancing);
         all.push(MetadataRecord::ProducerIds { next });
         all.push(MetadataRecord::Balancing { is_active });
         all
     }
 
-    /// Describes how brokers, topics, partitions and settings differ in a later image, for a broker
+    /// Describes how brokers, topics, partitions, links and settings differ in a later image, for a broker
     /// that has missed the changes and has to act on them. The records are not meant to be applied.
     pub fn changes_until(&self, later: &Self) -> Vec<MetadataRecord> {
         let mut all = Vec::new();
@@ -137,6 +144,10 @@ impl MetadataImage {
                 self.topic_by_id(topic.id).map(AsRef::as_ref),
             ));
         }
+        let relinked = later
+            .topics()
+            .filter(|topic| self.link(topic.id) != later.link(topic.id));
+        all.extend(relinked.map(|topic| MetadataRecord::link(topic.id, later.link(topic.id))));
         for (one, other) in [(self, later), (later, self)] {
             for (resource, configs) in &one.configs {
                 let other = other.configs(resource.kind, &resource.name);

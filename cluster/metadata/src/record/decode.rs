@@ -1,6 +1,7 @@
 //! Decodes records. Lengths are not trusted: texts and lists are taken from the bytes that exist,
 //! and grow element by element.
 
+mod mirrors;
 mod security;
 
 use std::net::IpAddr;
@@ -13,8 +14,8 @@ use klamm_model::{
 use super::{ListenerAddress, MetadataRecord, PeerAddress, format};
 use crate::client_quota::{EntityName, QuotaEntity, QuotaKey, QuotaLimit};
 use crate::image::{
-    ConfigResource, Duty, DutyOrder, LogEnd, PartitionImage, PushImage, ReplayImage, ReplayState,
-    ReplicaImage, ResourceKind, UncleanElection,
+    ConfigResource, Duty, DutyOrder, GroupHome, LogEnd, PartitionImage, PushImage, ReplayImage,
+    ReplayState, ReplicaImage, ResourceKind, UncleanElection,
 };
 
 /// The reason why bytes are not a valid record.
@@ -136,6 +137,22 @@ impl MetadataRecord {
             format::REPLAY => input.replay(false)?,
             format::REPLAY_OF_USER => input.replay(true)?,
             format::PUSH => input.push()?,
+            format::MIRROR => Self::Mirror {
+                name: input.text()?,
+                definition: input.optional()?,
+            },
+            format::MIRROR_LINK => Self::MirrorLink {
+                topic: input.topic_id()?,
+                link: input.link()?.map(Into::into),
+            },
+            format::MIRROR_GROUP => Self::MirrorGroup {
+                mirror: input.text()?,
+                group: input.text()?,
+                home: input.one_of(
+                    "home",
+                    [None, Some(GroupHome::Source), Some(GroupHome::Here)],
+                )?,
+            },
             format::ACL => Self::Acl { acl: input.acl()? },
             format::REMOVE_ACL => Self::RemoveAcl { acl: input.acl()? },
             format::SCRAM_CREDENTIAL => input.scram_credential()?,

@@ -1,5 +1,6 @@
 //! Encodes records.
 
+mod mirrors;
 mod security;
 
 use std::net::IpAddr;
@@ -177,6 +178,26 @@ impl MetadataRecord {
                     output.text(&push.user.to_string());
                     output.optional(push.pause.as_deref());
                 }
+            }
+            Self::Mirror { name, definition } => {
+                output.byte(format::MIRROR);
+                output.text(name);
+                output.optional(definition.as_deref());
+            }
+            Self::MirrorLink { topic, link } => {
+                output.byte(format::MIRROR_LINK);
+                output.uuid(topic);
+                output.link(link.as_deref());
+            }
+            Self::MirrorGroup {
+                mirror,
+                group,
+                home,
+            } => {
+                output.byte(format::MIRROR_GROUP);
+                output.text(mirror);
+                output.text(group);
+                output.byte(home.map_or(0, |home| home as u8));
             }
             Self::Replay { name, replay } => {
                 let user = replay.as_ref().map(|replay| &replay.user);

@@ -37,6 +37,13 @@
 //!         25 snapshot       part u32, parts u32, count, count x bytes: records of other kinds
 //!         26 push           name text, definition text? (none: the subscription is deleted, and the record
 //!                           ends here), user text, pause text?
+//!         27 mirror         name text, definition text? (none: the mirror is deleted)
+//!         28 mirror link    topic id 16 bytes, mirror text? (none: the link is removed, and the record ends
+//!                           here), source id 16 bytes, origin text, phase u8, operation u64, deadline i64,
+//!                           note text, fence u8, fence state u8, size before text?, is forced u8,
+//!                           translates u8, accepts gap u8, complete at i64, shared ids end i64,
+//!                           count, count x (start i64, term i32, end i64: -1 for none)
+//!         29 mirror group   mirror text, group text, home u8 (0: the group is forgotten)
 //! listeners                 count, count x (name text, host text, port u16)
 //! ```
 //! - Counts and lengths are LEB128 (at most 5 bytes). Other numbers have a fixed width and are
@@ -85,6 +92,9 @@ pub(super) const BALANCING: u8 = 23;
 pub(super) const ARCHIVE_CLAIM: u8 = 24;
 pub(super) const SNAPSHOT: u8 = 25;
 pub(super) const PUSH: u8 = 26;
+pub(super) const MIRROR: u8 = 27;
+pub(super) const MIRROR_LINK: u8 = 28;
+pub(super) const MIRROR_GROUP: u8 = 29;
 
 pub(super) const NO_NAME: u8 = 0;
 pub(super) const DEFAULT_NAME: u8 = 1;

@@ -4,6 +4,7 @@ use super::*;
 use crate::acl::{Host, Operation, PatternType, Permission, ResourceType};
 use crate::client_quota::EntityName;
 use crate::image::{LogEnd, ReplayState, ResourceKind};
+use crate::{Fence, FenceState, LinkedPartition, MirrorPhase};
 
 fn listener() -> ListenerAddress {
     ListenerAddress {
@@ -74,6 +75,36 @@ fn replay(user: Principal) -> MetadataRecord {
             state: ReplayState::Failed,
             reason: "no".into(),
         }),
+    }
+}
+
+fn link() -> MirrorLink {
+    let partition = |end| LinkedPartition {
+        start: klamm_model::Offset::new(3),
+        term: klamm_model::Term::new(4),
+        end,
+    };
+    MirrorLink {
+        phase: MirrorPhase::Reverting,
+        operation: u64::MAX,
+        deadline: klamm_model::Timestamp(8),
+        note: "a note".into(),
+        fence: Fence::Acl,
+        fence_state: FenceState::Unknown,
+        size_before: Some("5".into()),
+        is_forced: true,
+        accepts_gap: true,
+        shared_ids_end: klamm_model::ProducerId(6),
+        partitions: vec![
+            partition(None),
+            partition(Some(klamm_model::Offset::new(9))),
+        ],
+        ..MirrorLink::new(
+            "old",
+            TopicId::from_bytes([7; 16]),
+            "a,b".into(),
+            klamm_model::Timestamp(2),
+        )
     }
 }
 
@@ -163,6 +194,26 @@ fn examples() -> Vec<MetadataRecord> {
         },
         replay(Principal::anonymous()),
         replay(Principal::user("alice")),
+        MetadataRecord::Mirror {
+            name: "old".into(),
+            definition: Some("{}".into()),
+        },
+        MetadataRecord::Mirror {
+            name: "old".into(),
+            definition: None,
+        },
+        MetadataRecord::MirrorGroup {
+            mirror: "old".into(),
+            group: "g".into(),
+            home: Some(GroupHome::Here),
+        },
+        MetadataRecord::MirrorGroup {
+            mirror: "old".into(),
+            group: "g".into(),
+            home: None,
+        },
+        MetadataRecord::link(topic, Some(&link().into())),
+        MetadataRecord::link(topic, None),
         push(),
         MetadataRecord::Push {
             name: "x".into(),

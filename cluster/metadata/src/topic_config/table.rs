@@ -176,6 +176,9 @@ const REPLICATION: &[Setting] = &[
     topic("follower.replication.throttled.replicas", Kind::List, Some(""))
         .valid(ValidValues::ThrottledReplicas)
         .says("The replicas that receive log data no faster than `follower.replication.throttled.rate`, as pairs of partition and broker such as `0:1,1:2`, or `*` for all. Followers that are close behind their leader are never throttled."),
+    topic("klamm.mirror.successor", Kind::String, None)
+        .internal()
+        .says("The id of the cluster that takes over the topic in a [planned switch](standby.md#planned-switch). That cluster sets it."),
     topic("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"))
         .says("Whether share groups may write undeliverable records to this topic."),
 ];

@@ -5,7 +5,7 @@ use klamm_model::{Instant, RecordBatch, Timestamp};
 use klamm_replication::{EntryId, Event, Replica};
 use klamm_storage::{AppendDone, AppendError, AppendTicket};
 
-use super::{AppendOrigin, Outcome, PartitionDriver, StageError, StagedBatch};
+use super::{AppendOrigin, Intake, Outcome, PartitionDriver, StageError, StagedBatch};
 
 impl PartitionDriver {
     /// Checks a batch and assigns its offsets; [`turn`](Self::turn) proposes it. The caller has
@@ -16,11 +16,37 @@ impl PartitionDriver {
         origin: AppendOrigin,
     ) -> Result<StagedBatch, StageError> {
         self.check_leadership(origin)?;
-        if let Some(original) = self.staging.check(&batch, origin, self.log.producers())? {
-            return Ok(original);
+        match (self.intake, origin) {
+            (Intake::Mirror, AppendOrigin::Mirror)
+                if batch.base_offset() == self.staging.end_offset() => {}
+            (_, AppendOrigin::Mirror) => return Err(StageError::Mirrored),
+            // No batch of the transaction was accepted, and its coordinator has to finish.
+            (Intake::Mirror, AppendOrigin::Marker(_)) => return Ok(self.staging.last_staged()),
+            (Intake::Own, _) | (Intake::Markers, AppendOrigin::Marker(_)) => {
+                if let Some(original) = self.staging.check(&batch, origin, self.log.producers())? {
+                    return Ok(original);
+                }
+                self.check_size(&batch)?;
+            }
+            (Intake::Markers | Intake::Mirror, _) => return Err(StageError::Mirrored),
         }
         self.reserve(&batch)?;
         Ok(self.staging.push(batch, self.epoch, self.log.producers()))
+    }
+
+    /// The batches that are accepted while this replica leads.
+    pub fn intake(&self) -> Intake {
+        self.intake
+    }
+
+    /// Changes the [`intake`](Self::intake). Staged batches stay.
+    pub fn set_intake(&mut self, intake: Intake) {
+        self.intake = intake;
+    }
+
+    /// Makes this replica sync what it has, without waiting for `flush.ms`.
+    pub fn sync_now(&mut self) {
+        self.flush_wanted = self.flush_wanted.max(self.log.last_index());
     }
 
     /// Makes all replicas sync the staged batches immediately, because somebody waits until they are
@@ -48,6 +74,7 @@ impl PartitionDriver {
             | AppendOrigin::Enlisted
             | AppendOrigin::Verified
             | AppendOrigin::Marker(_)
+            | AppendOrigin::Mirror
             | AppendOrigin::Coordinator { .. } => {}
         }
         if !self.staging.is_certain() {
@@ -60,7 +87,7 @@ impl PartitionDriver {
         Ok(())
     }
 
-    fn reserve(&mut self, batch: &RecordBatch) -> Result<(), StageError> {
+    fn check_size(&self, batch: &RecordBatch) -> Result<(), StageError> {
         let size_bytes = batch.size_bytes() as u64;
         let segment_bytes = u64::from(self.log.config().segment_bytes);
         if size_bytes > segment_bytes {
@@ -69,7 +96,11 @@ impl PartitionDriver {
                 segment_bytes,
             });
         }
-        let bytes = self.writes.bytes() + self.staging.bytes() + size_bytes;
+        Ok(())
+    }
+
+    fn reserve(&mut self, batch: &RecordBatch) -> Result<(), StageError> {
+        let bytes = self.writes.bytes() + self.staging.bytes() + batch.size_bytes() as u64;
         self.log.reserve(bytes).map_err(|error| match error {
             AppendError::NoSpace(_) => StageError::NoSpace,
             AppendError::Offline(_) => StageError::Offline,

@@ -13,7 +13,7 @@ use super::staging::StagingArea;
 use super::steps::Steps;
 use super::watermarks::Watermarks;
 use super::writes::Writes;
-use super::{OpenError, PartitionDriver};
+use super::{Intake, OpenError, PartitionDriver};
 
 /// Parameters for opening a partition.
 #[derive(Clone, Debug)]
@@ -88,6 +88,7 @@ impl PartitionDriver {
         log.committed(watermarks.commit.offset);
         Ok(Self {
             staging: StagingArea::new(replica.last()),
+            intake: Intake::Own,
             sync_staged: false,
             steps: Steps::default(),
             writes: Writes::default(),

@@ -60,6 +60,11 @@ impl StagingArea {
         self.end.index
     }
 
+    /// The offset after the last staged record.
+    pub(super) fn end_offset(&self) -> Offset {
+        self.end.offset
+    }
+
     /// Checks a batch against its producer's staged and written ones. Returns the position of the
     /// original if the batch repeats one.
     pub(super) fn check(
@@ -103,7 +108,7 @@ impl StagingArea {
 
     /// The position of the last record, for a marker that is staged or written already. Once that
     /// record is visible, so is the marker.
-    fn last_staged(&self) -> StagedBatch {
+    pub(super) fn last_staged(&self) -> StagedBatch {
         let last = Offset::checked(self.end.offset.get() - 1).unwrap_or(Offset::ZERO);
         StagedBatch::Duplicate {
             base_offset: last,

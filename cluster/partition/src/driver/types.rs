@@ -25,6 +25,21 @@ pub enum AppendOrigin {
         /// The epoch in which the coordinator loaded the partition.
         leader_epoch: LeaderEpoch,
     },
+    /// The source of a mirror, which has checked the batch. The batch keeps its offsets, so it has to begin
+    /// at the end of the log.
+    Mirror,
+}
+
+/// The batches that a leader accepts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Intake {
+    /// Those of this cluster's clients and coordinators.
+    #[default]
+    Own,
+    /// Only markers, so that open transactions end before another cluster takes over.
+    Markers,
+    /// Only those of [`AppendOrigin::Mirror`].
+    Mirror,
 }
 
 /// The result of staging a batch: the offsets at which the next turn will append it.
@@ -65,6 +80,9 @@ pub enum StageError {
     /// [`AppendOrigin::Enlisted`] once the coordinator has added the partition to the transaction.
     #[error("the transaction does not include the partition yet")]
     NotEnlisted,
+    /// The [`Intake`] excludes the batch: `NOT_ENOUGH_REPLICAS`, which clients retry.
+    #[error("another cluster writes to the partition, or is about to")]
+    Mirrored,
     /// The batch is larger than a segment: `RECORD_BATCH_TOO_LARGE`.
     #[error("batch is larger than a segment size_bytes={size_bytes} segment_bytes={segment_bytes}")]
     BatchTooLarge {

@@ -89,7 +89,7 @@ fn send(port: u16, user: &str, (method, path, body): Request) -> Answer {
 /// A method, a path and a body.
 type Request = (&'static str, &'static str, &'static str);
 
-const READS: [Request; 23] = [
+const READS: [Request; 25] = [
     ("GET", "/", ""),
     ("GET", "/log/level", ""),
     ("GET", "/archive", ""),
@@ -102,6 +102,8 @@ const READS: [Request; 23] = [
     ("GET", "/replays", ""),
     ("GET", "/devices", ""),
     ("GET", "/push", ""),
+    ("GET", "/mirrors", ""),
+    ("GET", "/mirror-verification", ""),
     ("GET", "/tables/redriving", ""),
     ("GET", "/openapi.json", ""),
     ("GET", "/latency", ""),
@@ -127,7 +129,7 @@ const REPLAY: Request = (
     "/replays",
     r#"{"topic": "t", "to": ["again"], "name": "x", "create_target": true}"#,
 );
-const CHANGES: [Request; 18] = [
+const CHANGES: [Request; 21] = [
     ("PUT", "/cluster/brokers/self/duty", r#"{"duty": "full"}"#),
     ("DELETE", "/cluster/brokers/self", ""),
     ("POST", "/cluster/balance", ""),
@@ -147,6 +149,9 @@ const CHANGES: [Request; 18] = [
     ("POST", "/replays/x/pause", ""),
     ("POST", "/push", "{}"),
     ("POST", "/push/x/pause", ""),
+    ("POST", "/mirrors", "{}"),
+    ("POST", "/mirrors/x/pause", ""),
+    ("POST", "/mirror-verification?topic=x", ""),
     ("POST", "/tables/redriving?topic=t", ""),
     ("POST", "/tables/firehose", "{}"),
     REPLAY,

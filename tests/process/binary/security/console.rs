@@ -64,6 +64,7 @@ fn requests() -> Vec<(&'static str, Value)> {
         "GET /v1/replays",
         "GET /v1/devices",
         "GET /v1/push",
+        "GET /v1/mirrors",
         "GET /v1/tables/t?engine=duckdb",
         "GET /v1/archive",
         "GET /v1/latency",
@@ -72,6 +73,7 @@ fn requests() -> Vec<(&'static str, Value)> {
         "DELETE /v1/users/admin",
         "POST /v1/replays/x/pause",
         "POST /v1/push/x/pause",
+        "POST /v1/mirrors/x/pause",
     ];
     let with_bodies = [
         ("POST /v1/topics", json!({"topic": "u"})),

@@ -42,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 10,
+        newest: 11,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -63,6 +63,8 @@ impl Levels {
     pub(crate) const CROSS_CHECKS: u8 = 9;
     /// The first level with the requests of share groups and streams groups.
     pub(crate) const MODERN_GROUPS: u8 = 10;
+    /// The first level with the requests of mirrors.
+    pub(crate) const MIRRORS: u8 = 11;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {
@@ -431,7 +433,7 @@ mod tests {
         let mut newer = payload(&greeting().encode()).to_vec();
         newer[MAGIC.len() + 1..][..2].copy_from_slice(&[19, 20]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 10";
+        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 11";
         assert!(error.to_string().starts_with(said), "{error}");
     }
 }

@@ -1,0 +1,251 @@
+//! The settings, ACLs and quotas of a source.
+
+use std::collections::BTreeMap;
+
+use klamm_mirror::copying::{AclEntry, SourceQuota, SourceSettings};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
+use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
+use klamm_protocol::messages::describe_configs_request::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use klamm_protocol::messages::text_of;
+
+use crate::error::printable;
+use crate::{Address, Source, SourceError};
+
+/// Kafka's numbers.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const OF_TOPIC: i8 = 1;
+const ANY: i8 = 1;
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
+/// The topics of one request.
+const TOPICS_AT_ONCE: usize = 500;
+
+fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceError> {
+    SourceError::check(result.error_code, result.error_message.as_deref())?;
+    let values = result
+        .configs
+        .iter()
+        .filter_map(|one| Some((printable(&one.name), printable(one.value.as_ref()?))));
+    let own = result
+        .configs
+        .iter()
+        .filter(|one| one.config_source == OF_TOPIC);
+    Ok(SourceSettings {
+        values: values.collect(),
+        own: own.map(|one| printable(&one.name)).collect(),
+    })
+}
+
+fn describe(kind: i8, names: &[String]) -> DescribeConfigsRequest {
+    let resource = |name: &String| {
+        DescribeConfigsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(text_of(name))
+            .with_configuration_keys(None)
+    };
+    DescribeConfigsRequest::default().with_resources(names.iter().map(resource).collect())
+}
+
+impl Source {
+    /// The effective settings of each topic, as one broker or any knows them.
+    pub async fn settings(
+        &self,
+        broker: Option<&Address>,
+        topics: &[String],
+    ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
+        let mut all = BTreeMap::from_iter(
+            topics
+                .iter()
+                .map(|name| (name.clone(), Err(SourceError::incomplete()))),
+        );
+        for some in topics.chunks(TOPICS_AT_ONCE) {
+            let response = match broker {
+                Some(address) => self.call(address, |_| describe(TOPIC, some)).await?,
+                None => self.call_any(|_| describe(TOPIC, some)).await?,
+            };
+            for result in &response.results {
+                all.entry(result.resource_name.to_string())
+                    .and_modify(|settings| *settings = settings_of(result));
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) async fn broker_settings(
+        &self,
+        id: i32,
+        address: &Address,
+    ) -> Result<SourceSettings, SourceError> {
+        let response = self
+            .call(address, |_| describe(BROKER, &[id.to_string()]))
+            .await?;
+        settings_of(
+            response
+                .results
+                .first()
+                .ok_or_else(SourceError::incomplete)?,
+        )
+    }
+
+    /// Gives each topic a value for one setting; `None` removes it. Topics that no longer exist are left out.
+    pub async fn configure(
+        &self,
+        setting: &str,
+        values: &[(String, Option<String>)],
+    ) -> Result<(), SourceError> {
+        for some in values.chunks(TOPICS_AT_ONCE) {
+            let resource = |(topic, value): &(String, Option<String>)| {
+                let change = AlterableConfig::default()
+                    .with_name(text_of(setting))
+                    .with_value(value.as_deref().map(text_of));
+                let change =
+                    change.with_config_operation(if value.is_some() { SET } else { DELETE });
+                AlterConfigsResource::default()
+                    .with_resource_type(TOPIC)
+                    .with_resource_name(text_of(topic))
+                    .with_configs(vec![change])
+            };
+            let request = |_| {
+                IncrementalAlterConfigsRequest::default()
+                    .with_resources(some.iter().map(resource).collect())
+            };
+            let results = self.call_any(request).await?.responses;
+            let mut existing = results
+                .iter()
+                .filter(|one| one.error_code != ErrorCode::UnknownTopicOrPartition.code());
+            existing.try_for_each(|one| {
+                SourceError::check(one.error_code, one.error_message.as_deref())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// All ACLs, as one broker or any knows them; `None` if the source has no authorizer.
+    pub async fn acls(
+        &self,
+        broker: Option<&Address>,
+    ) -> Result<Option<Vec<AclEntry>>, SourceError> {
+        let request = |_| {
+            let all = DescribeAclsRequest::default()
+                .with_resource_type_filter(ANY)
+                .with_pattern_type_filter(ANY);
+            all.with_operation(ANY)
+                .with_permission_type(ANY)
+                .with_resource_name_filter(None)
+                .with_principal_filter(None)
+                .with_host_filter(None)
+        };
+        let response = match broker {
+            Some(address) => self.call(address, request).await,
+            None => self.call_any(request).await,
+        };
+        let response = match response {
+            Err(SourceError::Unsupported(_)) => return Ok(None),
+            Ok(response) if response.error_code == ErrorCode::SecurityDisabled.code() => {
+                return Ok(None);
+            }
+            response => response?,
+        };
+        SourceError::check(response.error_code, response.error_message.as_deref())?;
+        let acls = response.resources.iter().flat_map(|resource| {
+            resource.acls.iter().map(|acl| AclEntry {
+                resource_type: resource.resource_type,
+                pattern_type: resource.pattern_type,
+                name: resource.resource_name.to_string(),
+                principal: acl.principal.to_string(),
+                host: acl.host.to_string(),
+                operation: acl.operation,
+                permission: acl.permission_type,
+            })
+        });
+        Ok(Some(acls.collect()))
+    }
+
+    /// Creates ACLs.
+    pub async fn add_acls(&self, acls: &[AclEntry]) -> Result<(), SourceError> {
+        let creation = |acl: &AclEntry| {
+            let resource = AclCreation::default()
+                .with_resource_type(acl.resource_type)
+                .with_resource_pattern_type(acl.pattern_type);
+            let named = resource
+                .with_resource_name(text_of(&acl.name))
+                .with_principal(text_of(&acl.principal))
+                .with_host(text_of(&acl.host));
+            named
+                .with_operation(acl.operation)
+                .with_permission_type(acl.permission)
+        };
+        let response = self
+            .call_any(|_| {
+                CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect())
+            })
+            .await?;
+        response
+            .results
+            .iter()
+            .try_for_each(|one| SourceError::check(one.error_code, one.error_message.as_deref()))
+    }
+
+    /// Deletes exactly these ACLs.
+    pub async fn remove_acls(&self, acls: &[AclEntry]) -> Result<(), SourceError> {
+        let filter = |acl: &AclEntry| {
+            let text = |text: &str| Some(text_of(text));
+            let resource = DeleteAclsFilter::default()
+                .with_resource_type_filter(acl.resource_type)
+                .with_pattern_type_filter(acl.pattern_type);
+            let named = resource
+                .with_resource_name_filter(text(&acl.name))
+                .with_principal_filter(text(&acl.principal))
+                .with_host_filter(text(&acl.host));
+            named
+                .with_operation(acl.operation)
+                .with_permission_type(acl.permission)
+        };
+        let response = self
+            .call_any(|_| {
+                DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect())
+            })
+            .await?;
+        response
+            .filter_results
+            .iter()
+            .try_for_each(|one| SourceError::check(one.error_code, one.error_message.as_deref()))
+    }
+
+    /// All quotas.
+    pub async fn quotas(&self) -> Result<Vec<SourceQuota>, SourceError> {
+        let response = self
+            .call_any(|_| DescribeClientQuotasRequest::default())
+            .await?;
+        SourceError::check(response.error_code, response.error_message.as_deref())?;
+        let quotas = response.entries.iter().flatten().map(|entry| SourceQuota {
+            entity: entry
+                .entity
+                .iter()
+                .map(|part| {
+                    (
+                        part.entity_type.to_string(),
+                        part.entity_name.as_ref().map(ToString::to_string),
+                    )
+                })
+                .collect(),
+            limits: entry
+                .values
+                .iter()
+                .map(|limit| (printable(&limit.key), limit.value))
+                .collect(),
+        });
+        Ok(quotas.collect())
+    }
+}

@@ -1,0 +1,205 @@
+//! The groups of a source, and their offsets.
+
+use bytes::{Buf, Bytes};
+use futures_util::future::try_join_all;
+use klamm_mirror::handover::{GroupSide, Offsets};
+use klamm_model::{ByteReader, TopicName};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequest;
+use klamm_protocol::messages::{GroupId, text_of};
+
+use crate::error::printable;
+use crate::layout::name_of;
+use crate::{Address, Source, SourceError};
+
+/// A group in the list of its coordinator.
+#[derive(Clone, Debug)]
+pub struct ListedGroup {
+    /// The id of the group.
+    pub id: String,
+    /// Its type in lower case; empty before Kafka 3.8.
+    pub kind: String,
+    /// Its protocol, such as `consumer`.
+    pub protocol: String,
+    coordinator: Address,
+    has_members: bool,
+}
+
+impl Source {
+    /// The groups that the user may see.
+    pub async fn groups(&self) -> Result<Vec<ListedGroup>, SourceError> {
+        let brokers = self.layout(Some(&[])).await?.brokers;
+        let lists = try_join_all(brokers.values().map(|address| self.groups_of(address))).await?;
+        Ok(lists.into_iter().flatten().collect())
+    }
+
+    async fn groups_of(&self, coordinator: &Address) -> Result<Vec<ListedGroup>, SourceError> {
+        let response = self
+            .call(coordinator, |_| ListGroupsRequest::default())
+            .await?;
+        SourceError::check(response.error_code, None)?;
+        let listed = response.groups.iter().map(|group| ListedGroup {
+            id: group.group_id.to_string(),
+            kind: printable(&group.group_type).to_lowercase(),
+            protocol: printable(&group.protocol_type),
+            coordinator: coordinator.clone(),
+            has_members: !["", "Empty", "Dead"].contains(&group.group_state.as_str()),
+        });
+        Ok(listed.collect())
+    }
+
+    async fn coordinator(&self, group: &str) -> Result<Address, SourceError> {
+        let found = self
+            .call_any(|_| FindCoordinatorRequest::default().with_key(text_of(group)))
+            .await?;
+        SourceError::check(found.error_code, found.error_message.as_deref())?;
+        Address::new(&found.host, found.port).ok_or_else(SourceError::incomplete)
+    }
+
+    /// The members of a group, and then its offsets: those are final if it has no members. `listed` saves
+    /// requests, if the list is new.
+    pub async fn group(
+        &self,
+        id: &str,
+        listed: Option<&ListedGroup>,
+    ) -> Result<GroupSide, SourceError> {
+        let coordinator = match listed {
+            Some(listed) => listed.coordinator.clone(),
+            None => self.coordinator(id).await?,
+        };
+        let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text_of(id))]);
+        let described = self
+            .call(&coordinator, |_| request)
+            .await?
+            .groups
+            .pop()
+            .ok_or_else(SourceError::incomplete)?;
+        let is_unknown = described.error_code == ErrorCode::GroupIdNotFound.code()
+            || described.group_state.as_str() == "Dead";
+        SourceError::check(if is_unknown { 0 } else { described.error_code }, None)?;
+        let has_members = match listed {
+            _ if !is_unknown => {
+                !described.members.is_empty() || described.group_state.as_str() != "Empty"
+            }
+            // Only classic groups are described. The list has the state of all types.
+            Some(listed) => listed.has_members,
+            None => self
+                .groups_of(&coordinator)
+                .await?
+                .iter()
+                .any(|one| one.id == id && one.has_members),
+        };
+        let members = described.members.iter();
+        let of_consumers = members
+            .clone()
+            .filter(|_| described.protocol_type.as_str() == "consumer");
+        Ok(GroupSide {
+            clients: members
+                .map(|one| {
+                    printable(&format!(
+                        "{} at {}",
+                        one.client_id,
+                        one.client_host.trim_start_matches('/')
+                    ))
+                })
+                .collect(),
+            has_members,
+            assigned: of_consumers
+                .filter_map(|one| assigned_topics(one.member_assignment.clone()))
+                .flatten()
+                .collect(),
+            offsets: self.committed(&coordinator, id, !has_members).await?,
+        })
+    }
+
+    async fn committed(
+        &self,
+        coordinator: &Address,
+        id: &str,
+        are_final: bool,
+    ) -> Result<Offsets, SourceError> {
+        let request = OffsetFetchRequest::default()
+            .with_group_id(GroupId(text_of(id)))
+            .with_topics(None);
+        let response = self
+            .call(coordinator, |version| {
+                request.with_require_stable(are_final && version >= 7)
+            })
+            .await?;
+        SourceError::check(response.error_code, None)?;
+        let mut offsets = Offsets::new();
+        for topic in response
+            .topics
+            .iter()
+            .filter(|topic| TopicName::new(&topic.name).is_ok())
+        {
+            for partition in &topic.partitions {
+                SourceError::check(partition.error_code, None)?;
+                if partition.committed_offset >= 0 {
+                    let committed = (
+                        partition.committed_offset,
+                        partition.metadata.as_deref().unwrap_or_default().to_owned(),
+                    );
+                    offsets
+                        .entry(topic.name.to_string())
+                        .or_default()
+                        .insert(partition.partition_index, committed);
+                }
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// Commits offsets for a group without members.
+    pub async fn commit(&self, id: &str, offsets: &Offsets) -> Result<(), SourceError> {
+        let topics = offsets.iter().map(|(topic, offsets)| {
+            let partitions = offsets.iter().map(|(index, (offset, metadata))| {
+                let partition =
+                    OffsetCommitRequestPartition::default().with_partition_index(*index);
+                partition
+                    .with_committed_offset(*offset)
+                    .with_committed_metadata(Some(text_of(metadata)))
+            });
+            OffsetCommitRequestTopic::default()
+                .with_name(name_of(topic))
+                .with_partitions(partitions.collect())
+        });
+        let request = OffsetCommitRequest::default()
+            .with_group_id(GroupId(text_of(id)))
+            .with_topics(topics.collect());
+        let response = self.call(&self.coordinator(id).await?, |_| request).await?;
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.try_for_each(|one| {
+            let has_members = one.error_code == ErrorCode::UnknownMemberId.code();
+            SourceError::check(
+                one.error_code,
+                has_members.then_some("the group has members there"),
+            )
+        })
+    }
+}
+
+/// The topics in an assignment of Kafka's consumer protocol; `None` if it has another form.
+fn assigned_topics(mut assignment: Bytes) -> Option<Vec<String>> {
+    let _version = assignment.try_get_i16().ok()?;
+    let topics = (0..assignment.try_get_i32().ok()?).map(|_| {
+        let length = assignment.try_get_u16().ok()?;
+        let name = assignment.try_split(length.into()).ok()?;
+        let partitions = assignment.try_get_u32().ok()?;
+        assignment
+            .try_split((partitions as usize).checked_mul(4)?)
+            .ok()?;
+        Some(
+            TopicName::new(std::str::from_utf8(&name).ok()?)
+                .ok()?
+                .to_string(),
+        )
+    });
+    topics.collect()
+}

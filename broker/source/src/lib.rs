@@ -1,0 +1,176 @@
+//! A client for the source of a mirror: Kafka from 2.1 on, or anything compatible.
+//!
+//! Start with [`Source`]. It belongs to one thread; sockets, TLS and checksums run on another. Nothing that a
+//! source sends is trusted, and no request creates a topic there.
+//!
+//! Not here: retries, and what a mirror does with the answers.
+#![forbid(unsafe_code)]
+
+mod admin;
+mod connection;
+mod error;
+mod groups;
+mod layout;
+mod login;
+mod records;
+mod socket;
+mod survey;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
+use klamm_protocol::foreign::ForeignRequest;
+use tokio::time::Instant;
+
+pub use self::connection::Connection;
+use self::connection::Dialer;
+pub use self::error::SourceError;
+pub use self::groups::ListedGroup;
+pub use self::layout::{Layout, PartitionKey, Route, SourceTopic};
+pub use self::login::{TokenIssuer, TokenRequest};
+pub use self::records::{AppendedBatch, FetchOrder, FetchedPartition, Landmark};
+pub use self::socket::Address;
+pub use self::survey::check;
+
+/// How long unused connections are kept.
+const IDLE_TIME: Duration = Duration::from_secs(60);
+/// The unused connections to one broker.
+const IDLE_MAX: usize = 16;
+
+/// What the process that uses a [`Source`] provides and allows.
+#[derive(Clone, Copy, Debug)]
+pub struct Environment {
+    /// Gets bearer tokens.
+    pub issuer: TokenIssuer,
+    /// Whether the process's own credentials for AWS may be used.
+    pub allows_aws_role: bool,
+}
+
+/// Another cluster.
+pub struct Source {
+    dialer: Dialer,
+    bootstrap: Vec<Address>,
+    /// The brokers to ask for metadata, in order.
+    brokers: RefCell<Vec<Address>>,
+    /// With the time of their last use, oldest first.
+    idle: RefCell<Vec<(Instant, Connection)>>,
+    topics: RefCell<BTreeMap<String, Rc<SourceTopic>>>,
+}
+
+impl Source {
+    /// A client without connections. It refuses brokers that do not belong to `cluster_id`, if that is given.
+    /// The error says what is wrong with the settings.
+    pub fn new(
+        access: &SourceAccess,
+        secrets: &SourceSecrets,
+        cluster_id: Option<String>,
+        environment: Environment,
+    ) -> Result<Self, String> {
+        let bootstrap: Vec<Address> = access
+            .bootstrap
+            .iter()
+            .map(|text| text.parse())
+            .collect::<Result<_, _>>()?;
+        if bootstrap.is_empty() {
+            return Err("the source needs the address of a broker".to_owned());
+        }
+        Ok(Self {
+            dialer: Dialer::new(access, secrets, cluster_id, environment)?,
+            bootstrap,
+            brokers: RefCell::default(),
+            idle: RefCell::default(),
+            topics: RefCell::default(),
+        })
+    }
+
+    /// Opens a connection that the caller keeps.
+    pub async fn connect(&self, address: &Address) -> Result<Connection, SourceError> {
+        self.dialer.connect(address).await
+    }
+
+    /// Uses a connection, which is kept for later unless the work fails or is cancelled.
+    async fn with_connection<T>(
+        &self,
+        address: &Address,
+        work: impl AsyncFnOnce(&mut Connection) -> Result<T, SourceError>,
+    ) -> Result<T, SourceError> {
+        let mut connection = match self.take_idle(address) {
+            Some(connection) => connection,
+            None => self.connect(address).await?,
+        };
+        let result = work(&mut connection).await?;
+        let mut idle = self.idle.borrow_mut();
+        if idle
+            .iter()
+            .filter(|(_, one)| one.address() == address)
+            .count()
+            < IDLE_MAX
+        {
+            idle.push((Instant::now(), connection));
+        }
+        Ok(result)
+    }
+
+    fn take_idle(&self, address: &Address) -> Option<Connection> {
+        let mut idle = self.idle.borrow_mut();
+        idle.retain(|(used, _)| used.elapsed() < IDLE_TIME);
+        loop {
+            let newest = idle.iter().rposition(|(_, one)| one.address() == address)?;
+            let (_, mut connection) = idle.remove(newest);
+            if connection.is_usable() {
+                return Some(connection);
+            }
+        }
+    }
+
+    /// Sends the request that `build` makes for the negotiated version.
+    async fn call<R: ForeignRequest<Response: Send>>(
+        &self,
+        address: &Address,
+        build: impl FnOnce(i16) -> R,
+    ) -> Result<R::Response, SourceError> {
+        self.with_connection(address, async |connection| connection.call(build).await)
+            .await
+    }
+
+    /// Like [`call`](Self::call), for a request that any broker answers and that can be repeated.
+    async fn call_any<R: ForeignRequest<Response: Send>>(
+        &self,
+        build: impl Fn(i16) -> R,
+    ) -> Result<R::Response, SourceError> {
+        let mut addresses = self.brokers.borrow().clone();
+        let unknown: Vec<_> = self
+            .bootstrap
+            .iter()
+            .filter(|one| !addresses.contains(one))
+            .cloned()
+            .collect();
+        addresses.extend(unknown);
+        let mut first = None;
+        for address in &addresses {
+            // The caller may give up, and its next request should begin with another broker.
+            self.reorder(address, false);
+            match self.call(address, &build).await {
+                Ok(response) => {
+                    self.reorder(address, true);
+                    return Ok(response);
+                }
+                Err(error) => drop(first.get_or_insert(error)),
+            }
+        }
+        Err(first.expect("there is a bootstrap address"))
+    }
+
+    fn reorder(&self, address: &Address, is_first: bool) {
+        let mut brokers = self.brokers.borrow_mut();
+        if let Some(at) = brokers.iter().position(|one| one == address) {
+            match is_first {
+                true => brokers[..=at].rotate_right(1),
+                false => brokers[at..].rotate_left(1),
+            }
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! Reads everything that `klamm migrate check` judges. It changes nothing at the source.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt};
+use klamm_admin_api::mirror::{CheckRequest, Finding};
+use klamm_data_plane::clock::Clock;
+use klamm_mirror::Definition;
+use klamm_mirror::check::{self, Answer, GroupSurvey, Survey, TopicSurvey};
+use klamm_model::Offset;
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_producers_request::{
+    DescribeProducersRequest, TopicRequest,
+};
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use tokio::time::Instant;
+
+use crate::error::printable;
+use crate::layout::by_topic;
+use crate::{Environment, Landmark, Layout, PartitionKey, Source, SourceError, TokenIssuer};
+
+/// The requests that run at the same time.
+const AT_ONCE: usize = 8;
+/// The time between the two readings of a rate, at least.
+const RATE_TIME: Duration = Duration::from_secs(1);
+/// Kafka's `transaction.max.timeout.ms`. A transaction that is silent for longer has lost its coordinator.
+const HANGING_MS: i64 = 15 * 60 * 1_000;
+
+/// Surveys a cluster, on a runtime of its own. The outer error is about the request, the inner one says why the
+/// cluster gives no answer.
+pub fn check(
+    request: CheckRequest,
+    issuer: TokenIssuer,
+) -> Result<Result<Vec<Finding>, String>, String> {
+    let source = Source::new(
+        &request.source,
+        &request.secrets,
+        None,
+        Environment {
+            issuer,
+            allows_aws_role: true,
+        },
+    )?;
+    let selector = Definition {
+        topics: request.topics,
+        exclude: request.exclude,
+        ..Definition::default()
+    }
+    .selector()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build();
+    Ok(runtime.map_err(|error| error.to_string())?.block_on(async {
+        let mut layout = told(source.layout_with(None, true).await)?;
+        layout.topics.retain(|name, _| selector.has_topic(name));
+        Ok(check::findings(
+            &source.survey(&layout, request.metrics).await,
+        ))
+    }))
+}
+
+fn told<T>(result: Result<T, SourceError>) -> Answer<T> {
+    result.map_err(|error| error.to_string())
+}
+
+/// The answers for the partitions of each topic; an error if one of them is.
+fn per_topic<T>(
+    partitions: &[PartitionKey],
+    answers: Vec<Result<T, SourceError>>,
+) -> BTreeMap<String, Answer<Vec<T>>> {
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
+    for ((topic, _), answer) in partitions.iter().zip(answers) {
+        topics.entry(topic.clone()).or_default().push(told(answer));
+    }
+    topics
+        .into_iter()
+        .map(|(topic, answers)| (topic, answers.into_iter().collect()))
+        .collect()
+}
+
+impl Source {
+    async fn survey(&self, layout: &Layout, metrics: Option<String>) -> Survey {
+        let connections =
+            join_all(layout.brokers.values().map(|address| self.connect(address))).await;
+        let reached = layout
+            .brokers
+            .iter()
+            .zip(&connections)
+            .find_map(|(broker, connection)| Some((broker, connection.as_ref().ok()?)));
+        let broker_settings = match reached {
+            Some(((id, address), _)) => told(self.broker_settings(*id, address).await),
+            None => Err("no broker is reached".to_owned()),
+        };
+        let brokers = layout.brokers.values().zip(&connections);
+        Survey {
+            brokers: brokers
+                .map(|(address, opened)| {
+                    (
+                        address.to_string(),
+                        opened.as_ref().map(drop).map_err(ToString::to_string),
+                    )
+                })
+                .collect(),
+            can_fence: reached.is_none_or(|(_, connection)| {
+                connection
+                    .version::<IncrementalAlterConfigsRequest>()
+                    .is_ok()
+            }),
+            broker_settings,
+            topics: self.survey_topics(layout).await,
+            groups: told(self.survey_groups().await),
+            transactional_ids: told(self.transactional_ids(layout).await),
+            acls: told(self.acls(None).await).map(Option::unwrap_or_default),
+            users: told(self.count_users().await),
+            quotas: told(self.quotas().await),
+            metrics,
+        }
+    }
+
+    async fn survey_topics(&self, layout: &Layout) -> Vec<TopicSurvey> {
+        let topics: Vec<_> = layout
+            .topics
+            .iter()
+            .filter_map(|(name, topic)| Some((name, topic.as_ref().ok()?)))
+            .collect();
+        let keys = topics.iter().flat_map(|(name, topic)| {
+            (0..)
+                .zip(&topic.leaders)
+                .map(|(index, _)| ((*name).clone(), index))
+        });
+        let (keys, begun) = (Vec::from_iter(keys), Instant::now());
+        let ends_before = per_topic(&keys, self.offsets(&keys, Landmark::End).await);
+        let starts = self.offsets(&keys, Landmark::Start).await;
+        let firsts = keys.iter().zip(starts).map(async |(key, start)| {
+            Ok(self
+                .read(key, start?.unwrap_or_default(), 1, false)
+                .await?
+                .found
+                .converted
+                > 0)
+        });
+        let old_formats = per_topic(
+            &keys,
+            stream::iter(firsts).buffered(AT_ONCE).collect().await,
+        );
+        let hanging = per_topic(&keys, self.have_hanging_transactions(&keys).await);
+        let settings = self
+            .settings(None, &Vec::from_iter(layout.topics.keys().cloned()))
+            .await;
+        let sizes = told(self.sizes(layout).await);
+        tokio::time::sleep_until(begun + RATE_TIME).await;
+        let (seconds, ends) = (
+            begun.elapsed().as_secs_f64(),
+            per_topic(&keys, self.offsets(&keys, Landmark::End).await),
+        );
+        let sum = |ends: &Answer<Vec<Option<Offset>>>| {
+            ends.clone().map(|ends| {
+                ends.iter()
+                    .flatten()
+                    .map(|end| end.get() as f64)
+                    .sum::<f64>()
+            })
+        };
+        let surveyed = topics.into_iter().map(|(name, topic)| TopicSurvey {
+            name: name.clone(),
+            replicas: topic.replicas,
+            operations: topic.operations,
+            settings: told(
+                settings
+                    .as_ref()
+                    .map_err(Clone::clone)
+                    .and_then(|all| all[name].clone()),
+            ),
+            has_old_format: old_formats[name].clone().map(|each| each.contains(&true)),
+            bytes: sizes.as_ref().map_err(Clone::clone).map(|sizes| {
+                sizes
+                    .get(name)
+                    .iter()
+                    .flat_map(|each| each.values())
+                    .fold(0, |sum: u64, one| sum.saturating_add(*one))
+            }),
+            rate: sum(&ends_before[name])
+                .and_then(|before| Ok((sum(&ends[name])? - before) / seconds)),
+            hanging: hanging[name].clone().map(|each| {
+                (0..)
+                    .zip(each)
+                    .filter_map(|(index, hangs)| hangs.then_some(index))
+                    .collect()
+            }),
+        });
+        surveyed.collect()
+    }
+
+    /// The size of the largest replica of each partition.
+    async fn sizes(
+        &self,
+        layout: &Layout,
+    ) -> Result<BTreeMap<String, BTreeMap<i32, u64>>, SourceError> {
+        let mut sizes = BTreeMap::<_, BTreeMap<_, u64>>::new();
+        for address in layout.brokers.values() {
+            let response = self
+                .call(address, |_| {
+                    DescribeLogDirsRequest::default().with_topics(None)
+                })
+                .await?;
+            if response.results.is_empty() {
+                return Err(SourceError::Refused(
+                    klamm_protocol::ErrorCode::ClusterAuthorizationFailed,
+                    None,
+                ));
+            }
+            for topic in response
+                .results
+                .iter()
+                .flat_map(|directory| &directory.topics)
+            {
+                for partition in &topic.partitions {
+                    let size = sizes
+                        .entry(topic.name.to_string())
+                        .or_default()
+                        .entry(partition.partition_index)
+                        .or_default();
+                    *size = u64::try_from(partition.partition_size)
+                        .unwrap_or(0)
+                        .max(*size);
+                }
+            }
+        }
+        Ok(sizes)
+    }
+
+    async fn have_hanging_transactions(
+        &self,
+        keys: &[PartitionKey],
+    ) -> Vec<Result<bool, SourceError>> {
+        let oldest = Clock::start().wall().millis() - HANGING_MS;
+        let found = self.on_leaders(keys, async |address, led| {
+            let topics = by_topic(
+                led.iter()
+                    .map(|(at, _)| (keys[*at].0.as_str(), keys[*at].1)),
+            );
+            let topics = topics.into_iter().map(|(name, indexes)| {
+                TopicRequest::default()
+                    .with_name(name)
+                    .with_partition_indexes(indexes)
+            });
+            let response = self
+                .call(address, |_| {
+                    DescribeProducersRequest::default().with_topics(topics.collect())
+                })
+                .await?;
+            let all = response
+                .topics
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
+            let results = all.map(|(topic, one)| {
+                let hangs = one.active_producers.iter().any(|producer| {
+                    producer.current_txn_start_offset >= 0 && producer.last_timestamp < oldest
+                });
+                (
+                    (topic.name.to_string(), one.partition_index),
+                    SourceError::check(one.error_code, None).map(|()| hangs),
+                )
+            });
+            Ok(results.collect())
+        });
+        found.await
+    }
+
+    async fn survey_groups(&self) -> Result<Vec<GroupSurvey>, SourceError> {
+        let each = self
+            .groups()
+            .await?
+            .into_iter()
+            .map(async |listed| GroupSurvey {
+                side: match listed.kind.as_str() {
+                    "share" => Ok(Default::default()),
+                    _ => told(self.group(&listed.id, Some(&listed)).await),
+                },
+                id: printable(&listed.id),
+                kind: listed.kind,
+                protocol: listed.protocol,
+            });
+        Ok(stream::iter(each).buffered(AT_ONCE).collect().await)
+    }
+
+    async fn transactional_ids(&self, layout: &Layout) -> Result<Vec<String>, SourceError> {
+        let mut ids = Vec::new();
+        for address in layout.brokers.values() {
+            let response = self
+                .call(address, |_| ListTransactionsRequest::default())
+                .await?;
+            SourceError::check(response.error_code, None)?;
+            ids.extend(
+                response
+                    .transaction_states
+                    .iter()
+                    .map(|one| printable(&one.transactional_id)),
+            );
+        }
+        Ok(ids)
+    }
+
+    async fn count_users(&self) -> Result<usize, SourceError> {
+        let response = self
+            .call_any(|_| DescribeUserScramCredentialsRequest::default().with_users(None))
+            .await?;
+        SourceError::check(response.error_code, response.error_message.as_deref())?;
+        Ok(response.results.len())
+    }
+}

@@ -1,0 +1,62 @@
+//! Batches for a partition whose records another cluster appends, or is about to.
+
+use std::rc::Rc;
+
+use klamm_data_plane::net::connection::Connection;
+use klamm_data_plane::tasks;
+use klamm_model::Timestamp;
+use klamm_partition::{AppendOrigin, Intake};
+use klamm_protocol::ErrorCode;
+
+use super::admit::AdmittedBatch;
+use super::pending::PartitionReply;
+use crate::mirrors::Mirrors;
+
+/// Forwards or refuses the batch. While its topic changes sides, the batch and its connection wait first.
+pub(super) fn divert(
+    mirrors: &Rc<Mirrors>,
+    connection: &Rc<Connection>,
+    batch: AdmittedBatch,
+    now: Timestamp,
+) {
+    if batch.validated.batch.header().is_transactional() || !mirrors.is_undecided(&batch.partition)
+    {
+        return pass_on(mirrors, connection.number, batch, now);
+    }
+    let (mirrors, hold, number) = (mirrors.clone(), connection.hold(), connection.number);
+    tasks::spawn(async move {
+        mirrors.decided(&batch.partition).await;
+        pass_on(&mirrors, number, batch, now);
+        drop(hold);
+    });
+}
+
+fn pass_on(mirrors: &Mirrors, connection: u64, batch: AdmittedBatch, now: Timestamp) {
+    if batch.partition.driver().intake() == Intake::Own {
+        return batch.stage_late(Ok(AppendOrigin::Client), now);
+    }
+    let (partition, records) = (batch.partition.clone(), batch.validated.batch.clone());
+    mirrors.forward(
+        &partition,
+        records,
+        connection,
+        move |forwarded| match forwarded {
+            Ok(appended) => {
+                let reply = PartitionReply {
+                    base_offset: appended.base_offset,
+                    log_append_time: appended.log_append_time,
+                    log_start_offset: Some(batch.partition.driver().log_start_offset()),
+                    ..PartitionReply::error(ErrorCode::None)
+                };
+                batch.pending.finish_late(batch.part, reply);
+            }
+            Err((error, message)) => batch.stage_late(
+                Err(PartitionReply {
+                    message: Some(message),
+                    ..PartitionReply::error(error)
+                }),
+                now,
+            ),
+        },
+    );
+}

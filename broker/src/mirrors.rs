@@ -1,0 +1,329 @@
+//! Mirrors: follow the topics of another cluster, and move them here or back.
+//!
+//! The decisions are in `klamm-mirror`, and the connections in `klamm-source`. Each mirror has four tasks
+//! on every broker:
+//! - [`leading`] finds the partitions that are led here, and hands them to [`fetching`] or [`exporting`].
+//! - [`groups`] copies the offsets of the groups that are coordinated here.
+//! - [`copying`] copies topics, settings and ACLs, on the controller.
+//! - [`phases`] carries out operators' [`commands`], on the controller.
+//!
+//! Everything that must survive a crash is in the metadata, or follows from the end of a log.
+
+mod changes;
+pub(crate) mod commands;
+mod copying;
+pub(crate) mod defining;
+mod exporting;
+mod fences;
+mod fetching;
+pub(crate) mod forwarding;
+pub(crate) mod groups;
+mod leading;
+mod phases;
+mod reading;
+pub(crate) mod reports;
+pub(crate) mod survey;
+pub(crate) mod verification;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_admin_api::mirror::SourceSecrets;
+use klamm_archive::Archiver;
+use klamm_archive::job::Job;
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::shard::Shard;
+use klamm_data_plane::tasks;
+use klamm_data_plane::throttle::Throttle;
+use klamm_data_plane::wakeup::Wakeup;
+use klamm_metadata::{MetadataImage, MirrorLink, TopicImage};
+use klamm_mirror::{Definition, Selector};
+use klamm_source::{Environment, Source, TokenIssuer};
+use tokio::sync::Notify;
+
+pub(crate) use self::changes::MirrorError;
+use crate::controller::Controller;
+use crate::coordinator::Coordinators;
+
+/// The mirrors of the cluster, on this broker.
+pub(crate) struct Mirrors {
+    context: Rc<Context>,
+    running: RefCell<BTreeMap<String, Rc<Mirror>>>,
+    pub(crate) verification: Job,
+}
+
+/// What all mirrors use.
+struct Context {
+    shard: Rc<Shard>,
+    controller: Rc<Controller>,
+    coordinators: Rc<Coordinators>,
+    archiver: Rc<Archiver>,
+    issuer: TokenIssuer,
+    /// Limits backlogs.
+    throttle: Throttle,
+    /// Wakes the producers that wait for a topic's next phase.
+    changed: Notify,
+}
+
+/// One mirror.
+struct Mirror {
+    name: String,
+    context: Rc<Context>,
+    plan: RefCell<Rc<Plan>>,
+    is_deleted: Cell<bool>,
+    leading: leading::LedPartitions,
+    lanes: forwarding::Lanes,
+    groups: groups::Groups,
+    copier: copying::Copier,
+    /// Wakes the task of [`phases`].
+    phase_changed: Wakeup,
+    counts: RefCell<survey::Counts>,
+}
+
+/// A mirror's definition, ready for use.
+struct Plan {
+    stored: Arc<str>,
+    definition: Definition,
+    selector: Selector,
+    /// The client, or why there is none.
+    source: Result<Rc<Source>, String>,
+}
+
+/// A topic of a mirror.
+#[derive(Clone)]
+struct LinkedTopic {
+    topic: Arc<TopicImage>,
+    link: Arc<MirrorLink>,
+}
+
+impl LinkedTopic {
+    fn name(&self) -> String {
+        self.topic.name.to_string()
+    }
+}
+
+impl Mirrors {
+    pub(crate) fn new(
+        controller: Rc<Controller>,
+        coordinators: Rc<Coordinators>,
+        archiver: Rc<Archiver>,
+        issuer: TokenIssuer,
+    ) -> Self {
+        let shard = controller.shard.clone();
+        let throttle = Throttle::new(shard.clock);
+        Self {
+            context: Rc::new(Context {
+                shard,
+                controller,
+                coordinators,
+                archiver,
+                issuer,
+                throttle,
+                changed: Notify::new(),
+            }),
+            running: RefCell::default(),
+            verification: Job::default(),
+        }
+    }
+
+    /// Starts, changes and ends mirrors as the metadata says.
+    pub(crate) fn metadata_changed(&self) {
+        let image = self.context.shard.image();
+        let mut running = self.running.borrow_mut();
+        for (name, stored) in image.mirrors() {
+            match running.get(name) {
+                Some(mirror) => mirror.redefine(stored),
+                None => drop(
+                    running.insert(name.to_owned(), Mirror::start(&self.context, name, stored)),
+                ),
+            }
+        }
+        running.retain(|name, mirror| {
+            mirror.is_deleted.set(image.mirror(name).is_none());
+            mirror.leading.changed.set();
+            mirror.phase_changed.set();
+            !mirror.is_deleted.get()
+        });
+        self.context.changed.notify_waiters();
+    }
+
+    /// This broker has begun or ceased to lead a partition.
+    pub(crate) fn leadership_changed(&self, partition: &Rc<Partition>) {
+        if Rc::ptr_eq(partition, self.context.shard.metadata()) {
+            self.running
+                .borrow()
+                .values()
+                .for_each(|mirror| mirror.phase_changed.set());
+        } else if let Some(mirror) = self.of(partition) {
+            mirror.leading.changed.set();
+        }
+    }
+
+    /// Whether the cluster has any mirror.
+    pub(crate) fn exist(&self) -> bool {
+        !self.running.borrow().is_empty()
+    }
+
+    fn get(&self, name: &str) -> Option<Rc<Mirror>> {
+        self.running.borrow().get(name).cloned()
+    }
+
+    fn of(&self, partition: &Partition) -> Option<Rc<Mirror>> {
+        self.get(&partition.link()?.mirror)
+    }
+
+    fn all(&self) -> Vec<Rc<Mirror>> {
+        self.running.borrow().values().cloned().collect()
+    }
+}
+
+impl Context {
+    fn environment(&self) -> Environment {
+        Environment {
+            issuer: self.issuer,
+            allows_aws_role: self.shard.config().mirrors_use_aws_role,
+        }
+    }
+
+    fn secrets_of(&self, definition: &Definition) -> Result<SourceSecrets, String> {
+        if definition.lacks_secrets {
+            return Err("a recovery restores no passwords or keys: enter them again with `klamm mirror set --from`".to_owned());
+        }
+        let Some(sealed) = &definition.sealed else {
+            return Ok(SourceSecrets::default());
+        };
+        let config = self.shard.config();
+        let opened = config
+            .identity
+            .secrets
+            .as_ref()
+            .and_then(|secrets| secrets.unseal(sealed));
+        let secrets = opened.and_then(|json| serde_json::from_slice(&json).ok());
+        secrets.ok_or_else(|| "the login was stored with another klamm.cluster.secret: enter it again with `klamm mirror set --from`".to_owned())
+    }
+
+    /// `None` if there are no secrets.
+    fn seal(&self, secrets: &SourceSecrets) -> Result<Option<String>, String> {
+        if *secrets == SourceSecrets::default() {
+            return Ok(None);
+        }
+        let json = serde_json::to_vec(secrets).expect("it has only texts");
+        match &self.shard.config().identity.secrets {
+            Some(cluster) => Ok(Some(cluster.seal(&json))),
+            None => Err(
+                "passwords and keys are stored encrypted, so the brokers need klamm.cluster.secret"
+                    .to_owned(),
+            ),
+        }
+    }
+}
+
+impl Plan {
+    /// Keeps the connections of the plan `before`, if they lead to the same source.
+    fn of(context: &Context, stored: &Arc<str>, before: Option<&Self>) -> Self {
+        let definition: Definition = serde_json::from_str(stored).unwrap_or_default();
+        let login = |one: &Definition| {
+            (
+                one.source.clone(),
+                one.sealed.clone(),
+                one.cluster_id.clone(),
+            )
+        };
+        let kept = before.filter(|before| login(&before.definition) == login(&definition));
+        let source = match kept.and_then(|before| before.source.clone().ok()) {
+            _ if definition.is_paused => Err("the mirror is paused".to_owned()),
+            Some(source) => Ok(source),
+            None => context.secrets_of(&definition).and_then(|secrets| {
+                let cluster_id = Some(definition.cluster_id.clone());
+                Source::new(
+                    &definition.source,
+                    &secrets,
+                    cluster_id,
+                    context.environment(),
+                )
+                .map(Rc::new)
+            }),
+        };
+        Self {
+            stored: stored.clone(),
+            selector: definition.selector().unwrap_or_default(),
+            definition,
+            source,
+        }
+    }
+}
+
+impl Mirror {
+    fn start(context: &Rc<Context>, name: &str, stored: &Arc<str>) -> Rc<Self> {
+        let mirror = Rc::new(Self {
+            name: name.to_owned(),
+            context: context.clone(),
+            plan: RefCell::new(Rc::new(Plan::of(context, stored, None))),
+            is_deleted: Cell::new(false),
+            leading: leading::LedPartitions::default(),
+            lanes: forwarding::Lanes::default(),
+            groups: groups::Groups::default(),
+            copier: copying::Copier::default(),
+            phase_changed: Wakeup::default(),
+            counts: RefCell::default(),
+        });
+        tasks::spawn(leading::run(mirror.clone()));
+        tasks::spawn(groups::run(mirror.clone()));
+        tasks::spawn(copying::run(mirror.clone()));
+        tasks::spawn(phases::run(mirror.clone()));
+        mirror
+    }
+
+    fn redefine(&self, stored: &Arc<str>) {
+        let before = self.plan();
+        if before.stored != *stored {
+            self.plan
+                .replace(Rc::new(Plan::of(&self.context, stored, Some(&before))));
+            self.copier.wanted.set();
+            self.groups.wanted.set();
+        }
+    }
+
+    fn plan(&self) -> Rc<Plan> {
+        self.plan.borrow().clone()
+    }
+
+    fn source(&self) -> Result<Rc<Source>, String> {
+        self.plan.borrow().source.clone()
+    }
+
+    fn shard(&self) -> &Rc<Shard> {
+        &self.context.shard
+    }
+
+    /// The mirror's topics, promoted or not.
+    fn topics(&self, image: &MetadataImage) -> Vec<LinkedTopic> {
+        let links = image.links().filter(|(_, link)| link.mirror == self.name);
+        let topics = links.filter_map(|(id, link)| {
+            Some(LinkedTopic {
+                topic: image.topic_by_id(id)?.clone(),
+                link: link.clone(),
+            })
+        });
+        topics.collect()
+    }
+}
+
+/// Waits for a signal, but not longer than `limit`.
+async fn pause(wakeup: &Wakeup, limit: Duration) {
+    tokio::time::timeout(limit, wakeup.wait()).await.ok();
+}
+
+/// Gives up on requests to the source after `limit`.
+async fn within<T, E: ToString>(
+    limit: Duration,
+    asking: impl Future<Output = Result<T, E>>,
+) -> Result<T, String> {
+    match tokio::time::timeout(limit, asking).await {
+        Ok(answer) => answer.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("the source has not answered within {limit:.0?}")),
+    }
+}

@@ -1,0 +1,113 @@
+//! Changes the metadata of mirrors, on the controller.
+
+use std::sync::Arc;
+
+use klamm_metadata::controller::{Decision, LinkChange};
+use klamm_metadata::{Controller as Decider, MirrorLink, Refusal};
+use klamm_mirror::Definition;
+use klamm_protocol::ErrorCode;
+
+use super::{Context, LinkedTopic, Mirror};
+use crate::controller;
+
+/// Why a command was refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MirrorError {
+    /// The request is wrong.
+    #[error("{0}")]
+    Request(String),
+    #[error("there is no mirror {0}: see `klamm mirror list`")]
+    Missing(String),
+    /// The state of the mirror does not allow it.
+    #[error("{0}")]
+    Conflict(String),
+    /// The source has refused, or does not answer.
+    #[error("{0}")]
+    Source(String),
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
+    NoController,
+    #[error("{}", .0.message())]
+    Metadata(ErrorCode),
+}
+
+impl Context {
+    /// Makes a change. It must not be cancelled.
+    pub(super) async fn change<T>(
+        &self,
+        decide: impl FnOnce(&mut Decider<'_>) -> Result<Decision<T>, Refusal>,
+    ) -> Result<T, MirrorError> {
+        match controller::change_topics(&self.controller, |decider| {
+            Decision::of_either(decide(decider))
+        })
+        .await
+        {
+            Ok(decided) => Ok(decided?),
+            Err(ErrorCode::NotController) => Err(MirrorError::NoController),
+            Err(code) => Err(MirrorError::Metadata(code)),
+        }
+    }
+
+    /// Changes the links of all topics, unless one of them has changed meanwhile.
+    pub(super) async fn relink(
+        &self,
+        topics: &[LinkedTopic],
+        mut edit: impl FnMut(&LinkedTopic, &mut MirrorLink),
+    ) -> Result<(), MirrorError> {
+        let changes: Vec<_> = topics
+            .iter()
+            .map(|one| one.changed(|link| edit(one, link)))
+            .collect();
+        match changes.is_empty() {
+            true => Ok(()),
+            false => self.change(|decider| decider.replace_links(&changes)).await,
+        }
+    }
+}
+
+impl LinkedTopic {
+    pub(super) fn changed(&self, edit: impl FnOnce(&mut MirrorLink)) -> LinkChange {
+        let mut link = MirrorLink::clone(&self.link);
+        edit(&mut link);
+        LinkChange {
+            topic: self.topic.id,
+            old: Some(self.link.clone()),
+            new: Some(Arc::new(link)),
+        }
+    }
+}
+
+impl Mirror {
+    /// Edits the definition that is stored at the moment of the decision.
+    pub(super) fn edited(
+        &self,
+        decider: &mut Decider<'_>,
+        edit: impl FnOnce(&mut Definition),
+    ) -> Result<Decision<()>, Refusal> {
+        let old = decider
+            .image
+            .mirror(&self.name)
+            .ok_or(Refusal::MirrorChanged)?
+            .clone();
+        let mut definition = serde_json::from_str(&old).unwrap_or_default();
+        edit(&mut definition);
+        match stored(&definition) {
+            new if *new == *old => Ok(Decision {
+                records: Vec::new(),
+                reply: (),
+            }),
+            new => decider.replace_mirror(&self.name, Some(&old), Some(new)),
+        }
+    }
+
+    pub(super) async fn edit(&self, edit: impl FnOnce(&mut Definition)) -> Result<(), MirrorError> {
+        self.context
+            .change(|decider| self.edited(decider, edit))
+            .await
+    }
+}
+
+pub(super) fn stored(definition: &Definition) -> String {
+    serde_json::to_string(definition).expect("its maps have texts as keys")
+}

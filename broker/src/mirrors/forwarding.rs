@@ -1,0 +1,287 @@
+//! Passes the batches of producers on to the source, whose topic is still the writable one.
+//!
+//! The source removes duplicates, and the records return by mirroring. A connection always uses the same
+//! lane, which has one batch of each partition in flight, so that batches keep their order.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_data_plane::partition::{Partition, errors};
+use klamm_data_plane::tasks;
+use klamm_metadata::MirrorPhase;
+use klamm_model::record_batch::TimestampType;
+use klamm_model::{Instant, RecordBatch};
+use klamm_partition::StageError;
+use klamm_protocol::ErrorCode;
+use klamm_source::{AppendedBatch, SourceError};
+
+use super::leading::LedPartition;
+use super::{Mirror, Mirrors};
+
+const LANES: usize = 8;
+/// How long a producer waits for the next phase, or for a leader at the source. Then it has to retry.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// The pause before a batch is sent again.
+const RETRY: Duration = Duration::from_millis(50);
+/// The size of a request, unless it has only one batch.
+const WAVE_BYTES: usize = 8 << 20;
+
+/// The source's response, or an error and its message for the producer.
+pub(crate) type ForwardResult = Result<AppendedBatch, (ErrorCode, String)>;
+
+#[derive(Default)]
+pub(super) struct Lanes([Lane; LANES]);
+
+#[derive(Default)]
+struct Lane {
+    queue: RefCell<VecDeque<Forward>>,
+    is_running: Cell<bool>,
+}
+
+struct Forward {
+    led: Rc<LedPartition>,
+    batch: RecordBatch,
+    deadline: Instant,
+    retry_at: Instant,
+    respond: Box<dyn FnOnce(ForwardResult)>,
+}
+
+/// Clients retry this error without looking for another leader.
+fn retriable(reason: impl ToString) -> (ErrorCode, String) {
+    (ErrorCode::NotEnoughReplicas, reason.to_string())
+}
+
+impl Mirrors {
+    /// Whether it is open at the moment which cluster appends the partition's next batch.
+    pub(crate) fn is_undecided(&self, partition: &Partition) -> bool {
+        let is_informed = || {
+            self.of(partition)
+                .and_then(|mirror| mirror.leading.get(partition))
+                .is_some_and(|led| led.is_informed.get())
+        };
+        partition.driver().is_leader()
+            && partition.link().is_some_and(|link| {
+                link.phase.holds_writes() || link.phase == MirrorPhase::Following && !is_informed()
+            })
+    }
+
+    /// Waits until that is decided, or the producer has waited long enough.
+    pub(crate) async fn decided(&self, partition: &Partition) {
+        let waiting = async {
+            while self.is_undecided(partition) {
+                // Nothing reports a lost leadership here.
+                tokio::time::timeout(RETRY * 2, self.context.changed.notified())
+                    .await
+                    .ok();
+            }
+        };
+        tokio::time::timeout(PATIENCE, waiting).await.ok();
+    }
+
+    /// Sends a valid batch from the connection with this number to the source. `respond` is called once.
+    pub(crate) fn forward(
+        &self,
+        partition: &Partition,
+        mut batch: RecordBatch,
+        connection: u64,
+        respond: impl FnOnce(ForwardResult) + 'static,
+    ) {
+        let (mirror, led) = match self.forwarder(partition, &batch) {
+            Ok(found) => found,
+            Err(refusal) => return respond(Err(refusal)),
+        };
+        // Kafka refuses batches that have a broker's time already.
+        if batch.header().timestamp_type() == TimestampType::LogAppendTime {
+            batch.stamp_create_time();
+        }
+        led.state.borrow_mut().writers.forwarding += 1;
+        let (now, number) = (mirror.shard().clock.now(), connection as usize % LANES);
+        let lane = &mirror.lanes.0[number];
+        lane.queue.borrow_mut().push_back(Forward {
+            led,
+            batch,
+            deadline: now + PATIENCE,
+            retry_at: now,
+            respond: Box::new(respond),
+        });
+        if !lane.is_running.replace(true) {
+            tasks::spawn(run(mirror.clone(), number));
+        }
+    }
+
+    fn forwarder(
+        &self,
+        partition: &Partition,
+        batch: &RecordBatch,
+    ) -> Result<(Rc<Mirror>, Rc<LedPartition>), (ErrorCode, String)> {
+        let found = self
+            .of(partition)
+            .and_then(|mirror| Some((mirror.leading.get(partition)?, partition.link()?, mirror)));
+        let Some((led, link, mirror)) = found else {
+            let error = if partition.driver().is_leader() {
+                StageError::Mirrored
+            } else {
+                StageError::NotLeader
+            };
+            return Err((errors::of_stage(&error), error.to_string()));
+        };
+        let header = batch.header();
+        let reason = match link.phase {
+            MirrorPhase::Following if !mirror.plan().definition.forward => {
+                "it takes no writes until it is promoted, or the mirror has --forward"
+            }
+            MirrorPhase::Following if header.is_transactional() => {
+                "transactions are not forwarded, so it has to be promoted first"
+            }
+            MirrorPhase::Following
+                if (0..link.shared_ids_end.0).contains(&header.producer_id().0) =>
+            {
+                "this producer is older than the mirror, and the source may have another with its id: restart it, or promote the topic"
+            }
+            MirrorPhase::Following if led.is_stopped() => {
+                "its copy has stopped: see `klamm mirror status`"
+            }
+            MirrorPhase::Following if led.is_informed.get() => return Ok((mirror, led)),
+            _ => "it takes no writes at the moment: see `klamm mirror status`",
+        };
+        Err(retriable(format!(
+            "the topic belongs to the mirror {}; {reason}",
+            mirror.name
+        )))
+    }
+}
+
+/// Sends the batches of a lane until it is empty.
+async fn run(mirror: Rc<Mirror>, number: usize) {
+    let (lane, clock) = (&mirror.lanes.0[number], mirror.shard().clock);
+    while !lane.queue.borrow().is_empty() {
+        let wave = next_wave(&mirror, lane);
+        let source = match mirror.source() {
+            _ if wave.is_empty() => {
+                tokio::time::sleep(RETRY / 10).await;
+                continue;
+            }
+            Ok(source) => source,
+            Err(reason) => {
+                wave.into_iter()
+                    .for_each(|one| one.finish(&mirror, Err(retriable(&reason))));
+                continue;
+            }
+        };
+        let (keys, batches): (Vec<_>, Vec<_>) = wave
+            .iter()
+            .map(|one| (one.led.key.clone(), one.batch.to_bytes()))
+            .unzip();
+        for (mut one, result) in wave.into_iter().zip(source.produce(&keys, &batches).await) {
+            match result {
+                Err(error) if one.may_repeat(&error) && clock.now() < one.deadline => {
+                    one.retry_at = clock.now() + RETRY;
+                    lane.queue.borrow_mut().push_front(one);
+                }
+                result => one.finish(&mirror, result.map_err(|error| for_producer(&error))),
+            }
+        }
+    }
+    lane.is_running.set(false);
+}
+
+/// Takes the first batch of each partition, unless it has to wait. Ends those that may no longer be sent.
+fn next_wave(mirror: &Mirror, lane: &Lane) -> Vec<Forward> {
+    let (mut wave, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+    let now = mirror.shard().clock.now();
+    for one in lane.queue.take() {
+        let group = one.led.partition.group();
+        if seen.contains(&group) {
+            lane.queue.borrow_mut().push_back(one);
+        } else if let Err(refusal) = one.check() {
+            one.finish(mirror, Err(refusal));
+        } else if seen.insert(group) && one.retry_at <= now && bytes < WAVE_BYTES {
+            bytes += one.batch.size_bytes();
+            wave.push(one);
+        } else {
+            lane.queue.borrow_mut().push_back(one);
+        }
+    }
+    wave.sort_by(|one, other| one.led.key.cmp(&other.led.key));
+    wave
+}
+
+impl Forward {
+    fn check(&self) -> Result<(), (ErrorCode, String)> {
+        let checked = match self.led.phase() {
+            None => Err(StageError::NotLeader),
+            Some(phase) if !phase.fetches() => Err(StageError::Mirrored),
+            // The source would accept any first sequence number, and then refuse the earlier batch forever.
+            Some(_) => self
+                .led
+                .partition
+                .driver()
+                .log()
+                .producers()
+                .check_refused(self.batch.header())
+                .map_err(StageError::Producer),
+        };
+        checked.map_err(|error| (errors::of_stage(&error), error.to_string()))
+    }
+
+    /// Whether the error may pass, and a second attempt cannot append the batch twice.
+    fn may_repeat(&self, error: &SourceError) -> bool {
+        match error {
+            SourceError::Unreachable(..)
+            | SourceError::Refused(ErrorCode::LeaderNotAvailable, _) => true,
+            _ if self.batch.header().producer_id().0 < 0 => false,
+            SourceError::Interrupted(..) => true,
+            _ => error
+                .code()
+                .is_some_and(|code| code.is_retriable() && code != ErrorCode::CorruptMessage),
+        }
+    }
+
+    fn finish(self, mirror: &Mirror, result: ForwardResult) {
+        let header = self.batch.header();
+        if result.is_ok() {
+            self.led
+                .partition
+                .driver_mut()
+                .log_mut()
+                .note_accepted(header.producer_id());
+            mirror.counts.borrow_mut().forwarded_records +=
+                u64::from(header.record_count().unsigned_abs());
+        }
+        let appended = result
+            .as_ref()
+            .ok()
+            .and_then(|appended| Some((appended.base_offset?, header.record_count())));
+        let foreign = self
+            .led
+            .state
+            .borrow_mut()
+            .writers
+            .answered(appended, mirror.shard().clock.now());
+        mirror.counts.borrow_mut().foreign_records += foreign;
+        (self.respond)(result);
+    }
+}
+
+/// Errors about the batch reach its producer. All others are the mirror's, like its login or a fence.
+fn for_producer(error: &SourceError) -> (ErrorCode, String) {
+    let message = format!("the batch was forwarded, and {error}");
+    match error.code() {
+        Some(
+            code @ (ErrorCode::OutOfOrderSequenceNumber
+            | ErrorCode::DuplicateSequenceNumber
+            | ErrorCode::InvalidProducerEpoch
+            | ErrorCode::UnknownProducerId
+            | ErrorCode::InvalidRecord
+            | ErrorCode::InvalidTimestamp
+            | ErrorCode::CorruptMessage
+            | ErrorCode::RecordListTooLarge
+            | ErrorCode::UnsupportedCompressionType
+            | ErrorCode::UnsupportedForMessageFormat),
+        ) => (code, message),
+        // Clients know that a batch may have been written after this error.
+        _ => (ErrorCode::NotEnoughReplicasAfterAppend, message),
+    }
+}

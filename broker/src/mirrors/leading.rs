@@ -1,0 +1,295 @@
+//! The partitions of a mirror that this broker leads, and the tasks that work on them.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::partition::acks::AckTarget;
+use klamm_data_plane::peer::Group;
+use klamm_data_plane::tasks;
+use klamm_data_plane::wakeup::Wakeup;
+use klamm_metadata::MirrorPhase;
+use klamm_mirror::following::OpenTransaction;
+use klamm_mirror::{Progress, Writers};
+use klamm_model::record_batch::BatchHeader;
+use klamm_model::{Instant, LeaderEpoch, Offset};
+use klamm_protocol::ErrorCode;
+use klamm_source::PartitionKey;
+
+use super::fetching::{self, Fetchers};
+use super::{Mirror, exporting, pause};
+use crate::controller::catching_up::catch_up;
+
+/// The first pause after a failure. It doubles up to the second.
+const RETRY: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(2));
+/// The longest sleep of the task.
+const IDLE: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct LedPartitions {
+    pub(super) changed: Wakeup,
+    led: RefCell<BTreeMap<Group, Rc<LedPartition>>>,
+    pub(super) fetchers: Fetchers,
+}
+
+/// A partition, for one epoch of its leader.
+pub(super) struct LedPartition {
+    pub(super) partition: Rc<Partition>,
+    pub(super) key: PartitionKey,
+    pub(super) epoch: LeaderEpoch,
+    /// Whether this broker has read the newest metadata since the election. A leader with an old phase
+    /// would copy records after the promotion.
+    pub(super) is_informed: Cell<bool>,
+    /// Whether a task fetches or exports.
+    pub(super) is_busy: Cell<bool>,
+    /// Bytes that are staged, and not replicated yet.
+    pub(super) unacknowledged: Cell<usize>,
+    pub(super) state: RefCell<LedState>,
+}
+
+#[derive(Default)]
+pub(super) struct LedState {
+    pub(super) progress: Progress,
+    pub(super) writers: Writers,
+    pub(super) problem: Option<String>,
+    /// The operation of the link under which the problem is final. Any later command tries again.
+    stopped_in: Option<u64>,
+    pub(super) failures: u32,
+    retry_at: Option<Instant>,
+    /// How often in a row the next batch was damaged.
+    pub(super) damages: u32,
+    /// The last batch that was staged.
+    pub(super) last: Option<BatchHeader>,
+    /// Whether the source's log is known to begin with this one.
+    pub(super) is_confirmed: bool,
+    pub(super) is_backlog: bool,
+    /// When the log start last followed the source's.
+    pub(super) trimmed_at: Option<Instant>,
+    pub(super) aborted: Vec<OpenTransaction>,
+    /// The operation that exports, and how far it has come.
+    pub(super) exported: Option<(u64, Offset)>,
+}
+
+/// Why a partition makes no progress.
+pub(super) enum Setback {
+    /// It is tried again. The first text is the kind, for metrics.
+    Passing(&'static str, String),
+    /// An operator has to act.
+    Final(String),
+}
+
+impl From<klamm_source::SourceError> for Setback {
+    fn from(error: klamm_source::SourceError) -> Self {
+        Self::Passing(error.kind(), error.to_string())
+    }
+}
+
+impl From<klamm_mirror::following::Stop> for Setback {
+    fn from(stop: klamm_mirror::following::Stop) -> Self {
+        Self::Final(stop.to_string())
+    }
+}
+
+impl Setback {
+    /// A problem of this cluster.
+    pub(super) fn local(reason: impl ToString) -> Self {
+        Self::Passing("local", reason.to_string())
+    }
+}
+
+impl LedPartition {
+    pub(super) fn is_leading(&self) -> bool {
+        let driver = self.partition.driver();
+        !self.partition.is_deleted() && driver.is_leader() && driver.leader_epoch() == self.epoch
+    }
+
+    pub(super) fn phase(&self) -> Option<MirrorPhase> {
+        self.partition
+            .link()
+            .map(|link| link.phase)
+            .filter(|_| self.is_leading())
+    }
+
+    fn operation(&self) -> Option<u64> {
+        self.partition.link().map(|link| link.operation)
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state
+            .borrow()
+            .stopped_in
+            .is_some_and(|stopped| Some(stopped) == self.operation())
+    }
+
+    /// The transactions without a marker, in the log as it is written.
+    pub(super) fn open_transactions(&self) -> Vec<OpenTransaction> {
+        let driver = self.partition.driver();
+        let producers = driver.log().producers();
+        let open = producers.open_transactions().filter_map(|(first, id)| {
+            let entry = producers.get(id)?;
+            Some(OpenTransaction {
+                producer: (id, entry.epoch()),
+                coordinator_epoch: entry.coordinator_epoch().max(0),
+                first,
+            })
+        });
+        open.collect()
+    }
+
+    /// Notes that the partition makes progress.
+    pub(super) fn succeeded(&self, mirror: &Mirror) {
+        let mut state = self.state.borrow_mut();
+        if state.problem.take().is_some() && std::mem::take(&mut state.failures) > FAILURES_UNTOLD {
+            tracing::info!(mirror = mirror.name, partition = %self.partition.id(), "the partition is copied again");
+        }
+        (state.failures, state.stopped_in) = (0, None);
+    }
+
+    /// Ends the work of a task on the partition. Another one takes over when that is due.
+    pub(super) fn release(&self, mirror: &Mirror, setback: Option<Setback>) {
+        self.is_busy.set(false);
+        mirror.leading.changed.set();
+        let (mut state, partition) = (self.state.borrow_mut(), self.partition.id());
+        state.is_confirmed = false;
+        match setback {
+            None => {}
+            Some(Setback::Passing(kind, reason)) => {
+                *mirror.counts.borrow_mut().errors.entry(kind).or_default() += 1;
+                if state.failures == FAILURES_UNTOLD {
+                    tracing::warn!(mirror = mirror.name, %partition, reason, "a partition cannot be copied at the moment");
+                }
+                state.retry_at = Some(
+                    mirror.shard().clock.now()
+                        + RETRY.1.min(RETRY.0 * (1 << state.failures.min(10))),
+                );
+                (state.failures, state.problem) = (state.failures.saturating_add(1), Some(reason));
+            }
+            Some(Setback::Final(reason)) => {
+                tracing::error!(mirror = mirror.name, %partition, reason, "a partition is no longer copied");
+                (state.stopped_in, state.problem, state.damages) =
+                    (self.operation(), Some(reason), 0);
+            }
+        }
+    }
+}
+
+/// The failures in a row that are not logged. Each election at the source causes a few.
+const FAILURES_UNTOLD: u32 = 6;
+
+impl AckTarget for LedPartition {
+    fn acknowledged(self: Rc<Self>, bytes: usize, _: Result<(), ErrorCode>) {
+        self.unacknowledged.set(self.unacknowledged.get() - bytes);
+    }
+}
+
+impl LedPartitions {
+    pub(super) fn get(&self, partition: &Partition) -> Option<Rc<LedPartition>> {
+        self.led
+            .borrow()
+            .get(&partition.group())
+            .filter(|led| led.is_leading())
+            .cloned()
+    }
+
+    pub(super) fn all(&self) -> Vec<Rc<LedPartition>> {
+        self.led
+            .borrow()
+            .values()
+            .filter(|led| led.is_leading())
+            .cloned()
+            .collect()
+    }
+}
+
+/// Brings the list of partitions up to date.
+pub(super) fn review(mirror: &Mirror) {
+    let mut before = mirror.leading.led.take();
+    let mut led = BTreeMap::new();
+    let topics = mirror.shard().topics.borrow();
+    for linked in mirror.topics(&mirror.shard().image()) {
+        for partition in topics
+            .by_id(linked.topic.id)
+            .into_iter()
+            .flat_map(|topic| topic.partitions())
+        {
+            let epoch = partition.driver().leader_epoch();
+            let one = before
+                .remove(&partition.group())
+                .filter(|known| known.is_leading())
+                .or_else(|| {
+                    partition.driver().is_leader().then(|| {
+                        Rc::new(LedPartition {
+                            partition: partition.clone(),
+                            key: (linked.name(), partition.id().partition.0),
+                            epoch,
+                            is_informed: Cell::new(false),
+                            is_busy: Cell::new(false),
+                            unacknowledged: Cell::new(0),
+                            state: RefCell::default(),
+                        })
+                    })
+                });
+            led.extend(one.map(|one| (partition.group(), one)));
+        }
+    }
+    mirror.leading.led.replace(led);
+}
+
+/// Starts the work on each partition that needs some, until the mirror is deleted.
+pub(super) async fn run(mirror: Rc<Mirror>) {
+    while !mirror.is_deleted.get() {
+        review(&mirror);
+        let all = mirror.leading.all();
+        let new: Vec<_> = all.iter().filter(|led| !led.is_informed.get()).collect();
+        let is_informed = new.is_empty() || catch_up(&mirror.context.controller).await;
+        if is_informed && !new.is_empty() {
+            new.iter().for_each(|led| led.is_informed.set(true));
+            mirror.context.changed.notify_waiters();
+        }
+        let next = start_due(&mirror, &all);
+        pause(
+            &mirror.leading.changed,
+            if is_informed {
+                next
+            } else {
+                next.min(RETRY.0 * 4)
+            },
+        )
+        .await;
+    }
+}
+
+/// Returns the time until the next partition is due.
+fn start_due(mirror: &Rc<Mirror>, all: &[Rc<LedPartition>]) -> Duration {
+    let (now, source) = (mirror.shard().clock.now(), mirror.source());
+    let (mut next, mut to_fetch) = (IDLE, Vec::new());
+    for led in all
+        .iter()
+        .filter(|led| led.is_informed.get() && !led.is_busy.get() && !led.is_stopped())
+    {
+        let fetches = led.phase().is_some_and(MirrorPhase::fetches);
+        let retry_at = led.state.borrow().retry_at.filter(|at| *at > now);
+        match (&source, retry_at) {
+            _ if !fetches && !exporting::is_wanted(led) => led.state.borrow_mut().problem = None,
+            (Err(reason), _) => led.state.borrow_mut().problem = Some(reason.clone()),
+            (Ok(_), Some(at)) => next = next.min(at.since(now)),
+            (Ok(source), None) => {
+                led.is_busy.set(true);
+                match fetches {
+                    true => to_fetch.push(led.clone()),
+                    false => drop(tasks::spawn(exporting::run(
+                        mirror.clone(),
+                        source.clone(),
+                        led.clone(),
+                    ))),
+                }
+            }
+        }
+    }
+    if let (Ok(source), false) = (source, to_fetch.is_empty()) {
+        tasks::spawn(fetching::assign(mirror.clone(), source, to_fetch));
+    }
+    next
+}

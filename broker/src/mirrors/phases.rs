@@ -1,0 +1,244 @@
+//! Takes topics from one phase to the next, on the controller.
+//!
+//! The topics that one command has named form a step, which has a task. A step begins with what the
+//! metadata says, and all that it does can be repeated, so a new controller simply starts it again.
+
+mod promoting;
+mod reverting;
+mod yielding;
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_data_plane::tasks;
+use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::promotion::Delay;
+use klamm_mirror::report::{Depth, Reports};
+use klamm_mirror::some_of;
+use klamm_model::Instant;
+use klamm_source::Source;
+
+pub(super) use self::reverting::commit_at_source;
+pub(super) use self::yielding::adopted;
+use super::{LinkedTopic, Mirror, MirrorError, fences, pause, reports};
+
+/// The pause between two attempts while producers wait, and while they do not.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// The pause between attempts to change a fence, at the longest.
+const FENCE_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// How long requests to the source may take, unless producers wait.
+const SOURCE_TIME: Duration = Duration::from_secs(10);
+
+/// The longest time for which a command may hold producers back.
+pub(super) const HOLD_MS_MAX: u64 = 60_000;
+
+/// The operation and the number of the phase.
+type StepKey = (u64, u8);
+
+/// Starts a task for each step, until the mirror is deleted.
+pub(super) async fn run(mirror: Rc<Mirror>) {
+    let running = Rc::new(RefCell::new(BTreeSet::<StepKey>::new()));
+    while !mirror.is_deleted.get() {
+        if mirror.shard().is_controller() {
+            yielding::begin(&mirror).await;
+            for key in steps(&mirror)
+                .into_keys()
+                .filter(|key| running.borrow_mut().insert(*key))
+            {
+                let (mirror, running) = (mirror.clone(), running.clone());
+                tasks::spawn(async move {
+                    carry_out(&mirror, key).await;
+                    running.borrow_mut().remove(&key);
+                    mirror.phase_changed.set();
+                });
+            }
+        }
+        pause(&mirror.phase_changed, FENCE_PAUSE_MAX).await;
+    }
+}
+
+/// The topics that are between two phases, or whose source has the wrong fence.
+fn steps(mirror: &Mirror) -> BTreeMap<StepKey, Vec<LinkedTopic>> {
+    let mut steps = BTreeMap::<_, Vec<_>>::new();
+    for one in mirror.topics(&mirror.shard().image()) {
+        let is_settled = match one.link.phase {
+            MirrorPhase::Following | MirrorPhase::Stopped => {
+                one.link.fence_state == FenceState::Absent
+            }
+            MirrorPhase::Promoted => {
+                one.link.fence == Fence::None || one.link.fence_state == FenceState::Set
+            }
+            _ => false,
+        };
+        if !is_settled {
+            steps
+                .entry((one.link.operation, one.link.phase as u8))
+                .or_default()
+                .push(one);
+        }
+    }
+    steps
+}
+
+async fn carry_out(mirror: &Rc<Mirror>, key: StepKey) {
+    let (mut is_fenced, mut failures, mut deadline) = (false, 0, None);
+    while let Some(topics) = steps(mirror)
+        .remove(&key)
+        .filter(|_| mirror.shard().is_controller())
+    {
+        let step = Step {
+            mirror,
+            link: &topics[0].link,
+            topics: &topics,
+            deadline: *deadline.get_or_insert_with(|| deadline_of(mirror, &topics[0].link)),
+        };
+        let attempted = match step.link.phase {
+            MirrorPhase::Following | MirrorPhase::Stopped => step.lift_fence().await,
+            MirrorPhase::Promoted => step.fence_later().await,
+            MirrorPhase::Promoting => step.promote(&mut is_fenced).await,
+            MirrorPhase::Forcing => step.force().await,
+            MirrorPhase::CopyingBack => step.copy_back().await,
+            MirrorPhase::Reverting => step.revert().await,
+            MirrorPhase::Yielding => step.close().await,
+            MirrorPhase::Yielded => step.await_successor().await,
+            MirrorPhase::Saving => step.replace().await,
+        };
+        let Err(delay) = attempted else { continue };
+        failures += 1;
+        step.handle(delay, failures).await;
+    }
+}
+
+/// Another controller may have set the deadline, with another clock.
+fn deadline_of(mirror: &Mirror, link: &MirrorLink) -> Instant {
+    let clock = mirror.shard().clock;
+    let left_ms = (link.deadline.millis() - clock.wall().millis())
+        .max(0)
+        .unsigned_abs();
+    clock.now() + Duration::from_millis(left_ms.min(HOLD_MS_MAX))
+}
+
+/// Topics in the same phase of the same command.
+struct Step<'a> {
+    mirror: &'a Rc<Mirror>,
+    topics: &'a [LinkedTopic],
+    /// That of the first topic. The command has given all the same deadline and options.
+    link: &'a MirrorLink,
+    deadline: Instant,
+}
+
+impl From<MirrorError> for Delay {
+    fn from(error: MirrorError) -> Self {
+        Self::Wait(error.to_string())
+    }
+}
+
+impl Step<'_> {
+    /// The time until the command is given up; `None` if it never is.
+    fn time_left(&self) -> Option<Duration> {
+        let has_deadline = matches!(
+            self.link.phase,
+            MirrorPhase::Promoting | MirrorPhase::Reverting | MirrorPhase::Yielding
+        );
+        has_deadline.then(|| self.deadline.since(self.mirror.shard().clock.now()))
+    }
+
+    /// Runs requests to the source, as long as the step may take.
+    async fn at_source<T>(
+        &self,
+        work: impl AsyncFnOnce(&Source) -> Result<T, Delay>,
+    ) -> Result<T, Delay> {
+        let source = self.mirror.source().map_err(Delay::Wait)?;
+        let limit = self
+            .time_left()
+            .map_or(SOURCE_TIME, |left| left.max(PAUSES.1));
+        let done = tokio::time::timeout(limit, work(&source)).await;
+        done.unwrap_or_else(|_| Err(Delay::Wait("the source does not answer".to_owned())))
+    }
+
+    async fn reports(&self, depth: Depth) -> Reports {
+        reports::gather(self.mirror, &fences::names(self.topics), depth).await
+    }
+
+    async fn relink(&self, edit: impl FnMut(&LinkedTopic, &mut MirrorLink)) -> Result<(), Delay> {
+        Ok(self.mirror.context.relink(self.topics, edit).await?)
+    }
+
+    fn log(&self, message: &str) {
+        tracing::info!(
+            mirror = self.mirror.name,
+            topics = some_of(fences::names(self.topics)),
+            "{message}"
+        );
+    }
+
+    /// Gives up on the command, or waits before the next attempt.
+    async fn handle(&self, delay: Delay, failures: u32) {
+        let is_over = matches!(delay, Delay::Abort(_)) || self.time_left() == Some(Duration::ZERO);
+        let (command, before) = match self.link.phase {
+            MirrorPhase::Promoting if is_over => ("promote", MirrorPhase::Following),
+            MirrorPhase::CopyingBack | MirrorPhase::Reverting if is_over => {
+                ("revert", MirrorPhase::Promoted)
+            }
+            MirrorPhase::Yielding if is_over => {
+                return drop(
+                    self.take_back(&format!("the switch has failed: {delay}"))
+                        .await,
+                );
+            }
+            MirrorPhase::Following | MirrorPhase::Stopped | MirrorPhase::Promoted => {
+                self.note_fence_problem(&delay).await;
+                return tokio::time::sleep(FENCE_PAUSE_MAX.min(PAUSES.1 * failures.min(100))).await;
+            }
+            phase => {
+                return tokio::time::sleep(if phase.holds_writes() && failures < 1_000 {
+                    PAUSES.0
+                } else {
+                    PAUSES.1
+                })
+                .await;
+            }
+        };
+        tracing::warn!(mirror = self.mirror.name, topics = some_of(fences::names(self.topics)), command, reason = %delay, "a command has failed");
+        if self
+            .relink(|_, link| {
+                (link.phase, link.note) = (before, format!("{command} has failed: {delay}"))
+            })
+            .await
+            .is_err()
+        {
+            tokio::time::sleep(PAUSES.1).await;
+        }
+    }
+
+    /// Tells the operator once why the fence is not as it should be.
+    async fn note_fence_problem(&self, delay: &Delay) {
+        if self.link.note.is_empty() {
+            self.relink(|_, link| link.note = format!("{FENCE_PROBLEM}{delay}"))
+                .await
+                .ok();
+        }
+    }
+
+    /// Opens the source again.
+    async fn lift_fence(&self) -> Result<(), Delay> {
+        let cluster_id = self.mirror.shard().cluster_id();
+        self.at_source(async |source| {
+            fences::change(source, &cluster_id, self.topics, false).await
+        })
+        .await?;
+        self.relink(|_, link| settle_fence(link, FenceState::Absent))
+            .await
+    }
+}
+
+const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
+
+fn settle_fence(link: &mut MirrorLink, state: FenceState) {
+    link.fence_state = state;
+    if link.note.starts_with(FENCE_PROBLEM) {
+        link.note.clear();
+    }
+}

@@ -1,0 +1,164 @@
+//! The steps of a promotion.
+
+use std::time::Duration;
+
+use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::promotion::{Delay, drained, forced, leaders, sealed};
+use klamm_mirror::report::Depth;
+use klamm_model::{Offset, Timestamp};
+
+use super::{Step, settle_fence};
+use crate::mirrors::{LinkedTopic, fences};
+
+/// How long a broker may take to append a batch that it has accepted before it knew the fence.
+const APPEND_TIME: Duration = Duration::from_millis(100);
+
+fn promote(link: &mut MirrorLink, ends: &[Offset]) {
+    link.phase = MirrorPhase::Promoted;
+    link.partitions
+        .iter_mut()
+        .zip(ends)
+        .for_each(|(partition, end)| partition.end = Some(*end));
+}
+
+impl Step<'_> {
+    /// `is_fenced` says whether this controller has seen the fence at all of the source's leaders.
+    pub(super) async fn promote(&self, is_fenced: &mut bool) -> Result<(), Delay> {
+        let (fence, cluster_id) = (self.link.fence, self.mirror.shard().cluster_id());
+        if fence != Fence::None && self.link.fence_state == FenceState::Absent {
+            return self.record_fence(self.topics).await;
+        }
+        if !*is_fenced {
+            let reports = self.reports(Depth::Known).await;
+            self.topics
+                .iter()
+                .try_for_each(|one| drained(&one.topic, &reports))?;
+            self.at_source(async |source| {
+                fences::change(source, &cluster_id, self.topics, true).await?;
+                fences::confirm(source, &cluster_id, self.topics, true).await
+            })
+            .await?;
+            tokio::time::sleep(APPEND_TIME).await;
+            *is_fenced = true;
+            if self.time_left() == Some(Duration::ZERO) {
+                return Err(Delay::Wait(
+                    "the fence has taken longer than producers may wait".to_owned(),
+                ));
+            }
+        }
+        let reports = self.reports(Depth::Seal).await;
+        let ends = self
+            .topics
+            .iter()
+            .map(|one| sealed(&one.topic, fence, &reports))
+            .collect::<Result<Vec<_>, _>>()?;
+        self.at_source(async |source| fences::leaders(source, self.topics).await)
+            .await?;
+        let (mut ends, now) = (ends.iter(), self.mirror.shard().clock.wall());
+        self.relink(|_, link| {
+            promote(link, ends.next().expect("each topic has its ends"));
+            link.complete_at = now;
+            link.fence_state = if fence == Fence::None {
+                FenceState::Absent
+            } else {
+                FenceState::Set
+            };
+        })
+        .await?;
+        self.log("topics are promoted");
+        Ok(())
+    }
+
+    /// Records that the source may have the fence from now on, and how it is lifted.
+    async fn record_fence(&self, topics: &[LinkedTopic]) -> Result<(), Delay> {
+        let mut sizes = self
+            .at_source(async |source| fences::prepare(source, topics[0].link.fence, topics).await)
+            .await?;
+        let recorded = self.mirror.context.relink(topics, |one, link| {
+            (link.fence_state, link.size_before) = (FenceState::Unknown, sizes.remove(&one.name()))
+        });
+        Ok(recorded.await?)
+    }
+
+    /// Promotes those topics that are ready. One without a leader must not hold up the others.
+    pub(super) async fn force(&self) -> Result<(), Delay> {
+        let reports = self.reports(Depth::Seal).await;
+        let ready: Vec<_> = self
+            .topics
+            .iter()
+            .filter(|one| forced(&one.topic, &reports).is_ok())
+            .cloned()
+            .collect();
+        let promoted = self.mirror.context.relink(&ready, |one, link| {
+            promote(link, &forced(&one.topic, &reports).unwrap_or_default());
+            let known = leaders(&one.topic, &reports)
+                .unwrap_or_default()
+                .into_iter()
+                .map(|report| report.complete_at)
+                .min()
+                .flatten();
+            link.complete_at = known.map_or(link.complete_at, Timestamp);
+        });
+        promoted.await?;
+        if !ready.is_empty() {
+            Step {
+                topics: &ready,
+                ..*self
+            }
+            .log("topics are promoted by force");
+        }
+        self.topics
+            .iter()
+            .try_for_each(|one| forced(&one.topic, &reports).map(drop))
+    }
+
+    /// Fences a source that could not be asked at the promotion.
+    pub(super) async fn fence_later(&self) -> Result<(), Delay> {
+        let unrecorded: Vec<_> = self
+            .topics
+            .iter()
+            .filter(|one| one.link.fence_state == FenceState::Absent)
+            .cloned()
+            .collect();
+        let cluster_id = self.mirror.shard().cluster_id();
+        let settings = self
+            .at_source(async |source| {
+                Ok((
+                    fences::settings(source, None, self.topics).await?,
+                    source.layout(Some(&fences::names(self.topics))).await,
+                ))
+            })
+            .await?;
+        let (settings, layout) = (
+            settings.0,
+            settings.1.map_err(|error| fences::delay(&error))?,
+        );
+        // A topic of the same name may be another one by now.
+        let is_other = |one: &&LinkedTopic| {
+            let id = layout
+                .topics
+                .get(&one.name())
+                .and_then(|topic| topic.as_ref().ok())
+                .map(|topic| topic.id);
+            settings[&one.name()].follows(&cluster_id)
+                || !one.link.source_id.is_zero() && id != Some(one.link.source_id)
+        };
+        let others: Vec<_> = self.topics.iter().filter(is_other).cloned().collect();
+        if !others.is_empty() {
+            let forgotten = self.mirror.context.relink(&others, |_, link| {
+                link.fence = Fence::None;
+                settle_fence(link, FenceState::Absent);
+            });
+            return Ok(forgotten.await?);
+        }
+        if !unrecorded.is_empty() {
+            return self.record_fence(&unrecorded).await;
+        }
+        self.at_source(async |source| fences::change(source, &cluster_id, self.topics, true).await)
+            .await?;
+        self.relink(|_, link| settle_fence(link, FenceState::Set))
+            .await?;
+        self.log("the source is fenced");
+        Ok(())
+    }
+}

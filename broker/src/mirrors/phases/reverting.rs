@@ -1,0 +1,309 @@
+//! The steps that make a topic a mirror again: `revert` and `resync`.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use klamm_data_plane::peer::Group;
+use klamm_metadata::controller::{DeletionRights, TopicRef};
+use klamm_metadata::{FenceState, GroupHome, MirrorPhase, ResourceKind};
+use klamm_mirror::promotion::{Delay, closed, left_to_export};
+use klamm_mirror::report::{Depth, GroupOffsets, Subject};
+use klamm_mirror::some_of;
+use klamm_model::{PartitionIndex, Timestamp};
+use klamm_protocol::ErrorCode;
+use klamm_source::{Source, SourceError};
+
+use super::{PAUSES, SOURCE_TIME, Step, settle_fence};
+use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports};
+
+/// Producers are held back once so few offsets are left to copy.
+const LEFT_MAX: i64 = 5_000;
+/// How long they may be held back then.
+const HOLD_MS: i64 = 10_000;
+
+impl Step<'_> {
+    pub(super) async fn copy_back(&self) -> Result<(), Delay> {
+        if self
+            .topics
+            .iter()
+            .any(|one| one.link.fence_state != FenceState::Absent)
+        {
+            let cluster_id = self.mirror.shard().cluster_id();
+            // If the command fails from here on, the fence has to be set again.
+            if self
+                .topics
+                .iter()
+                .any(|one| one.link.fence_state == FenceState::Set)
+            {
+                return self
+                    .relink(|_, link| {
+                        link.fence_state = if link.fence_state == FenceState::Set {
+                            FenceState::Unknown
+                        } else {
+                            link.fence_state
+                        }
+                    })
+                    .await;
+            }
+            let fenced: Vec<_> = self
+                .topics
+                .iter()
+                .filter(|one| one.link.fence_state != FenceState::Absent)
+                .cloned()
+                .collect();
+            self.at_source(async |source| {
+                fences::change(source, &cluster_id, &fenced, false).await
+            })
+            .await?;
+            return self
+                .relink(|_, link| settle_fence(link, FenceState::Absent))
+                .await;
+        }
+        let reports = self.reports(Depth::Known).await;
+        let mut left: Vec<_> = self
+            .topics
+            .iter()
+            .map(|one| left_to_export(&one.topic, &reports))
+            .collect();
+        left.sort_by_key(|left| !matches!(left, Err(Delay::Abort(_))));
+        if left.into_iter().sum::<Result<i64, _>>()? > LEFT_MAX {
+            return Err(Delay::Wait("records are being copied".to_owned()));
+        }
+        let deadline = Timestamp(self.mirror.shard().clock.wall().millis() + HOLD_MS);
+        self.relink(|_, link| (link.phase, link.deadline) = (MirrorPhase::Reverting, deadline))
+            .await
+    }
+
+    pub(super) async fn revert(&self) -> Result<(), Delay> {
+        let reports = self.reports(Depth::Seal).await;
+        self.topics
+            .iter()
+            .try_for_each(|one| closed(&one.topic, true, &reports).map(drop))?;
+        let mut groups = groups_of(self.mirror, &fences::names(self.topics))
+            .await
+            .map_err(Delay::Wait)?;
+        // Those that have never moved have their newest offsets at the source.
+        let image = self.mirror.shard().image();
+        groups
+            .retain(|one| image.home_of(&self.mirror.name, &one.group) != Some(GroupHome::Source));
+        if self.link.translates {
+            for one in self.topics {
+                self.translate(one, &mut groups)
+                    .await
+                    .map_err(Delay::Wait)?;
+            }
+        }
+        let failed = self
+            .at_source(async |source| Ok(commit_all(source, &groups).await))
+            .await?;
+        let mut note = match failed.first() {
+            Some((_, reason)) => format!(
+                "the offsets of {} were not copied to the source: {reason}",
+                some_of(failed.iter().map(|(group, _)| group))
+            ),
+            None => String::new(),
+        };
+        if self.link.translates {
+            note.insert_str(
+                0,
+                if note.is_empty() {
+                    TRANSLATED
+                } else {
+                    TRANSLATED_AND
+                },
+            );
+        }
+        let now = self.mirror.shard().clock.wall();
+        self.relink(|_, link| {
+            link.phase = if link.translates {
+                MirrorPhase::Stopped
+            } else {
+                MirrorPhase::Following
+            };
+            (link.note, link.is_forced, link.complete_at) = (note.clone(), false, now);
+            link.partitions
+                .iter_mut()
+                .for_each(|partition| partition.end = None);
+        })
+        .await?;
+        self.log("topics are reverted");
+        Ok(())
+    }
+
+    /// Replaces the groups' offsets in a topic by those that the records have at the source.
+    async fn translate(
+        &self,
+        one: &LinkedTopic,
+        groups: &mut [GroupOffsets],
+    ) -> Result<(), String> {
+        let mut by_partition = BTreeMap::<i32, Vec<&mut i64>>::new();
+        for (index, (offset, _)) in groups
+            .iter_mut()
+            .filter_map(|group| group.offsets.get_mut(one.topic.name.as_str()))
+            .flatten()
+        {
+            by_partition.entry(*index).or_default().push(offset);
+        }
+        for (index, offsets) in by_partition {
+            let leader = self.mirror.shard().peers.leader(Group {
+                topic_id: one.topic.id,
+                partition: PartitionIndex(index),
+            });
+            let subject = Subject::Translate(
+                one.name(),
+                index,
+                offsets.iter().map(|offset| **offset).collect(),
+            );
+            let translated: Vec<i64> = reports::ask(
+                self.mirror,
+                leader.ok_or("a partition has no leader")?.broker,
+                subject,
+                SOURCE_TIME,
+            )
+            .await?;
+            offsets
+                .into_iter()
+                .zip(translated)
+                .for_each(|(offset, translated)| *offset = translated);
+        }
+        Ok(())
+    }
+
+    /// Deletes the topics whose own records are saved. The mirror then creates them again.
+    pub(super) async fn replace(&self) -> Result<(), Delay> {
+        let reports = self.reports(Depth::Seal).await;
+        let saved: Vec<_> = self
+            .topics
+            .iter()
+            .filter(|one| closed(&one.topic, true, &reports).is_ok())
+            .cloned()
+            .collect();
+        if saved.is_empty() {
+            return Err(Delay::Wait("records are being saved".to_owned()));
+        }
+        let deleted = self.mirror.context.change(|decider| {
+            let image = decider.image;
+            decider
+                .replace_links(&Vec::from_iter(saved.iter().map(|one| one.changed(|_| ()))))
+                .map(drop)?;
+            let topics: Vec<_> = saved
+                .iter()
+                .map(|one| TopicRef {
+                    name: None,
+                    id: one.topic.id,
+                })
+                .collect();
+            let deletion = decider.delete_topics(&topics, |_| DeletionRights::ALL);
+            deletion
+                .reply
+                .into_iter()
+                .try_for_each(|deleted| deleted.outcome)?;
+            let settings = saved.iter().map(|one| {
+                (
+                    one.name(),
+                    image
+                        .configs(ResourceKind::Topic, one.topic.name.as_str())
+                        .clone(),
+                )
+            });
+            let mut decision = self
+                .mirror
+                .edited(decider, |definition| definition.resynced.extend(settings))?;
+            decision.records.splice(..0, deletion.records);
+            Ok(decision)
+        });
+        deleted.await?;
+        Step {
+            topics: &saved,
+            ..*self
+        }
+        .log("topics are deleted, to be copied again");
+        Ok(())
+    }
+}
+
+const TRANSLATED: &str = "the records have other offsets at the source now: restart the clients there, and delete or `resync` this topic";
+const TRANSLATED_AND: &str = "the records have other offsets at the source now, and ";
+
+/// The groups that have offsets in these topics.
+async fn groups_of(mirror: &Rc<Mirror>, topics: &[String]) -> Result<Vec<GroupOffsets>, String> {
+    let answers = reports::ask_all::<Vec<GroupOffsets>>(
+        mirror,
+        &Subject::Offsets(topics.to_vec()),
+        Duration::from_secs(2),
+    )
+    .await;
+    let each = answers.into_iter().map(|(broker, answer)| {
+        answer.map_err(|reason| format!("broker {} does not name its groups: {reason}", broker.0))
+    });
+    Ok(each
+        .collect::<Result<Vec<_>, _>>()?
+        .into_iter()
+        .flatten()
+        .collect())
+}
+
+/// Returns the groups that the source has refused, with the reasons.
+async fn commit_all(source: &Source, groups: &[GroupOffsets]) -> Vec<(String, String)> {
+    let each = groups.iter().map(async |one| {
+        Some((
+            one.group.clone(),
+            commit(source, one).await.err()?.to_string(),
+        ))
+    });
+    let refused: Vec<_> = stream::iter(each).buffered(groups::AT_ONCE).collect().await;
+    refused.into_iter().flatten().collect()
+}
+
+/// Tries until the source has a coordinator for the group. The caller limits the time.
+async fn commit(source: &Source, offsets: &GroupOffsets) -> Result<(), SourceError> {
+    loop {
+        match source.commit(&offsets.group, &offsets.offsets).await {
+            Err(error)
+                if matches!(fences::delay(&error), Delay::Wait(_))
+                    && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
+            {
+                tokio::time::sleep(PAUSES.1).await
+            }
+            committed => return committed,
+        }
+    }
+}
+
+/// Commits the offsets of a stopped group at the source, so that it can continue there.
+pub(in crate::mirrors) async fn commit_at_source(
+    mirror: &Rc<Mirror>,
+    group: &str,
+) -> Result<(), String> {
+    let shard = mirror.shard();
+    let (image, topics) = (shard.image(), mirror.topics(&shard.image()));
+    let coordinator =
+        groups::coordinator(shard, group).ok_or("the group has no coordinator at the moment")?;
+    let all: Vec<GroupOffsets> = reports::ask(
+        mirror,
+        coordinator,
+        Subject::Offsets(fences::names(&topics)),
+        Duration::from_secs(2),
+    )
+    .await?;
+    let found = all
+        .into_iter()
+        .find(|one| one.group == group)
+        .ok_or_else(|| format!("{group} has no offsets in the topics of this mirror"))?;
+    if found.has_members {
+        return Err(format!("{group} has members here: stop them first"));
+    }
+    if let Some(topic) = found.offsets.keys().find(|topic| {
+        image
+            .link_of(topic)
+            .is_some_and(|link| link.phase != MirrorPhase::Following)
+    }) {
+        return Err(format!(
+            "{group} reads {topic}, which does not follow the source: revert the topic first"
+        ));
+    }
+    crate::mirrors::within(SOURCE_TIME / 2, commit(&*mirror.source()?, &found)).await?;
+    reports::record_home(mirror, group, Some(GroupHome::Source)).await
+}

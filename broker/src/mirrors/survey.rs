@@ -1,0 +1,82 @@
+//! The metrics of mirrors, for the partitions and groups of this broker.
+
+use std::collections::BTreeMap;
+
+use klamm_admin_api::mirror::{GroupPlace, TopicState};
+use klamm_metadata::GroupHome;
+use klamm_mirror::status::{lag, place, state};
+
+use super::{Mirror, Mirrors, groups, reports};
+
+/// What a mirror has done on this broker since its start.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) bytes: u64,
+    /// By their kind.
+    pub(crate) errors: BTreeMap<&'static str, u64>,
+    pub(crate) forwarded_records: u64,
+    pub(crate) foreign_records: u64,
+    pub(crate) skipped_offsets: u64,
+    pub(crate) converted_batches: u64,
+}
+
+/// One mirror at the time of a scrape.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MirrorSurvey {
+    pub(crate) name: String,
+    pub(crate) counts: Counts,
+    /// The lag of each mirror topic, in seconds and records.
+    pub(crate) lags: BTreeMap<String, (f64, u64)>,
+    pub(crate) partitions: Vec<TopicState>,
+    pub(crate) groups: Vec<GroupPlace>,
+    /// Of the group whose offsets were copied longest ago.
+    pub(crate) offsets_age_seconds: f64,
+    /// By topic. Only the controller knows them.
+    pub(crate) late_records: BTreeMap<String, i64>,
+}
+
+impl Mirrors {
+    pub(crate) fn survey(&self) -> Vec<MirrorSurvey> {
+        self.all().iter().map(|mirror| survey(mirror)).collect()
+    }
+}
+
+fn survey(mirror: &Mirror) -> MirrorSurvey {
+    let (image, now) = (mirror.shard().image(), mirror.shard().clock.wall());
+    let age = |millis: i64| (now.millis() - millis).max(0) as f64 / 1_000.0;
+    let mut survey = MirrorSurvey {
+        name: mirror.name.clone(),
+        counts: mirror.counts.borrow().clone(),
+        ..MirrorSurvey::default()
+    };
+    for (led, link) in mirror
+        .leading
+        .all()
+        .iter()
+        .filter_map(|led| Some((led, led.partition.link()?)))
+    {
+        let report = reports::of_partition(mirror, led, None);
+        survey.partitions.push(state(
+            link.phase,
+            mirror.plan().definition.is_paused,
+            &[Some(&report)],
+        ));
+        if link.phase.is_mirror() {
+            let (seconds, records) = survey.lags.entry(led.key.0.clone()).or_default();
+            *seconds = seconds.max(age(report.complete_at.unwrap_or(link.complete_at.millis())));
+            *records += lag(&report, link.phase).unwrap_or(0).unsigned_abs();
+        }
+    }
+    for (report, home) in groups::reports(mirror)
+        .iter()
+        .filter_map(|one| Some((one, image.home_of(&mirror.name, &one.group)?)))
+    {
+        survey.groups.push(place(report, home));
+        let copied_at = report.copied_at.filter(|_| home == GroupHome::Source);
+        survey.offsets_age_seconds = survey.offsets_age_seconds.max(copied_at.map_or(0.0, age));
+    }
+    if mirror.shard().is_controller() {
+        survey.late_records = mirror.copier.late_records.borrow().clone();
+    }
+    survey
+}

@@ -1,0 +1,114 @@
+//! Compares the partitions that this broker leads with those of their source.
+
+use std::rc::Rc;
+
+use klamm_admin_api::job::PartitionResult;
+use klamm_admin_api::mirror::MirrorVerification;
+use klamm_admin_api::to_json;
+use klamm_archive::job::{self, JobStartError};
+use klamm_mirror::comparison::Comparison;
+use klamm_model::Offset;
+use klamm_source::Landmark;
+use serde_json::Value;
+
+use super::leading::LedPartition;
+use super::reading::{Reader, Side};
+use super::{Mirror, Mirrors};
+
+/// Starts to compare a topic. The job's report has a result for each partition that is led here.
+pub(crate) fn begin(mirrors: &Rc<Mirrors>, topic: String) -> Result<Value, JobStartError> {
+    let mirror = mirrors
+        .context
+        .shard
+        .image()
+        .link_of(&topic)
+        .and_then(|link| mirrors.get(&link.mirror));
+    let mirror = mirror.ok_or_else(|| JobStartError::NoTopic(format!("{topic} in any mirror")))?;
+    Ok(job::begin_another(
+        mirrors,
+        |mirrors| &mirrors.verification,
+        async move {
+            let mut results = Vec::new();
+            for led in mirror.leading.all().iter().filter(|led| led.key.0 == topic) {
+                let mut result = MirrorVerification {
+                    topic: topic.clone(),
+                    ..MirrorVerification::default()
+                };
+                result.difference = compare(&mirror, led, &mut result).await.err();
+                results.push(PartitionResult {
+                    partition: led.key.1,
+                    partitions: led.partition.link().map(|link| link.partitions.len()),
+                    result,
+                });
+            }
+            Ok::<_, String>(to_json(&results))
+        },
+    ))
+}
+
+/// Compares the offsets that both sides should have: up to the promotion, or to the end here.
+async fn compare(
+    mirror: &Mirror,
+    led: &LedPartition,
+    result: &mut MirrorVerification,
+) -> Result<(), String> {
+    let (source, partition) = (mirror.source()?, &led.partition);
+    let promoted = partition
+        .link()
+        .and_then(|link| link.partition(partition.id().partition).copied())
+        .and_then(|one| one.end);
+    let is_mirror = partition.link().is_some_and(|link| link.phase.is_mirror());
+    let own_end = partition.driver().high_watermark();
+    let end = promoted.unwrap_or(if is_mirror { own_end } else { Offset::ZERO });
+    let look_up = async |landmark| {
+        source
+            .offset(&led.key, landmark)
+            .await
+            .map_err(|error| format!("not compared: {error}"))
+    };
+    let (source_start, source_end) = (
+        look_up(Landmark::Start).await?,
+        look_up(Landmark::End).await?,
+    );
+    let start = source_start
+        .max(partition.driver().earliest_offset())
+        .min(end);
+    (result.start, result.end) = (start.get(), end.get());
+    if source_end < end {
+        return Err(format!("the source ends at offset {source_end}"));
+    }
+    let is_compacted = partition.config().cleanup_policy.compact;
+    let sides = [
+        Side::Here(&mirror.context, partition),
+        Side::Source(&source, &led.key),
+    ];
+    let [mut here, mut there] = sides.map(|side| Reader::new(side, start..end, is_compacted));
+    let mut comparison = Comparison::new(is_compacted);
+    let unread = |reason| format!("not compared to the end: {reason}");
+    while let Some([ours, theirs]) = here.next_pair(&mut there).await.map_err(unread)? {
+        let compared = comparison.add(ours.as_ref(), theirs.as_ref());
+        result.records = comparison.records;
+        compared?;
+    }
+    // Newer records may have replaced keys on one side.
+    for (side, own_end) in sides.into_iter().zip([own_end, source_end]) {
+        let mut later = Reader::new(side, end..own_end, false);
+        while comparison.difference().is_some()
+            && let Some(batch) = later.next().await.map_err(unread)?
+        {
+            comparison.replace_keys(&batch)?;
+        }
+    }
+    let late = promoted
+        .map(|promoted| source_end.since(promoted))
+        .filter(|late| *late > 0 && !is_mirror);
+    let late = late.filter(|_| {
+        partition
+            .link()
+            .is_some_and(|link| link.fence != klamm_metadata::Fence::Switch)
+    });
+    comparison
+        .difference()
+        .or(late.map(|late| format!("the source has {late} more offsets after the promotion")))
+        .map_or(Ok(()), Err)
+}

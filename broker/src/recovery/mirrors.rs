@@ -1,0 +1,105 @@
+//! Saves mirrors without their secrets, and restores them paused: the source may have moved on, or be the
+//! only cluster that should take writes now.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_metadata::controller::Decision;
+use klamm_metadata::{
+    Controller as Decider, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
+};
+use klamm_mirror::Definition;
+use klamm_model::{Offset, Term, Timestamp, TopicId};
+use klamm_protocol::ErrorCode;
+use serde_json::{Map, Value, json};
+
+use super::Recovery;
+use super::survey::FoundTopic;
+use crate::controller;
+
+pub(super) fn written(image: &MetadataImage) -> Value {
+    let mirrors = image.mirrors().filter_map(|(name, stored)| {
+        let mut definition: Definition = serde_json::from_str(stored).ok()?;
+        definition.lacks_secrets |= definition.sealed.take().is_some();
+        Some((name.to_owned(), serde_json::to_value(definition).ok()?))
+    });
+    mirrors.collect::<Map<_, _>>().into()
+}
+
+pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
+    for (name, definition) in written.as_object().into_iter().flatten() {
+        let mut definition = definition.clone();
+        definition
+            .as_object_mut()
+            .map(|fields| fields.insert("is_paused".to_owned(), true.into()));
+        let restored = controller::change(&recovery.controller, |decider| {
+            let old = decider.image.mirror(name).cloned();
+            Decision::of_either(decider.replace_mirror(
+                name,
+                old.as_deref(),
+                Some(definition.to_string()),
+            ))
+        });
+        if let Err(refusal) = restored.await? {
+            tracing::warn!(mirror = name, %refusal, "a mirror could not be restored");
+        }
+    }
+    Ok(())
+}
+
+/// What the list of topics says about a topic whose records come from a source.
+pub(super) fn written_link(link: &MirrorLink) -> Option<Value> {
+    link.phase.is_mirror().then(|| {
+        json!({
+            "name": link.mirror,
+            "source_id": link.source_id.to_string(),
+            "origin": link.origin,
+            "stopped": (link.phase == MirrorPhase::Stopped).then_some(&link.note),
+            "complete_at": link.complete_at.millis(),
+            "partitions": Vec::from_iter(link.partitions.iter().map(|one| json!([one.start.get(), one.term.get()]))),
+        })
+    })
+}
+
+pub(super) fn read_link(written: &Value) -> Option<MirrorLink> {
+    let (origin, complete_at) = (
+        written["origin"].as_str()?.to_owned(),
+        Timestamp(written["complete_at"].as_i64()?),
+    );
+    let mut link = MirrorLink::new(
+        written["name"].as_str()?,
+        TopicId::parse(written["source_id"].as_str()?)?,
+        origin,
+        complete_at,
+    );
+    if let Some(note) = written["stopped"].as_str() {
+        (link.phase, link.note) = (MirrorPhase::Stopped, note.to_owned());
+    }
+    let partitions = written["partitions"].as_array()?.iter();
+    let partitions = partitions.map(|one| {
+        Some(LinkedPartition {
+            start: Offset::checked(one[0].as_i64()?)?,
+            term: Term::new(one[1].as_u64()?),
+            end: None,
+        })
+    });
+    link.partitions = partitions.collect::<Option<_>>()?;
+    Some(link)
+}
+
+/// The record that makes a restored topic a mirror again, if its mirror exists.
+pub(super) fn link_record(
+    decider: &Decider<'_>,
+    topic: &FoundTopic,
+    now: Timestamp,
+) -> Option<MetadataRecord> {
+    let mut link = topic
+        .link
+        .clone()
+        .filter(|link| decider.image.mirror(&link.mirror).is_some())?;
+    if !topic.is_archived {
+        // Its first copy begins again.
+        link.complete_at = now;
+    }
+    Some(MetadataRecord::link(topic.id, Some(&Arc::new(link))))
+}

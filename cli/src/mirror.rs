@@ -1,0 +1,258 @@
+//! `klamm mirror`: follows the topics of another cluster with the same offsets, and moves them.
+
+mod moving;
+mod source;
+mod status;
+
+use clap::{Args, Subcommand};
+use klamm_admin_api::mirror::{MirrorChange, MirrorCommand, MirrorOptions};
+use klamm_admin_api::to_json;
+use serde::Serialize;
+
+pub(crate) use self::source::SourceOptions;
+use crate::admin::{Admin, BrokerResponse, encoded};
+use crate::connection::pair;
+use crate::error::CliError;
+use crate::output::{Printer, note, printable};
+use crate::position;
+
+const EXAMPLES: &str = "Examples:\n  \
+    klamm mirror create old --from old:9092 --from-config old.properties --topics 'orders.*' --forward\n  \
+    klamm mirror status old\n  \
+    klamm mirror verify old orders\n  \
+    klamm mirror promote old orders payments --dry-run";
+
+/// `klamm mirror`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Mirror {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    admin: Admin,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Starts to copy topics, with their settings, groups and ACLs.
+    #[command(after_help = EXAMPLES)]
+    Create(Box<Options>),
+    /// Changes the options that are given.
+    Set(Box<Options>),
+    /// Shows all mirrors.
+    List,
+    /// Shows the lag of a mirror's topics, what keeps them from a promotion, and its groups.
+    Status(status::Status),
+    /// Compares the records of both sides.
+    Verify(Topics),
+    /// Stops copying and forwarding.
+    Pause(Name),
+    /// Continues a paused mirror, and tries stopped partitions again.
+    Resume(Resume),
+    /// Lets groups start here although they have members at the source. Records may be read twice.
+    Take(Take),
+    /// Fences the source, and makes mirror topics ordinary ones.
+    Promote(moving::Promote),
+    /// Copies the records since the promotion to the source, and follows it again.
+    Revert(moving::Revert),
+    /// Saves the records that the source lacks in TOPIC.unmirrored, deletes the topic, and copies it again.
+    Resync(moving::Resync),
+    /// Deletes a mirror whose topics are all promoted. They stay, and so do the source's fences.
+    Delete(Name),
+}
+
+#[derive(Debug, Args)]
+struct Name {
+    /// Name of the mirror
+    name: String,
+}
+
+#[derive(Debug, Args)]
+struct Topics {
+    /// Name of the mirror
+    name: String,
+    /// Names of topics [default: all of the mirror]
+    topics: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+struct Resume {
+    #[command(flatten)]
+    target: Topics,
+    /// Continue although the source has deleted or compacted records before they were copied
+    #[arg(long)]
+    accept_gap: bool,
+}
+
+#[derive(Debug, Args)]
+struct Take {
+    /// Name of the mirror
+    name: String,
+    /// Ids of groups
+    #[arg(required = true)]
+    groups: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+struct Options {
+    /// Name of the mirror
+    name: String,
+    /// A regular expression for the whole names of topics, such as 'orders.*'; repeatable
+    #[arg(long, value_name = "PATTERN")]
+    topics: Option<Vec<String>>,
+    /// The same for topics that are left out
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Option<Vec<String>>,
+    /// The same for the groups whose offsets are copied [default: all]
+    #[arg(long, value_name = "PATTERN")]
+    groups: Option<Vec<String>>,
+    /// Copy only the records from a time on, such as 2026-11-25T10:00:00Z or 2h. Compacted topics are
+    /// always copied whole
+    #[arg(long, value_name = "TIME", value_parser = position::time)]
+    since: Option<i64>,
+    /// Pass the writes of this cluster's producers on to the source
+    #[arg(long, overrides_with = "no_forward")]
+    forward: bool,
+    /// Refuse them until the promotion [default]
+    #[arg(long)]
+    no_forward: bool,
+    /// Copy ACLs [default]
+    #[arg(long, overrides_with = "no_acls")]
+    acls: bool,
+    /// Copy no ACLs
+    #[arg(long)]
+    no_acls: bool,
+    /// Copy the byte rates of users and client ids
+    #[arg(long, overrides_with = "no_quotas")]
+    quotas: bool,
+    /// Copy no quotas [default]
+    #[arg(long)]
+    no_quotas: bool,
+    /// Leave topics alone that exist here, for a later switch or resync
+    #[arg(long)]
+    skip_existing: bool,
+    /// A topic setting that differs from the source's; repeatable
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    set: Vec<(String, String)>,
+    /// Remove such a setting; repeatable
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
+    #[command(flatten)]
+    source: SourceOptions,
+}
+
+impl Options {
+    fn request(self) -> Result<MirrorOptions, CliError> {
+        let (source, secrets) = self.source.read()?.unzip();
+        let either = |yes: bool, no: bool| (yes || no).then_some(yes);
+        let settings = self.set.into_iter().map(|(key, value)| (key, Some(value)));
+        Ok(MirrorOptions {
+            name: Some(self.name),
+            source,
+            secrets: secrets.unwrap_or_default(),
+            topics: self.topics,
+            exclude: self.exclude,
+            groups: self.groups,
+            since: self.since,
+            forward: either(self.forward, self.no_forward),
+            acls: either(self.acls, self.no_acls),
+            quotas: either(self.quotas, self.no_quotas),
+            skip_existing: self.skip_existing,
+            settings: self
+                .unset
+                .into_iter()
+                .map(|key| (key, None))
+                .chain(settings)
+                .collect(),
+        })
+    }
+}
+
+impl Mirror {
+    pub(crate) fn run(self) -> Result<(), CliError> {
+        let (admin, plain) = (&self.admin, MirrorCommand::default());
+        match self.command {
+            Command::Create(options) => create(admin, &options.request()?),
+            Command::Set(options) => change(
+                admin,
+                (&options.name.clone(), "set"),
+                &options.request()?,
+                "is changed",
+            ),
+            Command::List => status::list(admin),
+            Command::Status(status) => status.run(admin),
+            Command::Verify(Topics { name, topics }) => status::verify(admin, &name, &topics),
+            Command::Pause(Name { name }) => change(admin, (&name, "pause"), &plain, "is paused"),
+            Command::Resume(Resume {
+                target: Topics { name, topics },
+                accept_gap,
+            }) => change(
+                admin,
+                (&name, "resume"),
+                &MirrorCommand {
+                    topics,
+                    accept_gap,
+                    ..plain
+                },
+                "is resumed",
+            ),
+            Command::Take(Take { name, groups }) => change(
+                admin,
+                (&name, "take"),
+                &MirrorCommand { groups, ..plain },
+                "admits the groups here",
+            ),
+            Command::Promote(promote) => promote.run(admin),
+            Command::Revert(revert) => revert.run(admin),
+            Command::Resync(resync) => resync.run(admin),
+            Command::Delete(Name { name }) => {
+                change(admin, (&name, "delete"), &plain, "is deleted")
+            }
+        }
+    }
+}
+
+fn create(admin: &Admin, options: &MirrorOptions) -> Result<(), CliError> {
+    if options.source.is_none() || options.topics.is_none() {
+        return Err(CliError::Usage(
+            "a mirror needs --from and --topics; '.*' selects all topics".to_owned(),
+        ));
+    }
+    let created = post(admin, "/mirrors", options)?;
+    status::await_topics(admin, &created.name, &created.topics)?;
+    let sentence = format!(
+        "{0} is created, with new topics: {1}; see `klamm mirror status {0}`",
+        created.name,
+        created.topics.len()
+    );
+    Printer::new(admin.options.output).say(&created.json, &sentence)
+}
+
+fn change(
+    admin: &Admin,
+    (name, action): (&str, &str),
+    body: &impl Serialize,
+    sentence: &str,
+) -> Result<(), CliError> {
+    let changed = send(admin, (name, action), body)?;
+    Printer::new(admin.options.output).say(&changed.json, &format!("{} {sentence}", changed.name))
+}
+
+fn send(
+    admin: &Admin,
+    (name, action): (&str, &str),
+    body: &impl Serialize,
+) -> Result<BrokerResponse<MirrorChange>, CliError> {
+    post(admin, &format!("/mirrors/{}/{action}", encoded(name)), body)
+}
+
+fn post(
+    admin: &Admin,
+    path: &str,
+    body: &impl Serialize,
+) -> Result<BrokerResponse<MirrorChange>, CliError> {
+    let (_, answer) = admin.post_to_controller(path, &to_json(body).to_string())?;
+    let changed = BrokerResponse::<MirrorChange>::parse(&answer)?;
+    changed.notes.iter().for_each(|text| note(&printable(text)));
+    Ok(changed)
+}

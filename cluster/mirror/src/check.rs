@@ -1,0 +1,160 @@
+//! Tells what Klamm would treat differently in another cluster, from a [`Survey`] of it.
+//!
+//! The rules for settings and requests come from Klamm's own tables.
+
+mod clients;
+mod topics;
+
+use std::collections::BTreeSet;
+
+use klamm_admin_api::mirror::{Finding, Verdict};
+
+use crate::copying::{AclEntry, SourceQuota, SourceSettings};
+use crate::handover::GroupSide;
+use crate::some_of;
+
+/// A part of a survey, or the reason why it is missing.
+pub type Answer<T> = Result<T, String>;
+
+/// What was read from a cluster.
+#[derive(Clone, Debug)]
+pub struct Survey {
+    /// The address of each broker, and whether a login has succeeded there.
+    pub brokers: Vec<(String, Answer<()>)>,
+    /// Whether single settings can be changed, as from Kafka 2.3 on.
+    pub can_fence: bool,
+    /// The settings of one broker.
+    pub broker_settings: Answer<SourceSettings>,
+    /// The selected topics.
+    pub topics: Vec<TopicSurvey>,
+    /// All groups.
+    pub groups: Answer<Vec<GroupSurvey>>,
+    /// All transactional ids.
+    pub transactional_ids: Answer<Vec<String>>,
+    /// All ACLs.
+    pub acls: Answer<Vec<AclEntry>>,
+    /// The number of users with a password.
+    pub users: Answer<usize>,
+    /// All quotas.
+    pub quotas: Answer<Vec<SourceQuota>>,
+    /// A scrape of the brokers' metrics.
+    pub metrics: Option<String>,
+}
+
+/// A topic of a [`Survey`].
+#[derive(Clone, Debug)]
+pub struct TopicSurvey {
+    /// The name of the topic.
+    pub name: String,
+    /// The number of replicas of its first partition.
+    pub replicas: usize,
+    /// The operations that the user may perform, as a field of bits, if the source tells them.
+    pub operations: Option<i32>,
+    /// Its effective settings.
+    pub settings: Answer<SourceSettings>,
+    /// Whether a partition begins with format 0 or 1.
+    pub has_old_format: Answer<bool>,
+    /// The size of one replica of each partition.
+    pub bytes: Answer<u64>,
+    /// The records that it gets in a second.
+    pub rate: Answer<f64>,
+    /// The partitions with a transaction that has been open for long.
+    pub hanging: Answer<Vec<i32>>,
+}
+
+/// A group of a [`Survey`].
+#[derive(Clone, Debug)]
+pub struct GroupSurvey {
+    /// The id of the group.
+    pub id: String,
+    /// Its type, such as `classic` or `share`, in lower case.
+    pub kind: String,
+    /// Its protocol, such as `consumer` or `connect`.
+    pub protocol: String,
+    /// Its members and offsets.
+    pub side: Answer<GroupSide>,
+}
+
+#[derive(Default)]
+struct Findings(Vec<Finding>);
+
+impl Findings {
+    fn add(&mut self, verdict: Verdict, subject: &'static str, finding: String, remedy: &str) {
+        let remedy = remedy.to_owned();
+        self.0.push(Finding {
+            verdict,
+            subject,
+            finding,
+            remedy,
+        });
+    }
+
+    /// One finding for all that it is about, if there are any.
+    fn about<'a>(
+        &mut self,
+        (verdict, subject): (Verdict, &'static str),
+        names: impl Iterator<Item = &'a str>,
+        finding: &str,
+        remedy: &str,
+    ) {
+        let names = BTreeSet::from_iter(names);
+        if !names.is_empty() {
+            self.add(
+                verdict,
+                subject,
+                format!("{finding}: {}", some_of(names)),
+                remedy,
+            );
+        }
+    }
+
+    /// The value of an answer. Without one, there is a finding.
+    fn known<'a, T>(
+        &mut self,
+        subject: &'static str,
+        what: &str,
+        answer: &'a Answer<T>,
+        remedy: &str,
+    ) -> Option<&'a T> {
+        if let Err(reason) = answer {
+            self.add(
+                Verdict::Unknown,
+                subject,
+                format!("{what} could not be read: {reason}"),
+                remedy,
+            );
+        }
+        answer.as_ref().ok()
+    }
+}
+
+const SUBJECTS: [&str; 7] = [
+    "access", "topics", "groups", "logins", "quotas", "clients", "capacity",
+];
+
+/// The findings about a cluster, the gravest first. A subject without any is `ok`.
+pub fn findings(survey: &Survey) -> Vec<Finding> {
+    let mut all = Findings::default();
+    topics::access(survey, &mut all);
+    topics::settings(survey, &mut all);
+    topics::capacity(survey, &mut all);
+    clients::groups(survey, &mut all);
+    clients::logins(survey, &mut all);
+    clients::quotas(survey, &mut all);
+    clients::versions(survey, &mut all);
+    for subject in SUBJECTS {
+        if all.0.iter().all(|finding| finding.subject != subject) {
+            all.add(Verdict::Ok, subject, "nothing differs".to_owned(), "");
+        }
+    }
+    all.0.sort_by_key(|finding| {
+        (
+            finding.verdict,
+            SUBJECTS.iter().position(|one| *one == finding.subject),
+        )
+    });
+    all.0
+}
+
+#[cfg(test)]
+mod tests;

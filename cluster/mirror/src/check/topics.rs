@@ -1,0 +1,298 @@
+//! Findings about topics: permissions, settings and size.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_admin_api::mirror::Verdict;
+use klamm_admin_api::mirror::Verdict::{Blocks, Differs, Unknown};
+use klamm_metadata::TOPIC_SETTINGS;
+use klamm_metadata::acl::Operation;
+use klamm_metadata::image::COPIED_SETTINGS;
+use klamm_metadata::setting::SupportLevel;
+
+use super::{Findings, Survey, TopicSurvey};
+
+/// The default of `klamm.mirror.bytes.per.second`, for three brokers.
+const COPY_BYTES_PER_SECOND: u64 = 3 * (64 << 20);
+
+fn topics<'a>(
+    survey: &'a Survey,
+    is_meant: impl Fn(&TopicSurvey) -> bool + 'a,
+) -> impl Iterator<Item = &'a str> {
+    survey
+        .topics
+        .iter()
+        .filter(move |topic| is_meant(topic))
+        .map(|topic| topic.name.as_str())
+}
+
+fn setting<'a>(topic: &'a TopicSurvey, name: &str) -> Option<&'a str> {
+    topic.settings.as_ref().ok()?.get(name)
+}
+
+fn is_compacted(topic: &TopicSurvey) -> bool {
+    setting(topic, "cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+}
+
+/// One finding for each reason why a part is missing.
+fn failures<T>(
+    survey: &Survey,
+    all: &mut Findings,
+    place: (Verdict, &'static str),
+    (what, remedy): (&str, &str),
+    part: fn(&TopicSurvey) -> &super::Answer<T>,
+) {
+    let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+    for topic in &survey.topics {
+        if let Err(reason) = part(topic) {
+            by_reason
+                .entry(reason)
+                .or_default()
+                .push(topic.name.as_str());
+        }
+    }
+    for (reason, names) in by_reason {
+        all.about(
+            place,
+            names.into_iter(),
+            &format!("{what} could not be read ({reason})"),
+            remedy,
+        );
+    }
+}
+
+pub(super) fn access(survey: &Survey, all: &mut Findings) {
+    for (address, answer) in &survey.brokers {
+        if let Err(reason) = answer {
+            let remedy = "every Klamm broker has to reach every advertised listener of the source";
+            all.add(
+                Blocks,
+                "access",
+                format!("the broker at {address} cannot be used: {reason}"),
+                remedy,
+            );
+        }
+    }
+    if survey.topics.is_empty() {
+        all.add(
+            Blocks,
+            "access",
+            "no topic that this user may see is selected".to_owned(),
+            "check --topics, and allow Describe on the topics",
+        );
+    }
+    failures(
+        survey,
+        all,
+        (Blocks, "access"),
+        ("records", "allow Read on the topics"),
+        |topic| &topic.has_old_format,
+    );
+    failures(
+        survey,
+        all,
+        (Blocks, "access"),
+        ("settings", "allow DescribeConfigs on the topics"),
+        |topic| &topic.settings,
+    );
+    let lacks = |operation: Operation| {
+        topics(survey, move |topic| {
+            topic
+                .operations
+                .is_some_and(|bits| bits & (1 << operation as i32) == 0)
+        })
+    };
+    let place = (Differs, "access");
+    all.about(
+        place,
+        lacks(Operation::Write),
+        "writes cannot be forwarded or copied back",
+        "allow Write on the topics, for --forward and revert",
+    );
+    all.about(
+        place,
+        lacks(Operation::AlterConfigs),
+        "topics cannot be fenced",
+        "allow AlterConfigs on the topics, or promote with another --fence",
+    );
+    let untold = topics(survey, |topic| topic.operations.is_none());
+    all.about(
+        (Unknown, "access"),
+        untold,
+        "the source does not tell the permissions",
+        "--forward needs Write, and promote needs AlterConfigs",
+    );
+    if !survey.can_fence {
+        all.add(
+            Differs,
+            "access",
+            "the source cannot change single settings, as before Kafka 2.3".to_owned(),
+            "promote with --fence acl or --fence none",
+        );
+    }
+}
+
+pub(super) fn settings(survey: &Survey, all: &mut Findings) {
+    let place = (Differs, "topics");
+    let two = topics(survey, |topic| topic.replicas == 2);
+    all.about(
+        place,
+        two,
+        "with two replicas, Klamm needs both to write",
+        "give them three: mirror topics get default.replication.factor",
+    );
+    let unclean = topics(survey, |topic| {
+        setting(topic, "unclean.leader.election.enable") == Some("true")
+    });
+    all.about(place, unclean, "Klamm elects uncleanly only on request, and such an election at the source stops the mirror", "set unclean.leader.election.enable=false during the move");
+    let tiered = topics(survey, |topic| {
+        setting(topic, "remote.storage.enable") == Some("true")
+    });
+    all.about(
+        place,
+        tiered,
+        "tiered storage is not switched on for mirror topics, and all records are copied",
+        "use --set remote.storage.enable=true, or --since",
+    );
+    let old = topics(survey, |topic| topic.has_old_format == Ok(true));
+    all.about(
+        place,
+        old,
+        "records of format 0 or 1 are converted to format 2, with the same offsets",
+        "nothing, unless consumers are older than Kafka 0.11",
+    );
+    let mut unused = BTreeMap::<_, Vec<_>>::new();
+    for topic in &survey.topics {
+        for (name, value) in topic.settings.iter().flat_map(|all| {
+            all.values
+                .iter()
+                .filter(|(name, _)| all.own.contains(*name))
+        }) {
+            unused
+                .entry(difference(name, value))
+                .or_default()
+                .push(topic.name.as_str());
+        }
+    }
+    for ((finding, remedy), names) in unused
+        .into_iter()
+        .filter_map(|(difference, names)| Some((difference?, names)))
+    {
+        all.about(place, names.into_iter(), &finding, remedy);
+    }
+    let hanging = topics(survey, |topic| {
+        topic
+            .hanging
+            .as_ref()
+            .is_ok_and(|partitions| !partitions.is_empty())
+    });
+    all.about(
+        (Blocks, "topics"),
+        hanging,
+        "a transaction has been open for over 15 minutes, and prevents promotion",
+        "abort it with kafka-transactions.sh",
+    );
+    failures(
+        survey,
+        all,
+        (Unknown, "topics"),
+        (
+            "open transactions",
+            "`klamm mirror promote --dry-run` names them",
+        ),
+        |topic| &topic.hanging,
+    );
+}
+
+/// What happens to a topic's own setting, and the remedy.
+fn difference(name: &str, value: &str) -> Option<(String, &'static str)> {
+    const REPORTED_ABOVE: [&str; 3] = [
+        "unclean.leader.election.enable",
+        "remote.storage.enable",
+        "message.timestamp.difference.max.ms",
+    ];
+    Some(match TOPIC_SETTINGS.get(name).map(|row| row.support) {
+        _ if REPORTED_ABOVE.contains(&name) => return None,
+        None => (format!("Klamm has no setting {name}"), "do without it"),
+        Some(SupportLevel::Ignored(reason) | SupportLevel::DefaultOnly(reason)) => {
+            (format!("{name} has no effect ({reason})"), "do without it")
+        }
+        Some(_) if TOPIC_SETTINGS.check("topic", name, value).is_err() => (
+            format!("Klamm refuses {name}={value}, and uses its default"),
+            "choose a value with --set",
+        ),
+        Some(_) if COPIED_SETTINGS.contains(&name) => return None,
+        Some(_) => (
+            format!("{name}={value} is not copied"),
+            "use --set if it is still needed",
+        ),
+    })
+}
+
+pub(super) fn capacity(survey: &Survey, all: &mut Findings) {
+    failures(
+        survey,
+        all,
+        (Unknown, "capacity"),
+        ("sizes", "allow Describe on the cluster"),
+        |topic| &topic.bytes,
+    );
+    failures(
+        survey,
+        all,
+        (Unknown, "capacity"),
+        ("rates", "allow Describe on the topics"),
+        |topic| &topic.rate,
+    );
+    let sizes = survey
+        .topics
+        .iter()
+        .map(|topic| topic.bytes.as_ref().ok().copied());
+    let Some(bytes) = sizes
+        .into_iter()
+        .try_fold(0_u64, |sum, bytes| Some(sum.saturating_add(bytes?)))
+    else {
+        return;
+    };
+    let rate: f64 = survey
+        .topics
+        .iter()
+        .filter_map(|topic| topic.rate.as_ref().ok())
+        .sum();
+    let time = Duration::from_secs(bytes.div_ceil(COPY_BYTES_PER_SECOND));
+    let finding = format!(
+        "each replica needs {:.1} GiB, about {:.0} records arrive in a second, and three brokers copy the backlog in at least {time:?}",
+        bytes as f64 / f64::from(1 << 30),
+        rate.max(0.0),
+    );
+    all.add(
+        Verdict::Ok,
+        "capacity",
+        finding,
+        "choose machines with docs/sizing.md",
+    );
+    let is_shorter = move |topic: &TopicSurvey, name| {
+        setting(topic, name)
+            .and_then(|ms| ms.parse().ok())
+            .is_some_and(|ms| Duration::from_millis(ms) < time)
+    };
+    let remedy = "raise it during the move, or raise klamm.mirror.bytes.per.second";
+    let overtaken = topics(survey, move |topic| {
+        !is_compacted(topic) && is_shorter(topic, "retention.ms")
+    });
+    all.about(
+        (Differs, "capacity"),
+        overtaken,
+        "retention.ms would delete records before they are copied",
+        remedy,
+    );
+    let overdue = topics(survey, move |topic| {
+        is_compacted(topic) && is_shorter(topic, "delete.retention.ms")
+    });
+    all.about(
+        (Blocks, "capacity"),
+        overdue,
+        "the copy takes longer than delete.retention.ms",
+        remedy,
+    );
+}

@@ -1,0 +1,156 @@
+//! What the metadata stores about a mirror.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_admin_api::mirror::SourceAccess;
+use klamm_metadata::Configs;
+use regex::RegexSet;
+use serde::{Deserialize, Serialize};
+
+use crate::copying::AclEntry;
+
+/// A mirror. It is stored as JSON, so its fields keep their names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Definition {
+    /// How to reach the source.
+    pub source: SourceAccess,
+    /// The secrets of the login, encrypted with the cluster's secret; `None` if it has none.
+    pub sealed: Option<String>,
+    /// Whether a recovery has restored the mirror without its secrets.
+    pub lacks_secrets: bool,
+    /// The id of the source. A cluster with another id is not followed.
+    pub cluster_id: String,
+    /// Regular expressions for the whole names of topics.
+    pub topics: Vec<String>,
+    /// The same for topics that are left out.
+    pub exclude: Vec<String>,
+    /// The same for groups.
+    pub groups: Vec<String>,
+    /// The time from which new topics are copied; `None` for their start.
+    pub since: Option<i64>,
+    /// Whether writes to mirror topics are passed on to the source.
+    pub forward: bool,
+    /// Whether ACLs are copied.
+    pub acls: bool,
+    /// Whether byte rates are copied.
+    pub quotas: bool,
+    /// Topic settings that differ from the source's.
+    pub settings: Configs,
+    /// Whether an operator has paused the mirror.
+    pub is_paused: bool,
+    /// The ACLs that the mirror has created. It removes no others.
+    pub copied_acls: BTreeSet<AclEntry>,
+    /// The settings of topics that `resync` has deleted, until they are created again.
+    pub resynced: BTreeMap<String, Configs>,
+}
+
+impl Definition {
+    /// Whether the topics have a retention of their own, and do not follow the source's log start.
+    pub fn has_own_retention(&self) -> bool {
+        ["retention.ms", "retention.bytes"]
+            .iter()
+            .any(|name| self.settings.contains_key(*name))
+    }
+
+    /// Compiles the regular expressions.
+    pub fn selector(&self) -> Result<Selector, String> {
+        Ok(Selector {
+            topics: compiled(&self.topics)?,
+            exclude: compiled(&self.exclude)?,
+            groups: compiled(&self.groups)?,
+        })
+    }
+}
+
+/// Selects the topics and groups of a mirror. By default, it selects nothing.
+#[derive(Clone, Debug, Default)]
+pub struct Selector {
+    topics: RegexSet,
+    exclude: RegexSet,
+    groups: RegexSet,
+}
+
+/// The topics that brokers keep for themselves.
+const OF_BROKERS: [&str; 8] = [
+    "__consumer_offsets",
+    "__transaction_state",
+    "__share_group_state",
+    "__cluster_metadata",
+    "__remote_log_metadata",
+    "__amazon_msk_canary",
+    "_confluent",
+    "_redpanda",
+];
+
+impl Selector {
+    /// Whether a topic is mirrored. Those of brokers, of MirrorMaker and of `resync` never are.
+    pub fn has_topic(&self, name: &str) -> bool {
+        let is_of_mirror_maker = name.ends_with(".internal")
+            && (name.starts_with("mm2-") || name.ends_with(".checkpoints.internal"));
+        let is_reserved =
+            OF_BROKERS.iter().any(|start| name.starts_with(start)) || name.ends_with(".unmirrored");
+        !is_reserved
+            && !is_of_mirror_maker
+            && self.topics.is_match(name)
+            && !self.exclude.is_match(name)
+    }
+
+    /// Whether the offsets of a group are copied.
+    pub fn has_group(&self, id: &str) -> bool {
+        self.groups.is_match(id)
+    }
+}
+
+fn compiled(patterns: &[String]) -> Result<RegexSet, String> {
+    // Alone, because `a)|(b` would be valid in brackets.
+    if let Some(invalid) = patterns
+        .iter()
+        .find(|pattern| regex::Regex::new(pattern).is_err())
+    {
+        return Err(format!(
+            "{invalid:?} is not a regular expression; `.*` stands for any text"
+        ));
+    }
+    RegexSet::new(
+        patterns
+            .iter()
+            .map(|pattern| format!("(?s)^(?:{pattern})$")),
+    )
+    .map_err(|error| error.to_string())
+}
+
+/// Checks the name of a mirror.
+pub fn check_name(name: &str) -> Result<(), String> {
+    let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    match name.len() <= 100 && name.starts_with(char::is_alphanumeric) && name.chars().all(is_legal) {
+        true => Ok(()),
+        false => Err("the name of a mirror has up to 100 letters, digits, `.`, `_` and `-`, and begins with a letter or digit".to_owned()),
+    }
+}
+
+#[test]
+fn patterns_match_whole_names_and_never_internal_topics() {
+    let selector = |topics: &str| {
+        let (topics, exclude) = (vec![topics.to_owned()], vec![".*-test".to_owned()]);
+        Definition {
+            topics,
+            exclude,
+            ..Definition::default()
+        }
+        .selector()
+    };
+    let (some, all) = (selector("orders|pay.*").unwrap(), selector(".*").unwrap());
+    assert!(some.has_topic("orders") && some.has_topic("payments"));
+    assert!(!some.has_topic("orders2") && !some.has_topic("repay") && !some.has_topic("pay-test"));
+    assert!(all.has_topic("_schemas") && all.has_topic("orders.internal"));
+    for reserved in [
+        "__consumer_offsets",
+        "mm2-offsets.a.internal",
+        "a.checkpoints.internal",
+        "a.unmirrored",
+    ] {
+        assert!(!all.has_topic(reserved), "{reserved}");
+    }
+    assert!(selector("*").is_err() && selector("a)|(b").is_err());
+}

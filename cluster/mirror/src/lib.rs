@@ -1,0 +1,43 @@
+//! The decisions of mirrors, which follow the topics of another cluster with the same offsets. Pure.
+//!
+//! - [`following`] decides which of the source's batches continue a log.
+//! - [`promotion`] decides whether topics can change sides, from the [`report`]s of their leaders.
+//! - [`handover`] decides when the offsets of a group are copied, and when it moves.
+//! - [`copying`] selects the settings and ACLs that are copied.
+//! - [`comparison`] finds differences between the two sides.
+//! - [`check`] tells what a move from a cluster would change.
+//!
+//! Not here: connections, which are in `klamm-source`, and the tasks that act, which are in the broker.
+#![forbid(unsafe_code)]
+
+pub mod check;
+pub mod comparison;
+pub mod copying;
+mod definition;
+pub mod following;
+pub mod handover;
+mod progress;
+pub mod promotion;
+pub mod report;
+pub mod status;
+#[cfg(test)]
+mod testing;
+
+pub use definition::{Definition, Selector, check_name};
+pub use progress::{Progress, Writers};
+pub use report::Query;
+
+/// The first few names, for a sentence.
+pub fn some_of(names: impl IntoIterator<Item = impl ToString>) -> String {
+    const SHOWN: usize = 5;
+    let mut names = names.into_iter();
+    let shown: Vec<_> = names
+        .by_ref()
+        .take(SHOWN)
+        .map(|name| name.to_string())
+        .collect();
+    match names.count() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}

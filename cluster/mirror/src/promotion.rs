@@ -1,0 +1,280 @@
+//! Decides from the leaders' reports whether topics can change sides.
+//!
+//! A promotion needs no entry in the partitions' logs. Once the source is fenced, its log end cannot move. A
+//! majority has synced the log up to there, so every later leader has the same end.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use klamm_metadata::{Fence, GroupHome, TopicImage};
+use klamm_model::{Offset, Timestamp};
+
+use crate::report::{GroupReport, PartitionReport, Reports};
+use crate::some_of;
+
+/// The largest lag at which a promotion begins.
+const LAG_MS_MAX: i64 = 5_000;
+
+/// How long nobody must have used the source before a promotion, by default.
+pub const QUIET: Duration = Duration::from_secs(10);
+
+/// The conditions of a planned promotion.
+#[derive(Clone, Copy, Debug)]
+pub struct Conditions {
+    /// How long nobody must have used the source.
+    pub quiet: Duration,
+    /// The fence. After a switch, the source's clients keep working.
+    pub fence: Fence,
+    /// The time of the reports.
+    pub now: Timestamp,
+}
+
+impl Conditions {
+    /// Whether a group still reads at the source.
+    pub fn is_at_source(&self, group: &GroupReport, home: Option<GroupHome>) -> bool {
+        let is_recent =
+            |at: i64| u128::try_from(self.now.millis() - at).unwrap_or(0) < self.quiet.as_millis();
+        group.is_active_at_source
+            || home == Some(GroupHome::Source) && group.changed_at.is_some_and(is_recent)
+    }
+
+    /// Why a topic is not ready. `groups` still read it at the source.
+    pub fn obstacles(
+        &self,
+        topic: &TopicImage,
+        groups: &[String],
+        reports: &Reports,
+    ) -> Vec<String> {
+        let partitions = match leaders(topic, reports) {
+            Ok(partitions) => partitions,
+            Err(delay) => return vec![delay.to_string()],
+        };
+        let problems = partitions.iter().filter_map(|one| {
+            Some(format!(
+                "partition {}: {}",
+                one.partition,
+                one.problem.as_ref()?
+            ))
+        });
+        let mut obstacles = Vec::from_iter(problems.take(1));
+        let is_behind = |one: &&&PartitionReport| {
+            one.complete_at
+                .is_none_or(|at| self.now.millis() - at > LAG_MS_MAX)
+        };
+        let behind: Vec<_> = partitions
+            .iter()
+            .filter(is_behind)
+            .map(|one| one.partition)
+            .collect();
+        if obstacles.is_empty() && !behind.is_empty() {
+            obstacles.push(format!(
+                "partitions are more than {} s behind: {}",
+                LAG_MS_MAX / 1_000,
+                some_of(behind)
+            ));
+        }
+        if self.fence == Fence::Switch {
+            return obstacles;
+        }
+        let quiet_ms = u64::try_from(self.quiet.as_millis()).unwrap_or(u64::MAX);
+        let foreign = partitions
+            .iter()
+            .flat_map(|one| &one.foreign)
+            .filter(|(_, ago)| *ago < quiet_ms);
+        let foreign = BTreeSet::from_iter(foreign.map(|(producer, _)| *producer));
+        let watched_ms = partitions
+            .iter()
+            .map(|one| one.watched_ms)
+            .min()
+            .unwrap_or(0);
+        if !foreign.is_empty() {
+            let names = foreign.iter().map(|id| {
+                if *id < 0 {
+                    "without an id".to_owned()
+                } else {
+                    id.to_string()
+                }
+            });
+            obstacles.push(format!(
+                "producers have written at the source in the last {:?}: {}",
+                self.quiet,
+                some_of(names)
+            ));
+        } else if obstacles.is_empty() && watched_ms < quiet_ms {
+            obstacles.push(format!(
+                "the source has been watched for producers for only {} of {:?}",
+                watched_ms / 1_000,
+                self.quiet
+            ));
+        }
+        let open = BTreeSet::from_iter(partitions.iter().flat_map(|one| &one.open_transactions));
+        if !open.is_empty() {
+            obstacles.push(format!(
+                "producers have open transactions at the source: {}",
+                some_of(open)
+            ));
+        }
+        if !groups.is_empty() {
+            obstacles.push(format!(
+                "groups still read at the source: {}",
+                some_of(groups)
+            ));
+        }
+        let unlisted = reports
+            .brokers
+            .values()
+            .find_map(|report| report.groups_problem.as_ref());
+        if let Some(problem) = unlisted.filter(|_| obstacles.is_empty()) {
+            obstacles.push(format!("the source's groups are not known: {problem}"));
+        }
+        obstacles
+    }
+}
+
+/// Why a step cannot end now.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Delay {
+    /// Later reports may allow it.
+    #[error("{0}")]
+    Wait(String),
+    /// The command has failed.
+    #[error("{0}")]
+    Abort(String),
+}
+
+/// The reports of all leaders of a topic.
+pub fn leaders<'a>(
+    topic: &TopicImage,
+    reports: &'a Reports,
+) -> Result<Vec<&'a PartitionReport>, Delay> {
+    let each = topic.partition_indexes().map(|index| {
+        let report = reports.leader(topic.name.as_str(), index.0);
+        report.ok_or_else(|| {
+            Delay::Wait(format!(
+                "{}-{} has no leader that answers",
+                topic.name, index.0
+            ))
+        })
+    });
+    each.collect()
+}
+
+/// The end of each partition, if `check` accepts it and a majority has synced it.
+fn ends(
+    topic: &TopicImage,
+    reports: &Reports,
+    check: impl Fn(&PartitionReport) -> Result<(), Delay>,
+) -> Result<Vec<Offset>, Delay> {
+    let each = leaders(topic, reports)?.into_iter().map(|report| {
+        check(report)?;
+        let end = Offset::checked(report.end).filter(|_| report.committed >= report.end);
+        end.ok_or_else(|| wait(report, "is not on the disks of a majority"))
+    });
+    each.collect()
+}
+
+fn wait(report: &PartitionReport, what: &str) -> Delay {
+    let problem = report
+        .problem
+        .as_ref()
+        .map_or(String::new(), |problem| format!(": {problem}"));
+    let text = format!("{}-{} {what}{problem}", report.topic, report.partition);
+    if report.is_stopped {
+        Delay::Abort(text)
+    } else {
+        Delay::Wait(text)
+    }
+}
+
+fn check_transactions(report: &PartitionReport) -> Result<(), Delay> {
+    match report.open_transactions.is_empty() {
+        true => Ok(()),
+        false => Err(Delay::Wait(format!(
+            "{}-{} has an open transaction",
+            report.topic, report.partition
+        ))),
+    }
+}
+
+/// Checks that no write is on its way to the source.
+pub fn drained(topic: &TopicImage, reports: &Reports) -> Result<(), Delay> {
+    let busy = leaders(topic, reports)?
+        .into_iter()
+        .find(|one| one.forwarding > 0);
+    busy.map_or(Ok(()), |report| {
+        Err(wait(report, "is still forwarding writes"))
+    })
+}
+
+/// The ends of a topic that has everything of its fenced source.
+pub fn sealed(topic: &TopicImage, fence: Fence, reports: &Reports) -> Result<Vec<Offset>, Delay> {
+    ends(topic, reports, |report| {
+        if report.sealed_at != Some(report.end) {
+            return Err(wait(report, "has not reached the end of the source"));
+        }
+        check_transactions(report).map_err(|delay| match fence {
+            // This fence keeps markers out, too.
+            Fence::Size => Delay::Abort(delay.to_string()),
+            _ => delay,
+        })
+    })
+}
+
+/// The ends of a topic that is promoted without its source.
+pub fn forced(topic: &TopicImage, reports: &Reports) -> Result<Vec<Offset>, Delay> {
+    ends(topic, reports, check_transactions)
+}
+
+/// The ends of a topic that takes no more writes. With `is_exported`, its records must have been copied.
+///
+/// All brokers with a replica have to answer. One with old metadata could be elected, and acknowledge writes.
+pub fn closed(
+    topic: &TopicImage,
+    is_exported: bool,
+    reports: &Reports,
+) -> Result<Vec<Offset>, Delay> {
+    let mut holders = topic
+        .partitions
+        .iter()
+        .flat_map(|partition| partition.broker_ids());
+    if let Some(silent) = holders.find(|id| reports.missing.contains_key(&id.0)) {
+        return Err(Delay::Wait(format!(
+            "broker {} has a replica of {}, and does not answer",
+            silent.0, topic.name
+        )));
+    }
+    for (name, index, end) in reports
+        .brokers
+        .values()
+        .flat_map(|report| &report.replica_ends)
+    {
+        if let Some(leader) = reports
+            .leader(name, *index)
+            .filter(|leader| leader.end < *end)
+        {
+            return Err(wait(
+                leader,
+                "has a replica with more records than its leader",
+            ));
+        }
+    }
+    ends(topic, reports, |report| match report.exported {
+        _ if !is_exported => check_transactions(report),
+        Some(exported) if exported >= report.end => Ok(()),
+        _ => Err(wait(report, "is not copied to its end")),
+    })
+}
+
+/// The number of offsets that `revert` has yet to copy.
+pub fn left_to_export(topic: &TopicImage, reports: &Reports) -> Result<i64, Delay> {
+    let each = leaders(topic, reports)?
+        .into_iter()
+        .map(|report| match report.exported {
+            Some(exported) if report.problem.is_none() => Ok(report.end - exported),
+            _ => Err(wait(report, "is not being copied")),
+        });
+    each.sum()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,141 @@
+//! What keeps a topic from changing sides.
+
+use klamm_metadata::MirrorPhase;
+
+use super::*;
+use crate::report::BrokerReport;
+use crate::testing::image;
+
+fn topic() -> TopicImage {
+    TopicImage::clone(
+        image(MirrorPhase::Following, false)
+            .topic("orders")
+            .unwrap(),
+    )
+}
+
+/// The report of a leader that is ready for everything, after a change.
+fn reports(change: impl FnOnce(&mut PartitionReport)) -> Reports {
+    let mut partition = PartitionReport {
+        topic: "orders".to_owned(),
+        epoch: 5,
+        end: 100,
+        committed: 100,
+        sealed_at: Some(100),
+        exported: Some(100),
+        complete_at: Some(60_000),
+        watched_ms: 60_000,
+        ..PartitionReport::default()
+    };
+    change(&mut partition);
+    let mut reports = Reports::default();
+    reports.add(
+        1,
+        BrokerReport {
+            partitions: vec![partition],
+            ..BrokerReport::default()
+        },
+    );
+    reports
+}
+
+fn obstacles(fence: Fence, groups: &[&str], change: impl FnOnce(&mut PartitionReport)) -> String {
+    let conditions = Conditions {
+        quiet: QUIET,
+        fence,
+        now: Timestamp(60_000),
+    };
+    let groups: Vec<_> = groups.iter().map(|group| (*group).to_owned()).collect();
+    conditions
+        .obstacles(&topic(), &groups, &reports(change))
+        .join("; ")
+}
+
+#[test]
+fn a_topic_is_ready_once_it_has_caught_up_and_nobody_uses_the_source() {
+    let check = |groups, change: fn(&mut PartitionReport)| obstacles(Fence::Size, groups, change);
+    assert_eq!(check(&[], |one| one.foreign = vec![(7, 10_000)]), "");
+    assert_eq!(
+        check(&[], |one| one.complete_at = Some(54_000)),
+        "partitions are more than 5 s behind: 0"
+    );
+    assert_eq!(
+        check(&[], |one| one.foreign = vec![(7, 9_000), (-1, 0)]),
+        "producers have written at the source in the last 10s: without an id, 7"
+    );
+    assert_eq!(
+        check(&[], |one| one.watched_ms = 3_000),
+        "the source has been watched for producers for only 3 of 10s"
+    );
+    assert_eq!(
+        check(&[], |one| one.open_transactions = vec![4]),
+        "producers have open transactions at the source: 4"
+    );
+    assert_eq!(
+        check(&["billing"], |_| ()),
+        "groups still read at the source: billing"
+    );
+    assert_eq!(
+        check(&[], |one| one.partition = 1),
+        "orders-0 has no leader that answers"
+    );
+    assert_eq!(
+        obstacles(Fence::Switch, &["billing"], |one| one.foreign =
+            vec![(7, 0)]),
+        ""
+    );
+}
+
+#[test]
+fn a_partition_is_sealed_when_a_majority_has_synced_the_sources_log_end() {
+    let check = |change: fn(&mut PartitionReport)| sealed(&topic(), Fence::Size, &reports(change));
+    assert_eq!(check(|_| ()), Ok(vec![Offset::new(100)]));
+    assert!(matches!(
+        check(|one| one.committed = 99),
+        Err(Delay::Wait(_))
+    ));
+    assert!(matches!(
+        check(|one| one.sealed_at = Some(101)),
+        Err(Delay::Wait(_))
+    ));
+    assert!(matches!(
+        check(|one| one.sealed_at = None),
+        Err(Delay::Wait(_))
+    ));
+    assert!(matches!(
+        check(|one| (one.sealed_at, one.is_stopped) = (None, true)),
+        Err(Delay::Abort(_))
+    ));
+    assert!(matches!(
+        check(|one| one.open_transactions = vec![4]),
+        Err(Delay::Abort(_))
+    ));
+    assert!(drained(&topic(), &reports(|one| one.forwarding = 1)).is_err());
+    assert!(
+        forced(
+            &topic(),
+            &reports(|one| (one.sealed_at, one.is_stopped) = (None, true))
+        )
+        .is_ok()
+    );
+}
+
+#[test]
+fn a_topic_is_closed_only_when_all_its_replicas_know() {
+    assert!(closed(&topic(), true, &reports(|_| ())).is_ok());
+    assert!(closed(&topic(), true, &reports(|one| one.exported = Some(99))).is_err());
+    let mut silent = reports(|_| ());
+    silent.missing.insert(3, String::new());
+    assert!(closed(&topic(), false, &silent).is_ok());
+    silent.missing.insert(2, String::new());
+    assert!(closed(&topic(), false, &silent).is_err());
+    let mut deposed = reports(|_| ());
+    deposed.add(
+        2,
+        BrokerReport {
+            replica_ends: vec![("orders".to_owned(), 0, 101)],
+            ..BrokerReport::default()
+        },
+    );
+    assert!(closed(&topic(), false, &deposed).is_err());
+}

@@ -23,6 +23,7 @@ const PAGES = new Map(Object.entries({
   'latency': () => import('./pages/latency.js'),
   'devices': () => import('./pages/devices.js'),
   'push': () => import('./pages/push.js'),
+  'mirrors': () => import('./pages/mirrors.js'),
   'replays': () => import('./pages/replays.js'),
   'tables': () => import('./pages/tables.js'),
   'permissions': () => import('./pages/permissions.js'),

@@ -276,6 +276,34 @@ export interface Subscription {
   delay_p99_ms: number | null;
 }
 
+export interface Mirror {
+  name: string;
+  source: string[];
+  problems: string[];
+  topics: MirrorTopic[];
+  groups: MirrorGroup[];
+}
+
+export interface MirrorTopic {
+  name: string;
+  state: string;
+  reason: string | null;
+  lag_records: number | null;
+  lag_seconds: number | null;
+  forwarded_records: number;
+  foreign_records: number;
+  late_records: number | null;
+  groups_at_source: string[];
+  obstacles: string[];
+}
+
+export interface MirrorGroup {
+  name: string;
+  state: string;
+  reason: string | null;
+  topics: string[];
+}
+
 export interface DevicePort {
   broker: number;
   urls: string[];

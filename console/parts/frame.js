@@ -8,7 +8,7 @@ import { useStore } from '../lib/store.js';
 import { announce } from './notices.js';
 import { text } from './text.js';
 
-const SECTIONS = ['Topics', 'Groups', 'Brokers', 'Latency', 'Devices', 'Push', 'Replays', 'Tables', 'Permissions'];
+const SECTIONS = ['Topics', 'Groups', 'Brokers', 'Latency', 'Devices', 'Push', 'Mirrors', 'Replays', 'Tables', 'Permissions'];
 const THEME_KEY = 'klamm.theme';
 
 export function Header() {

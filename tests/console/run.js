@@ -20,6 +20,7 @@ import "./checks/topics.js";
 import "./checks/groups.js";
 import "./checks/archive.js";
 import "./checks/push.js";
+import "./checks/mirrors.js";
 import "./checks/permissions.js";
 import "./checks/brokers.js";
 import "./checks/content.js";

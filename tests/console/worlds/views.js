@@ -33,6 +33,7 @@ export const PAGES = [
   { name: "latency", address: "/latency", reach: (page) => heading(page, /^Fsync/).waitFor() },
   { name: "devices", address: "/devices", reach: hasTables("Ports") },
   { name: "push", address: "/push", reach: hasTables("Subscriptions") },
+  { name: "mirrors", address: "/mirrors", reach: (page) => heading(page, "No mirrors").waitFor() },
   { name: "replays", address: "/replays", reach: (page) => link(page, "orders.again").waitFor() },
   { name: "tables", address: "/tables", reach: hasTables("Archived topics") },
   { name: "permissions", address: "/permissions", reach: hasTables("ACLs", "Users") },

@@ -29,6 +29,7 @@ mod forwarding;
 mod full_disk;
 mod host;
 mod lost_voters;
+mod mirroring;
 mod mounts;
 mod network;
 mod observer;
@@ -169,6 +170,39 @@ fn a_forced_election_survives_crashes_and_shuts_the_old_voters_out() {
         ordinary: 6,
     };
     SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_lost_voters));
+}
+
+const MIRROR_SEEDS: Seeds = Seeds {
+    one: "KLAMM_MIRROR_SEED",
+    many: "KLAMM_MIRROR_SEEDS",
+    ordinary: 6,
+};
+
+#[test]
+fn a_mirror_keeps_each_acknowledged_record_through_promotions_and_reverts() {
+    let results =
+        MIRROR_SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_moves));
+    let written: usize = results.iter().map(|(written, _)| written).sum();
+    println!(
+        "mirrors: {}; {written} records acknowledged",
+        Tally::sum(results.iter().map(|(_, tally)| tally))
+    );
+    assert!(written > 20 * results.len(), "little was acknowledged");
+}
+
+#[test]
+fn a_mirror_that_is_promoted_survives_a_blackout() {
+    MIRROR_SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_blackout));
+}
+
+#[test]
+fn a_mirror_has_what_its_source_has_or_stops() {
+    let stopped = MIRROR_SEEDS
+        .run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_changing_source));
+    assert!(
+        MIRROR_SEEDS.is_one() || stopped.iter().any(|stopped| *stopped > 0),
+        "no log has diverged"
+    );
 }
 
 #[test]

@@ -109,6 +109,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL])
         .download("python3 tests/pipeline --list"),
+    step("mirror-short", Short, Side, Tests(MIRRORS_OF_KLAMM))
+        .what("a second cluster follows the first, is promoted, and gives back")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX])
+        .download("python3 tests/mirror --list"),
     step("tables-short", Short, Side, Target("process", ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
         .after(BUILD)
@@ -158,6 +163,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, MOSQUITTO, MOSQUITTO_CLIENTS])
         .download("python3 tests/pipeline --list"),
+    step("mirror", Full, Main, Tests("python3 tests/mirror --jobs 2"))
+        .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
+        .download("python3 tests/mirror --list"),
     step("console", Full, Main, Tests("node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
         .after(BUILD_AND_S3)
@@ -218,6 +228,9 @@ const DOWNLOAD_KAFKA: &str = "mvn -q -B -f tests/conformance/clients/maven/pom.x
 
 const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
 const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
+
+const MIRRORS_OF_KLAMM: &str =
+    "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands";
 
 const PIPELINE_IN_PYTHON: &str = "python3 tests/pipeline records. boto3 security. functions.";
 

@@ -105,6 +105,7 @@ def write(world, name):
     fill_typed_tables(one, schemas)
     fill_groups(one)
     fill_push(one)
+    fill_mirror(one, world.cluster(world.no_store()))
     three = world.cluster(world.no_store(), size=3, **WITH_PERMISSIONS)
     create = ["topic", "create", "three", "--partitions", 3, "--replication", 3]
     eventually("there are three brokers", lambda: three.try_klamm(*create).returncode == 0)
@@ -191,6 +192,21 @@ def fill_push(cluster):
     cluster.klamm("push", "pause", "hook")
 
 
+def fill_mirror(cluster, source):
+    """Creates a mirror with a group, a mirror topic and a promoted one. It is paused, so its source is never asked."""
+    for topic in ["mirrored", "promoted"]:
+        source.klamm("topic", "create", topic)
+        records.produce(source, topic, range(100))
+    admin = client(source)
+    offsets = ConsumerGroupTopicPartitions("at-source", [TopicPartition("mirrored", 0, 7)])
+    admin.alter_consumer_group_offsets([offsets])["at-source"].result()
+    cluster.klamm("mirror", "create", "old", "--from", source.addresses, "--topics", "mirrored|promoted")
+    promote = ["mirror", "promote", "old", "promoted", "--quiet", "0s"]
+    eventually("the topic is promoted", lambda: cluster.try_klamm(*promote).returncode == 0)
+    records.produce(cluster, "promoted", range(100, 110))
+    cluster.klamm("mirror", "pause", "old")
+
+
 def fill_lake(cluster):
     """Creates a compacted topic with an Iceberg table, whose records are only in the archive, and erases a key."""
     cluster.create("iceberg", cleanup_policy="compact", min_cleanable_dirty_ratio=0.01, **ICEBERG)
@@ -245,6 +261,16 @@ def survey(world, cluster, store=None):
     modern = [group for group in listed(cluster, "group") if group["type"] != "classic"]
     found["lags"] = {group["group"]: [group["type"], group["lag"]] for group in modern}
     found["pushes"] = {one["name"]: [one["state"], one["user"], one["options"]] for one in listed(cluster, "push")}
+    found["mirrors"] = {
+        f"{mirror['name']} {topic['name']}": [
+            topic["state"],
+            topic["fence"],
+            topic["partitions"][0]["promoted_at"],
+            len(mirror["groups"]),
+        ]
+        for mirror in listed(cluster, "mirror")
+        for topic in mirror["topics"]
+    }
     found["acls"] = {" ".join(acl.values()): "exists" for acl in listed(cluster, "acl")}
     brokers = json.loads(cluster.klamm("cluster", "status", "--output", "json"))["brokers"]
     found["duties"] = {str(one["broker"]): [one["duty"], one["duty_reason"]] for one in brokers}

@@ -10,7 +10,7 @@ use crate::budget::{allocated, alone, rounds};
 use crate::damage::{Draw, damage};
 use crate::targets;
 
-const CODECS: [Compression; 5] = [
+pub(crate) const CODECS: [Compression; 5] = [
     Compression::None,
     Compression::Gzip,
     Compression::Snappy,
@@ -51,7 +51,7 @@ fn rules(draw: &mut Draw) -> ProduceRules {
     }
 }
 
-fn sample_batch(draw: &mut Draw) -> RecordBatch {
+pub(crate) fn sample_batch(draw: &mut Draw) -> RecordBatch {
     let codec = CODECS[draw.below(CODECS.len())];
     let mut builder = BatchBuilder::new().compression(codec, codec.default_level());
     for _ in 0..=draw.below(6) {
@@ -67,7 +67,7 @@ fn sample_batch(draw: &mut Draw) -> RecordBatch {
 }
 
 /// Corrects length and checksum, so that the damage reaches the code behind these checks.
-fn repair(bytes: &mut [u8]) {
+pub(crate) fn repair(bytes: &mut [u8]) {
     if bytes.len() < 61 {
         return;
     }

@@ -16,6 +16,7 @@ mod identity;
 mod ingest;
 mod queries;
 mod search;
+mod sources;
 mod targets;
 
 use std::alloc::System;

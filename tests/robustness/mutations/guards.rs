@@ -6,7 +6,8 @@
 //! - guards that are redundant, and that exist because a reader expects them. A leader changes no
 //!   members before it has committed an entry of its term, although a change that may be committed
 //!   counts as in progress and joint majorities overlap. A follower checks that it has all entries
-//!   before it sleeps, although its leader has checked.
+//!   before it sleeps, although its leader has checked. Settling skips the partitions of mirrors,
+//!   although they refuse its markers.
 
 use crate::simulation::Simulation;
 
@@ -552,6 +553,38 @@ pub(crate) const GUARDS: &[Guard] = &[
         guard: "if !needed.is_empty() {",
         without: "if false && !needed.is_empty() {",
         noticed_by: Simulation::Operated,
+    },
+    Guard {
+        name: "mirror-producer-ids",
+        loses: "a producer has the id of one at the source, and its batches are taken for retries",
+        file: "cluster/metadata/src/controller/mirrors.rs",
+        guard: "self.image.next_producer_id() < OWN_PRODUCER_IDS_FROM",
+        without: "false",
+        noticed_by: Simulation::Mirrors,
+    },
+    Guard {
+        name: "mirror-first-term",
+        loses: "clients that have seen the source's epochs ignore the mirror's leaders",
+        file: "cluster/mirror/src/following.rs",
+        guard: "const EPOCHS_SKIPPED: i32 = 1 << 20;",
+        without: "const EPOCHS_SKIPPED: i32 = 0;",
+        noticed_by: Simulation::Mirrors,
+    },
+    Guard {
+        name: "mirror-synced-seal",
+        loses: "a power loss after a promotion takes the last records of the source",
+        file: "cluster/mirror/src/promotion.rs",
+        guard: "report.committed >= report.end",
+        without: "true",
+        noticed_by: Simulation::Mirrors,
+    },
+    Guard {
+        name: "mirror-divergence",
+        loses: "a mirror continues behind records that its source has replaced",
+        file: "cluster/mirror/src/following.rs",
+        guard: "!is_removed && !are_same(&last, &header, self.is_compacted)",
+        without: "false",
+        noticed_by: Simulation::Mirrors,
     },
 ];
 

@@ -21,6 +21,8 @@ pub(crate) enum Simulation {
     /// Whole clusters whose brokers join, drain, get lost and are removed:
     /// `tests/simulation/whole/operator.rs`.
     Operated,
+    /// Whole clusters that mirror a model of Kafka: `tests/simulation/whole/mirroring.rs`.
+    Mirrors,
     /// No simulation: a log is truncated, and the machine stops at each disk operation in turn
     /// (`storage/src/log/tests/cuts.rs`). For losses that need so many coincidences that a
     /// simulation hardly ever has them.
@@ -42,7 +44,7 @@ impl Simulation {
     fn target(self) -> &'static [&'static str] {
         match self {
             Self::Replicas | Self::Scripts => &["--workspace", "--test", "replica"],
-            Self::Brokers | Self::OneBroker | Self::Whole | Self::Operated => {
+            Self::Brokers | Self::OneBroker | Self::Whole | Self::Operated | Self::Mirrors => {
                 &["--workspace", "--test", "simulation"]
             }
             Self::Cuts | Self::Markers => &["--package", "klamm-storage", "--lib"],
@@ -58,6 +60,7 @@ impl Simulation {
             Self::OneBroker => Some("KLAMM_SEEDS"),
             Self::Whole => Some("KLAMM_WHOLE_SEEDS"),
             Self::Operated => Some("KLAMM_OPERATED_SEEDS"),
+            Self::Mirrors => Some("KLAMM_MIRROR_SEEDS"),
             Self::Cuts | Self::Scripts | Self::Markers | Self::Coordinator => None,
         }
     }
@@ -76,6 +79,7 @@ impl Simulation {
             Self::OneBroker => &["no_acknowledged_record_is_lost"],
             Self::Whole => &["whole::clients_see_no_anomaly"],
             Self::Operated => &["whole::brokers_join_drain_and_leave"],
+            Self::Mirrors => &["whole::a_mirror"],
             Self::Cuts => &["log::tests::cuts"],
             Self::Scripts => &["scripts"],
             Self::Markers => &["producer_state::tests::transactions"],
@@ -129,7 +133,7 @@ pub(crate) fn run(tree: &Tree, simulation: Simulation, worlds: u64) -> Verdict {
     }
     // Their seeds take five times as long, and a run that reaches the time limit counts as noticed.
     let worlds = match simulation {
-        Simulation::Operated => worlds / 5,
+        Simulation::Operated | Simulation::Mirrors => worlds / 5,
         _ => worlds,
     };
     let mut verdicts = simulation.tests().iter().map(|test| {

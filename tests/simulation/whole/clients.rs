@@ -2,7 +2,7 @@
 //! the history what they do and which answers they get.
 
 pub(super) mod admin;
-mod connection;
+pub(super) mod connection;
 pub(super) mod consumer;
 pub(super) mod member;
 mod offsets;

@@ -26,6 +26,8 @@ use super::world::World;
 pub(super) const CLIENT_PORT: u16 = 9092;
 pub(super) const PEER_PORT: u16 = 9192;
 
+/// The place of a server that is not part of the cluster. Like clients, it is never cut off.
+pub(super) const OUTSIDE: usize = 50;
 /// The time after which lost data is sent again.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
 /// How long data may be undeliverable before the connection is reset, as brokers set it.
@@ -99,7 +101,10 @@ impl Network {
     }
 
     fn is_cut(&self, from: Option<usize>, to: Option<usize>) -> bool {
-        let Some((from, to)) = from.zip(to).filter(|(from, to)| from != to) else {
+        let Some((from, to)) = from
+            .zip(to)
+            .filter(|(from, to)| from != to && ![*from, *to].contains(&OUTSIDE))
+        else {
             return false;
         };
         let is_isolated = |place| self.isolated.get() == Some(place);
@@ -218,6 +223,10 @@ impl World {
     pub(super) fn reset_some_connections(&self, place: usize) {
         let all = self.network.of(place).into_iter();
         all.filter(|_| self.one_in(2)).for_each(|ends| reset(&ends));
+    }
+
+    pub(super) fn reset_connections(&self, place: usize) {
+        self.network.of(place).iter().for_each(|ends| reset(ends));
     }
 
     /// Resets a machine's connections with other brokers.

@@ -95,7 +95,7 @@ impl World {
         self.check_history()
     }
 
-    async fn await_clients(&self) {
+    pub(super) async fn await_clients(&self) {
         self.clients.are_ending.set(true);
         self.wait_for(PATIENCE, |world| world.clients.running().is_empty())
             .await;
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Ends all faults, and waits until suspended brokers and stalled disks have resumed.
-    async fn heal(self: &Rc<Self>) {
+    pub(super) async fn heal(self: &Rc<Self>) {
         self.note("healed");
         self.is_healed.set(true);
         self.network.heal();

@@ -5,14 +5,14 @@ use std::io::IoSlice;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use klamm_data_plane::simulation::SimulatedSocket;
 use tokio::io::ReadBuf;
 use tokio::time::sleep;
 
-use super::super::network::{CLIENT_PORT, Socket};
+use super::super::network::CLIENT_PORT;
 use super::super::world::World;
 
 /// One in this many requests that may be late arrives again.
@@ -21,9 +21,9 @@ const LATE_ONE_IN: u64 = 20;
 const LATE_MS: u64 = 3_000;
 
 /// A socket, and the numbers of the last request and response.
-pub(super) struct Connection {
+pub(in super::super) struct Connection {
     /// `None` if the connection was refused.
-    socket: Option<Rc<Socket>>,
+    socket: Option<Rc<dyn SimulatedSocket>>,
     unread: BytesMut,
     sent: i32,
     received: i32,
@@ -31,8 +31,17 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn open(world: &Rc<World>, place: usize) -> Self {
+        Self::over(
+            world
+                .open(None, place, CLIENT_PORT)
+                .ok()
+                .map(|socket| socket as Rc<_>),
+        )
+    }
+
+    pub(in super::super) fn over(socket: Option<Rc<dyn SimulatedSocket>>) -> Self {
         Self {
-            socket: world.open(None, place, CLIENT_PORT).ok(),
+            socket,
             unread: BytesMut::new(),
             sent: 0,
             received: 0,
@@ -50,25 +59,33 @@ impl Connection {
         let encoded = header.encode(&mut body, R::header_version(version));
         let encoded = encoded.and_then(|()| request.encode(&mut body, version));
         encoded.expect("the version has these fields");
+        self.write_frame(&body);
+    }
+
+    pub(in super::super) fn write_frame(&self, body: &[u8]) {
         let length = (body.len() as u32).to_be_bytes();
         if let Some(socket) = &self.socket {
             socket
-                .write(&[IoSlice::new(&length), IoSlice::new(&body)])
+                .write(&[IoSlice::new(&length), IoSlice::new(body)])
                 .ok();
         }
     }
 
     /// The next response; `None` if the connection has ended.
     pub(super) async fn receive<R: Request>(&mut self, version: i16) -> Option<R::Response> {
-        self.fill(4).await?;
-        let length = self.unread.get_u32() as usize;
-        self.fill(length).await?;
-        let mut frame = self.unread.split_to(length).freeze();
+        let mut frame = self.read_frame().await?;
         let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version));
         self.received += 1;
         let number = header.expect("a sound header").correlation_id;
         assert_eq!(number, self.received, "responses arrive in order");
         Some(R::Response::decode(&mut frame, version).expect("a sound response"))
+    }
+
+    pub(in super::super) async fn read_frame(&mut self) -> Option<Bytes> {
+        self.fill(4).await?;
+        let length = self.unread.get_u32() as usize;
+        self.fill(length).await?;
+        Some(self.unread.split_to(length).freeze())
     }
 
     async fn fill(&mut self, length: usize) -> Option<()> {

@@ -1,0 +1,111 @@
+"""A second Klamm cluster takes over, and gives back."""
+
+from applications import Application, audit, wait_until_read
+from testbed import Testbed
+
+from bed.store import Directory
+from runner.programs import eventually
+
+
+def test_a_planned_switch_and_its_return_keep_clients_running():
+    with Testbed() as bed:
+        west, east = bed.klamm(3), bed.klamm(3)
+        west.create("orders", 4)
+        writers = [Application(bed, "Writer", west, "orders", "west", 1000).wait_for_progress()]
+        readers = [Application(bed, "Reader", west, "orders", "billing", "classic").wait_for_progress()]
+        east.follow(west, "--forward", name="west")
+        west.follow(east, "--forward", "--skip-existing", name="east")
+        writers.append(Application(bed, "writer.py", east, "orders", "east", 1000).wait_for_progress())
+        for new, old, names in [(east, west, ["west", "east"]), (west, east, ["east", "west"])]:
+            new.promote("--fence", "switch", name=names[0])
+            old.wait_for_topic("orders", names[1], state="following")
+            for application in writers + readers:
+                application.wait_for_progress()
+        for writer in writers:
+            writer.stop()
+        wait_until_read(writers, readers)
+        readers[0].stop()
+        east.wait_for_copy(west, "orders")
+        east.mirror("verify", "west")
+        return f"{audit(writers, readers)} records"
+
+
+def test_a_switch_that_the_primary_cannot_follow_is_given_up():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        west.create("orders")
+        east.follow(west, "--forward")
+        east.wait_for_topic("orders", lag_records=0)
+        assert "needs a mirror of this cluster" in east.refusal("promote", "old", "--fence", "switch", "--hold", "2s")
+        assert (west.write("orders", ["west"]), east.write("orders", ["east"])) == ([0], [1])
+        eventually("the request is withdrawn", lambda: not west.settings("orders").get("klamm.mirror.successor"))
+
+
+def test_after_a_disaster_the_old_primary_is_fenced_and_resynced():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm(3)
+        west.create("orders")
+        west.write("orders", ["one", "two"])
+        east.follow(west, name="west")
+        west.commit("billing", "orders", 1)
+        east.wait_for_copy(west, "orders")
+        eventually("the offset is copied", lambda: east.committed("billing") == {"orders": 1})
+        # Offsets are not capped while the mirror follows.
+        west.commit("ahead", "orders", 4)
+        eventually("the offset is copied", lambda: east.committed("ahead") == {"orders": 4})
+        east.mirror("pause", "west")
+        west.write("orders", ["lost", "also lost"])
+        west.cluster.kill()
+        east.mirror("resume", "west")
+
+        assert "continues at offset 2; it was last complete at" in east.mirror("promote", "west", "--force")
+        assert east.write("orders", ["three"]) == [2]
+        assert (east.committed("billing"), east.committed("ahead")) == ({"orders": 1}, {"orders": 2})
+        west.brokers[0].start()
+        east.wait_for_topic("orders", "west", fence="size", late_records=2)
+        assert not isinstance(west.produce("orders", ["refused"])[0], int)
+
+        west.follow(east, "--skip-existing", name="east")
+        west.mirror("resync", "east", "orders", "--execute")
+        east.write("orders", ["four"])
+        west.wait_for_copy(east, "orders")
+        saved = [(record.value, dict(record.headers)["klamm.offset"]) for record in west.records("orders.unmirrored")]
+        assert saved == [(b"lost", b"2"), (b"also lost", b"3")]
+        west.promote("--fence", "switch", name="east")
+        assert west.write("orders", ["five"]) == [4]
+        east.wait_for_copy(west, "orders")
+
+
+def test_a_mirror_topic_has_a_table_and_is_recovered_paused():
+    with Testbed() as bed:
+        source, store = bed.klamm(), Directory(bed.directory)
+        source.create("orders")
+        source.write("orders", range(50))
+        source.delete_records("orders", 50)
+        source.write("orders", (f'{{"id": {number}}}' for number in range(100)))
+        lost = bed.klamm(3, store.settings())
+        lost.follow(
+            source,
+            "--set",
+            "remote.storage.enable=true",
+            "--set",
+            "klamm.table.enable=true",
+            "--set",
+            "klamm.table.flush.ms=1000",
+        )
+        lost.cluster.wait_for_rows("orders", 150)
+        lost.cluster.wait_until_archived("orders", 150)
+        eventually(
+            "the archive knows the mirror",
+            lambda: any('"mirror"' in file.read_text() for file in store.directory.rglob("topics.json")),
+        )
+        lost.cluster.kill()
+        source.write("orders", (f'{{"id": {number}}}' for number in range(100, 200)))
+
+        new = bed.klamm(3, store.settings())
+        new.cluster.klamm("recover")
+        new.wait_for_topic("orders", state="paused")
+        new.mirror("resume", "old")
+        new.wait_for_copy(source, "orders")
+        new.cluster.wait_for_rows("orders", 250)
+        new.mirror("verify", "old")

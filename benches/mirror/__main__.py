@@ -1,0 +1,17 @@
+"""Measures a mirror beside MirrorMaker 2. Both copy from the same Apache Kafka, each to a new Klamm broker.
+
+    python3 benches/mirror
+
+It measures `target/release/klamm` (or `KLAMM_BINARY`), and takes five minutes. Nothing else should run on the machine.
+"""
+
+import importlib
+import sys
+from pathlib import Path
+
+sys.path.extend(str(Path(__file__).resolve().parents[2] / "tests" / folder) for folder in ["", "archive", "mirror"])
+from runner.install import enter_python
+from runner.programs import ROOT
+
+enter_python(ROOT / "tests/mirror/requirements.txt")
+importlib.import_module("figures").main()

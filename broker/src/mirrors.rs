@@ -190,7 +190,11 @@ impl Context {
 
     fn secrets_of(&self, definition: &Definition) -> Result<SourceSecrets, String> {
         if definition.lacks_secrets {
-            return Err("a recovery restores no passwords or keys: enter them again with `klamm mirror set --from`".to_owned());
+            return Err(
+                "a recovery restores no passwords or keys: enter them again with `klamm \
+                mirror set --from`"
+                    .to_owned(),
+            );
         }
         let Some(sealed) = &definition.sealed else {
             return Ok(SourceSecrets::default());
@@ -202,7 +206,11 @@ impl Context {
             .as_ref()
             .and_then(|secrets| secrets.unseal(sealed));
         let secrets = opened.and_then(|json| serde_json::from_slice(&json).ok());
-        secrets.ok_or_else(|| "the login was stored with another klamm.cluster.secret: enter it again with `klamm mirror set --from`".to_owned())
+        secrets.ok_or_else(|| {
+            "the login was stored with another klamm.cluster.secret: enter it again with \
+            `klamm mirror set --from`"
+                .to_owned()
+        })
     }
 
     /// `None` if there are no secrets.

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use klamm_admin_api::mirror::{CheckRequest, Finding, Verdict};
 use klamm_admin_api::to_json;
 
-use crate::error::{CliError, FAILED, PARTLY};
+use crate::error::{CliError, FAILED, PARTLY, UNREACHABLE};
 use crate::files;
 use crate::mirror::SourceOptions;
 use crate::output::{Output, Printer, printable};
@@ -71,7 +71,6 @@ impl Migrate {
         let metrics = metrics
             .map(|bytes| crate::text::decode(&bytes[..]))
             .transpose()?;
-        let bootstrap = source.bootstrap.join(",");
         let surveyed = survey(CheckRequest {
             source,
             secrets,
@@ -80,7 +79,9 @@ impl Migrate {
             metrics,
         })
         .map_err(CliError::Usage)?;
-        let findings = surveyed.map_err(|why| CliError::Unreachable { bootstrap, why })?;
+        let findings = surveyed.map_err(|why| {
+            CliError::rejected(UNREACHABLE, format!("nothing was checked: {why}"))
+        })?;
         let mut printer = Printer::new(output);
         for one in &findings {
             let (json, remedy) = (

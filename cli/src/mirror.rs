@@ -221,7 +221,7 @@ fn create(admin: &Admin, options: &MirrorOptions) -> Result<(), CliError> {
     let created = post(admin, "/mirrors", options)?;
     status::await_topics(admin, &created.name, &created.topics)?;
     let sentence = format!(
-        "{0} is created, with new topics: {1}; see `klamm mirror status {0}`",
+        "{0} is saved, with new topics: {1}; see `klamm mirror status {0}`",
         created.name,
         created.topics.len()
     );

@@ -25,7 +25,7 @@ use crate::socket::{Socket, on_thread};
 use crate::{Address, Environment, SourceError};
 
 /// The name of the requests in the source's logs and quotas.
-const CLIENT_ID: &str = "klamm-mirror";
+pub const CLIENT_ID: &str = "klamm-mirror";
 /// How long connecting may take, with the login.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
 /// How long a response may take. A broker that throttles keeps it back for a while.

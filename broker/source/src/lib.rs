@@ -25,8 +25,8 @@ use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
 use klamm_protocol::foreign::ForeignRequest;
 use tokio::time::Instant;
 
-pub use self::connection::Connection;
 use self::connection::Dialer;
+pub use self::connection::{CLIENT_ID, Connection};
 pub use self::error::SourceError;
 pub use self::groups::ListedGroup;
 pub use self::layout::{Layout, PartitionKey, Route, SourceTopic};

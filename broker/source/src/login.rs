@@ -105,7 +105,8 @@ impl Login {
                 }
                 _ => {
                     return Err(format!(
-                        "mirrors log in with PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM, not with {}",
+                        "mirrors log in with PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+                            OAUTHBEARER or AWS_MSK_IAM, not with {}",
                         printable(mechanism)
                     ));
                 }
@@ -215,11 +216,19 @@ impl Login {
 /// Whoever gets a token can use it for 15 minutes.
 fn check_role(access: &SourceAccess, environment: Environment) -> Result<(), String> {
     if !environment.allows_aws_role {
-        return Err("to log in with the brokers' own AWS role, set klamm.mirror.aws.role.enable=true on them".to_owned());
+        return Err(
+            "to log in with the brokers' own AWS role, set klamm.mirror.aws.role.enable=true \
+            on them"
+                .to_owned(),
+        );
     }
     match access.tls && access.trusted.is_none() && !access.accepts_any_host {
         true => Ok(()),
-        false => Err("a login with an AWS role needs SASL_SSL, with the system's certificates and the check of host names".to_owned()),
+        false => Err(
+            "a login with an AWS role needs SASL_SSL, with the system's certificates and the \
+            check of host names"
+                .to_owned(),
+        ),
     }
 }
 

@@ -71,7 +71,13 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
             let done = call
                 .ask(async move |broker| broker.mirrors.command(&name, &word, &command).await)
                 .await?;
-            done.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, "the action must be set, pause, resume, take, promote, revert, resync or delete"))?
+            done.ok_or_else(|| {
+                Failure::new(
+                    StatusCode::NOT_FOUND,
+                    "the action must be set, pause, resume, take, promote, revert, resync or \
+                delete",
+                )
+            })?
         }
     };
     respond(&call, &action, changed).await

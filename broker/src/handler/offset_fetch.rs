@@ -41,9 +41,10 @@ pub(crate) fn handle(call: Call, request: OffsetFetchRequest) {
         .iter()
         .map(|group| &group.group_id)
         .chain((call.version() < BATCH_FROM).then_some(&request.group_id));
-    let permitted = ids.filter(|id| {
-        call.broker.mirrors.exist() && call.rights.shows(Operation::Describe, Resource::group(id))
-    });
+    // Two clusters that mirror each other would pass the question back and forth.
+    let may_ask = call.broker.mirrors.exist() && call.client_id() != klamm_source::CLIENT_ID;
+    let permitted =
+        ids.filter(|id| may_ask && call.rights.shows(Operation::Describe, Resource::group(id)));
     let copies: Vec<_> = permitted
         .filter_map(|id| call.broker.mirrors.admission(id, Purpose::Read))
         .take(REFRESHED_MAX)

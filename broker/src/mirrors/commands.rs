@@ -7,12 +7,13 @@ use std::time::Duration;
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand};
 use klamm_data_plane::entropy;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
-use klamm_mirror::promotion::{Conditions, QUIET};
+use klamm_mirror::promotion::{Conditions, QUIET, all_replicas_answer};
 use klamm_mirror::report::{Depth, Subject};
+use klamm_mirror::some_of;
 use klamm_mirror::status::{FENCES, Inputs};
 use klamm_model::Timestamp;
 
-use super::phases::{HOLD_MS_MAX, adopted, commit_at_source};
+use super::phases::{HOLD_MS_MAX, REVERT, adopted, commit_at_source};
 use super::{LinkedTopic, Mirror, MirrorError, Mirrors, fences, groups, reports, within};
 use crate::controller::internal_topics::ensure_offsets_topic;
 
@@ -174,12 +175,18 @@ impl Order<'_> {
             MirrorError::Request("the fence must be size, acl, switch or none".to_owned())
         })?;
         let mut topics = self.topics()?;
+        if topics.is_empty() {
+            return Err(MirrorError::Conflict(format!(
+                "the mirror {} has no topics; promote them in the cluster that follows",
+                self.mirror.name
+            )));
+        }
         self.change.topics = fences::names(&topics);
         let reverting: Vec<_> = topics
             .extract_if(.., |one| one.link.phase == MirrorPhase::CopyingBack)
             .collect();
         self.begin(&reverting, |link| {
-            (link.phase, link.note) = (MirrorPhase::Promoted, "revert was given up".to_owned())
+            (link.phase, link.note) = (MirrorPhase::Promoted, format!("{REVERT} was given up"))
         })
         .await?;
         topics
@@ -295,7 +302,11 @@ impl Order<'_> {
     async fn revert(&mut self) -> Result<(), MirrorError> {
         if !self.command.groups.is_empty() {
             if !self.command.topics.is_empty() || self.command.dry_run {
-                return Err(MirrorError::Request("revert topics first, and groups with a command of their own, which has no dry run".to_owned()));
+                return Err(MirrorError::Request(
+                    "revert topics first, and groups with a command of their own, which has \
+                    no dry run"
+                        .to_owned(),
+                ));
             }
             let each = self
                 .command
@@ -309,6 +320,20 @@ impl Order<'_> {
                 .map_err(MirrorError::Conflict);
         }
         let mut topics = self.topics()?;
+        let mirrors: Vec<_> = topics
+            .extract_if(.., |one| {
+                matches!(
+                    one.link.phase,
+                    MirrorPhase::Following | MirrorPhase::Stopped
+                )
+            })
+            .collect();
+        if !mirrors.is_empty() {
+            self.change.notes.push(format!(
+                "there is nothing to revert in topics that are not promoted: {}",
+                some_of(fences::names(&mirrors))
+            ));
+        }
         self.change.topics = fences::names(&topics);
         if let Some(busy) = topics.iter().find(|one| {
             one.link.phase.holds_writes() && one.link.phase != MirrorPhase::Reverting
@@ -348,6 +373,11 @@ impl Order<'_> {
                 .any(|partition| partition.end.is_none())
         }) {
             return Err(conflict(stranger, "the topic was not promoted here"));
+        }
+        let reports = reports::gather(self.mirror, &self.change.topics, Depth::Known).await;
+        for one in &topics {
+            all_replicas_answer(&one.topic, &reports)
+                .map_err(|delay| MirrorError::Conflict(delay.to_string()))?;
         }
         let translates = self.command.translate;
         self.begin(&topics, |link| {

@@ -1,32 +1,30 @@
 //! Copies topics, their settings, ACLs and quotas from the source, on the controller.
 
+mod rules;
+mod watching;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::wakeup::Wakeup;
-use klamm_metadata::controller::{Decision, QuotaAlteration, QuotaOp};
+use klamm_metadata::controller::Decision;
 use klamm_metadata::{LinkedPartition, MirrorLink, MirrorPhase, NewTopic, TopicConfig};
-use klamm_mirror::copying::{AclChanges, SourceSettings};
+use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::following::first_term;
-use klamm_mirror::promotion::leaders;
-use klamm_mirror::report::Depth;
 use klamm_mirror::some_of;
 use klamm_model::{Instant, Offset, Timestamp};
 use klamm_source::{Landmark, Layout, PartitionKey, Source, SourceError, SourceTopic};
 
-use super::{LinkedTopic, Mirror, Plan, pause, reports, within};
+use super::{LinkedTopic, Mirror, Plan, pause, within};
 
 /// How often topics and settings are compared.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The same for ACLs and quotas.
 const RULES_INTERVAL: Duration = Duration::from_secs(30);
-/// The longest time after which the metadata learns that a topic was complete.
-const COMPLETE_MS_MAX: u64 = 10 * 60 * 1_000;
 /// How long the source may take to list its topics.
 const SOURCE_TIME: Duration = Duration::from_secs(10);
 /// The topics that are created by one change, and the first batches that are read at the same time.
@@ -34,8 +32,6 @@ const TOPICS_AT_ONCE: usize = 50;
 const READS_AT_ONCE: usize = 8;
 /// The fewest replicas of a topic that is replicated at its source.
 const REPLICAS: i16 = 3;
-/// The quotas that mean the same here.
-const COPIED_QUOTAS: [&str; 2] = ["producer_byte_rate", "consumer_byte_rate"];
 
 #[derive(Default)]
 pub(super) struct Copier {
@@ -82,7 +78,8 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
                     .is_none_or(|(at, known)| now.since(at) >= RULES_INTERVAL || known != topics)
                 {
                     let copied = round.copy_rules().await;
-                    (problems.1, rules_at) = (round.end(copied), Some((now, topics)));
+                    rules_at = copied.is_ok().then_some((now, topics));
+                    problems.1 = round.end(copied);
                 }
             }
         }
@@ -212,7 +209,11 @@ impl Round<'_> {
             }
         }
         if !taken.is_empty() {
-            self.problems.push(format!("topics are not mirrored, because they exist here; `resync` replaces them, and --exclude leaves them alone: {}", some_of(taken)));
+            self.problems.push(format!(
+                "topics are not mirrored, because they exist here; `resync` replaces them, \
+                and --exclude leaves them alone: {}",
+                some_of(taken)
+            ));
         }
         for some in new.chunks(TOPICS_AT_ONCE) {
             self.create(some).await?;
@@ -403,162 +404,6 @@ impl Round<'_> {
                 })
                 .await?;
         }
-        Ok(())
-    }
-
-    async fn count_late_records(&self, topics: impl Iterator<Item = &LinkedTopic>) {
-        let promoted = topics
-            .filter(|one| one.link.phase == MirrorPhase::Promoted)
-            .flat_map(|one| {
-                (0..)
-                    .zip(&one.link.partitions)
-                    .filter_map(|(index, partition)| Some(((one.name(), index), partition.end?)))
-            });
-        let (keys, ends): (Vec<_>, Vec<_>) = promoted.unzip();
-        let mut late = BTreeMap::<_, i64>::new();
-        for (((name, _), end), found) in keys
-            .iter()
-            .zip(ends)
-            .zip(self.source.offsets(&keys, Landmark::End).await)
-        {
-            if let Ok(Some(found)) = found {
-                let sum = late.entry(name.clone()).or_default();
-                *sum = sum.saturating_add(found.since(end).max(0));
-            }
-        }
-        for (topic, records) in late.iter().filter(|(name, count)| {
-            **count > 0
-                && self
-                    .mirror
-                    .copier
-                    .late_records
-                    .borrow()
-                    .get(*name)
-                    .is_none_or(|known| *known == 0)
-        }) {
-            tracing::error!(
-                mirror = self.mirror.name,
-                topic,
-                records,
-                "the source has records after the promotion, which this cluster lacks"
-            );
-        }
-        self.mirror.copier.late_records.replace(late);
-    }
-
-    /// Records when topics were complete, so that new leaders know whether compaction may have overtaken them.
-    async fn note_complete(&self) -> Result<(), Failure> {
-        let shard = self.mirror.shard();
-        let (image, config, now) = (shard.image(), shard.config(), shard.clock.wall().millis());
-        let is_due = |one: &LinkedTopic, complete_at: i64| {
-            let topic = topic_config(&config, &image, one.topic.name.as_str());
-            let limit = if topic.cleanup_policy.compact {
-                COMPLETE_MS_MAX.min(topic.delete_retention_ms / 4)
-            } else {
-                COMPLETE_MS_MAX
-            };
-            u64::try_from(complete_at - one.link.complete_at.millis())
-                .is_ok_and(|gained| gained > limit || one.link.accepts_gap)
-        };
-        let mut topics = self.mirror.topics(&image);
-        topics.retain(|one| one.link.phase == MirrorPhase::Following && is_due(one, now));
-        if topics.is_empty() {
-            return Ok(());
-        }
-        let reports = reports::gather(
-            self.mirror,
-            &Vec::from_iter(topics.iter().map(LinkedTopic::name)),
-            Depth::Known,
-        )
-        .await;
-        let complete_at = |one: &LinkedTopic| {
-            let all = leaders(&one.topic, &reports).ok()?;
-            let oldest = all
-                .iter()
-                .map(|report| report.complete_at.filter(|_| report.problem.is_none()))
-                .min()?;
-            // A gap is accepted until the topic has caught up.
-            oldest.filter(|at| !one.link.accepts_gap || *at > one.link.deadline.millis())
-        };
-        topics.retain(|one| complete_at(one).is_some_and(|at| is_due(one, at)));
-        let noted = self.mirror.context.relink(&topics, |one, link| {
-            (link.complete_at, link.accepts_gap) =
-                (complete_at(one).map_or(link.complete_at, Timestamp), false);
-        });
-        Ok(noted.await?)
-    }
-
-    async fn copy_rules(&mut self) -> Result<(), Failure> {
-        let (mirror, definition) = (self.mirror, &self.plan.definition);
-        let has_mirror_topic = mirror
-            .topics(&mirror.shard().image())
-            .iter()
-            .any(|one| one.link.phase.is_mirror());
-        if definition.quotas && has_mirror_topic {
-            let quotas = self
-                .source
-                .quotas()
-                .await
-                .map_err(|error| format!("quotas are not copied: {error}"))?;
-            let alterations = quotas.into_iter().filter_map(|quota| {
-                let rates = quota
-                    .limits
-                    .into_iter()
-                    .filter(|(key, _)| COPIED_QUOTAS.contains(&key.as_str()));
-                let ops: Vec<_> = rates
-                    .map(|(key, limit)| QuotaOp {
-                        key,
-                        value: Some(limit),
-                    })
-                    .collect();
-                (!ops.is_empty()).then_some(QuotaAlteration {
-                    entity: quota.entity.into_iter().collect(),
-                    ops,
-                })
-            });
-            let alterations: Vec<_> = alterations.collect();
-            let altered = mirror
-                .context
-                .change(|decider| Ok(decider.alter_client_quotas(&alterations, false)))
-                .await?;
-            self.problems
-                .extend(altered.into_iter().filter_map(|(_, outcome)| {
-                    Some(format!("a quota is not copied: {}", outcome.err()?))
-                }));
-        }
-        if !definition.acls || !has_mirror_topic {
-            return Ok(());
-        }
-        let Some(listed) = self
-            .source
-            .acls(None)
-            .await
-            .map_err(|error| format!("ACLs are not copied, see --no-acls: {error}"))?
-        else {
-            return Ok(());
-        };
-        if mirror.shard().authorizer().is_none() && !listed.is_empty() {
-            self.problems.push("the source has ACLs, which have no effect here without an authorizer: see `klamm secure`".to_owned());
-        }
-        let refused = mirror.context.change(|decider| {
-            let (image, mut changes) = (decider.image, AclChanges::default());
-            let edited = mirror.edited(decider, |definition| {
-                changes = AclChanges::of(
-                    image,
-                    &mirror.name,
-                    &self.plan.selector,
-                    &listed,
-                    &definition.copied_acls,
-                );
-                definition.copied_acls = std::mem::take(&mut changes.copied);
-            })?;
-            changes.records.extend(edited.records);
-            Ok(Decision {
-                records: changes.records,
-                reply: changes.refused,
-            })
-        });
-        self.problems.extend(refused.await?);
         Ok(())
     }
 }

@@ -286,7 +286,8 @@ impl Mirrors {
         definition.cluster_id = cluster_id;
         if topics.is_empty() {
             return Err(MirrorError::Request(format!(
-                "the source has no topic that matches {}, or its user may not see any; patterns match whole names",
+                "the source has no topic that matches {}, or its user may not see any; \
+                    patterns match whole names, and `|` separates them",
                 definition.topics.join(", ")
             )));
         }

@@ -184,7 +184,8 @@ impl Export<'_> {
                 && !batch.header().is_transactional();
             if !fits && !self.link.translates {
                 return Err(Setback::Final(format!(
-                    "the offsets from {} on have transactions or gaps, which a producer cannot write: use --translate",
+                    "the offsets from {} on have transactions or gaps, which a producer \
+                        cannot write: use --translate",
                     last.start
                 )));
             }
@@ -229,7 +230,8 @@ impl Export<'_> {
         }
         let differs = || {
             Setback::Final(format!(
-                "the source ends at offset {end}, and its records are not those here; the topic was promoted at {promoted}"
+                "the source ends at offset {end}, and its records are not those here; the \
+                    topic was promoted at {promoted}"
             ))
         };
         let last = Offset::checked(end.get() - 1)

@@ -165,7 +165,11 @@ pub(super) async fn confirm(
     let each = leaders.iter().map(async |broker| {
         let settings = settings(source, Some(broker), topics).await?;
         let acls = match topics.iter().any(|one| one.link.fence == Fence::Acl) {
-            true => source.acls(Some(broker)).await.map_err(|error| delay(&error))?.unwrap_or_default(),
+            true => source
+                .acls(Some(broker))
+                .await
+                .map_err(|error| delay(&error))?
+                .unwrap_or_default(),
             false => Vec::new(),
         };
         for one in topics {
@@ -174,12 +178,25 @@ pub(super) async fn confirm(
                 Fence::None => is_set,
                 Fence::Size => settings.has_size_fence(),
                 Fence::Acl => acls.contains(&AclEntry::fence(&name)),
-                Fence::Switch => settings.follows(cluster_id) && settings.get(SUCCESSOR_SETTING) == Some(&successor(cluster_id, &one.link)),
+                Fence::Switch => {
+                    settings.follows(cluster_id)
+                        && settings.get(SUCCESSOR_SETTING)
+                            == Some(&successor(cluster_id, &one.link))
+                }
             };
             match one.link.fence {
                 _ if has_fence == is_set => {}
-                Fence::Switch => return Err(Delay::Wait(format!("the source has not yielded {name}; it needs a mirror of this cluster, and all its brokers"))),
-                _ => return Err(Delay::Wait(format!("{broker} has not applied the change of {name}"))),
+                Fence::Switch => {
+                    return Err(Delay::Wait(format!(
+                        "the source has not yielded {name}; it needs a mirror of this cluster, \
+                    and all its brokers"
+                    )));
+                }
+                _ => {
+                    return Err(Delay::Wait(format!(
+                        "{broker} has not applied the change of {name}"
+                    )));
+                }
             }
         }
         Ok(())

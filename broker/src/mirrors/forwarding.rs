@@ -138,7 +138,8 @@ impl Mirrors {
             MirrorPhase::Following
                 if (0..link.shared_ids_end.0).contains(&header.producer_id().0) =>
             {
-                "this producer is older than the mirror, and the source may have another with its id: restart it, or promote the topic"
+                "this producer is older than the mirror, and the source may have another \
+                    with its id: restart it, or promote the topic"
             }
             MirrorPhase::Following if led.is_stopped() => {
                 "its copy has stopped: see `klamm mirror status`"

@@ -158,7 +158,8 @@ impl LedPartition {
             Some(Setback::Passing(kind, reason)) => {
                 *mirror.counts.borrow_mut().errors.entry(kind).or_default() += 1;
                 if state.failures == FAILURES_UNTOLD {
-                    tracing::warn!(mirror = mirror.name, %partition, reason, "a partition cannot be copied at the moment");
+                    tracing::warn!(mirror = mirror.name, %partition, reason,
+                        "a partition cannot be copied at the moment");
                 }
                 state.retry_at = Some(
                     mirror.shard().clock.now()

@@ -34,6 +34,9 @@ const SOURCE_TIME: Duration = Duration::from_secs(10);
 /// The longest time for which a command may hold producers back.
 pub(super) const HOLD_MS_MAX: u64 = 60_000;
 
+/// The beginning of the note of a topic whose revert has not ended well.
+pub(super) const REVERT: &str = "revert";
+
 /// The operation and the number of the phase.
 type StepKey = (u64, u8);
 
@@ -180,7 +183,7 @@ impl Step<'_> {
         let (command, before) = match self.link.phase {
             MirrorPhase::Promoting if is_over => ("promote", MirrorPhase::Following),
             MirrorPhase::CopyingBack | MirrorPhase::Reverting if is_over => {
-                ("revert", MirrorPhase::Promoted)
+                (REVERT, MirrorPhase::Promoted)
             }
             MirrorPhase::Yielding if is_over => {
                 return drop(
@@ -201,7 +204,8 @@ impl Step<'_> {
                 .await;
             }
         };
-        tracing::warn!(mirror = self.mirror.name, topics = some_of(fences::names(self.topics)), command, reason = %delay, "a command has failed");
+        tracing::warn!(mirror = self.mirror.name, topics = some_of(fences::names(self.topics)),
+            command, reason = %delay, "a command has failed");
         if self
             .relink(|_, link| {
                 (link.phase, link.note) = (before, format!("{command} has failed: {delay}"))

@@ -321,7 +321,8 @@ fn abort_transactions(mirror: &Mirror, led: &LedPartition) {
         {
             return;
         }
-        tracing::warn!(mirror = mirror.name, partition = %led.partition.id(), producer_id = open.producer.0.0, first = %open.first,
+        tracing::warn!(mirror = mirror.name, partition = %led.partition.id(),
+            producer_id = open.producer.0.0, first = %open.first,
             "a forced promotion aborts a transaction");
         led.state.borrow_mut().aborted.push(open);
         end = end.plus(1);

@@ -7,7 +7,6 @@ use klamm_admin_api::mirror::MirrorVerification;
 use klamm_admin_api::to_json;
 use klamm_archive::job::{self, JobStartError};
 use klamm_mirror::comparison::Comparison;
-use klamm_model::Offset;
 use klamm_source::Landmark;
 use serde_json::Value;
 
@@ -46,7 +45,7 @@ pub(crate) fn begin(mirrors: &Rc<Mirrors>, topic: String) -> Result<Value, JobSt
     ))
 }
 
-/// Compares the offsets that both sides should have: up to the promotion, or to the end here.
+/// Compares the offsets that both sides should have: those of a mirror, or all of its former source.
 async fn compare(
     mirror: &Mirror,
     led: &LedPartition,
@@ -59,7 +58,6 @@ async fn compare(
         .and_then(|one| one.end);
     let is_mirror = partition.link().is_some_and(|link| link.phase.is_mirror());
     let own_end = partition.driver().high_watermark();
-    let end = promoted.unwrap_or(if is_mirror { own_end } else { Offset::ZERO });
     let look_up = async |landmark| {
         source
             .offset(&led.key, landmark)
@@ -70,6 +68,13 @@ async fn compare(
         look_up(Landmark::Start).await?,
         look_up(Landmark::End).await?,
     );
+    // After a switch or a failed revert, the source has some of this cluster's later records, too.
+    let shared_end = source_end.min(partition.driver().high_watermark());
+    let end = if is_mirror {
+        own_end
+    } else {
+        shared_end.max(promoted.unwrap_or_default())
+    };
     let start = source_start
         .max(partition.driver().earliest_offset())
         .min(end);
@@ -99,16 +104,9 @@ async fn compare(
             comparison.replace_keys(&batch)?;
         }
     }
-    let late = promoted
-        .map(|promoted| source_end.since(promoted))
-        .filter(|late| *late > 0 && !is_mirror);
-    let late = late.filter(|_| {
-        partition
-            .link()
-            .is_some_and(|link| link.fence != klamm_metadata::Fence::Switch)
-    });
+    let late = Some(source_end.since(end)).filter(|late| *late > 0 && !is_mirror);
     comparison
         .difference()
-        .or(late.map(|late| format!("the source has {late} more offsets after the promotion")))
+        .or(late.map(|late| format!("the source has {late} offsets that are not here")))
         .map_or(Ok(()), Err)
 }

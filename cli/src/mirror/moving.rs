@@ -239,7 +239,9 @@ impl Resync {
             ..MirrorCommand::default()
         };
         if !execute {
-            let sentence = "would save the records that its source lacks in TOPIC.unmirrored, then delete the topics with their groups' offsets, and copy them again; add --execute to do it";
+            let sentence = "would save the records that its source lacks in TOPIC.unmirrored, then \
+                delete the topics with their groups' offsets, and copy them again; add \
+                --execute to do it";
             return change(admin, (&name, "resync"), &command, sentence);
         }
         let begun = send(admin, (&name, "resync"), &command)?;

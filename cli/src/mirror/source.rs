@@ -164,7 +164,11 @@ fn add_login(
             ]),
         ),
         "AWS_MSK_IAM" if first(&["awsRoleArn", "awsProfileName"]).is_some() => {
-            return Err("mirrors assume no roles and read no profiles: give awsAccessKeyId and awsSecretAccessKey, or use the brokers' own role".to_owned());
+            return Err(
+                "mirrors assume no roles and read no profiles: give awsAccessKeyId and \
+                awsSecretAccessKey, or use the brokers' own role"
+                    .to_owned(),
+            );
         }
         "AWS_MSK_IAM" => (first(&["awsAccessKeyId"]), first(&["awsSecretAccessKey"])),
         _ => (

@@ -123,9 +123,14 @@ fn compiled(patterns: &[String]) -> Result<RegexSet, String> {
 /// Checks the name of a mirror.
 pub fn check_name(name: &str) -> Result<(), String> {
     let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    match name.len() <= 100 && name.starts_with(char::is_alphanumeric) && name.chars().all(is_legal) {
+    match name.len() <= 100 && name.starts_with(char::is_alphanumeric) && name.chars().all(is_legal)
+    {
         true => Ok(()),
-        false => Err("the name of a mirror has up to 100 letters, digits, `.`, `_` and `-`, and begins with a letter or digit".to_owned()),
+        false => Err(
+            "the name of a mirror has up to 100 letters, digits, `.`, `_` and `-`, and begins \
+            with a letter or digit"
+                .to_owned(),
+        ),
     }
 }
 

@@ -167,15 +167,18 @@ pub struct Tail {
 pub enum Stop {
     /// The source was truncated, or its topic was created again.
     #[error(
-        "diverged: the source no longer has the records before offset {0} that were copied; keep them with `promote --force`, or copy the topic again with `resync`"
+        "diverged: the source no longer has the records before offset {0} that were \
+            copied; keep them with `promote --force`, or copy the topic again with `resync`"
     )]
     Diverged(Offset),
     /// Records were deleted before they were copied.
-    #[error("the source has deleted the offsets {} to {} before they were copied; continue without them with `resume --accept-gap`", .0.start, .0.end.get() - 1)]
+    #[error("the source has deleted the offsets {} to {} before they were copied; continue \
+        without them with `resume --accept-gap`", .0.start, .0.end.get() - 1)]
     Gap(Range<Offset>),
     /// Compaction has overtaken the copy.
     #[error(
-        "the copy is older than delete.retention.ms, so deleted keys could survive here; copy the topic again with `resync`, or continue with `resume --accept-gap`"
+        "the copy is older than delete.retention.ms, so deleted keys could survive here; \
+            copy the topic again with `resync`, or continue with `resume --accept-gap`"
     )]
     Overdue,
     /// The source sends what no log contains.

@@ -90,13 +90,13 @@ impl Conditions {
         if !foreign.is_empty() {
             let names = foreign.iter().map(|id| {
                 if *id < 0 {
-                    "without an id".to_owned()
+                    "one without an id".to_owned()
                 } else {
-                    id.to_string()
+                    format!("id {id}")
                 }
             });
             obstacles.push(format!(
-                "producers have written at the source in the last {:?}: {}",
+                "producers have written at the source in the last {:?} (--quiet): {}",
                 self.quiet,
                 some_of(names)
             ));
@@ -225,14 +225,9 @@ pub fn forced(topic: &TopicImage, reports: &Reports) -> Result<Vec<Offset>, Dela
     ends(topic, reports, check_transactions)
 }
 
-/// The ends of a topic that takes no more writes. With `is_exported`, its records must have been copied.
-///
-/// All brokers with a replica have to answer. One with old metadata could be elected, and acknowledge writes.
-pub fn closed(
-    topic: &TopicImage,
-    is_exported: bool,
-    reports: &Reports,
-) -> Result<Vec<Offset>, Delay> {
+/// Checks that all brokers with a replica have reported. One with old metadata could be elected, and acknowledge
+/// writes.
+pub fn all_replicas_answer(topic: &TopicImage, reports: &Reports) -> Result<(), Delay> {
     let mut holders = topic
         .partitions
         .iter()
@@ -243,6 +238,16 @@ pub fn closed(
             silent.0, topic.name
         )));
     }
+    Ok(())
+}
+
+/// The ends of a topic that takes no more writes. With `is_exported`, its records must have been copied.
+pub fn closed(
+    topic: &TopicImage,
+    is_exported: bool,
+    reports: &Reports,
+) -> Result<Vec<Offset>, Delay> {
+    all_replicas_answer(topic, reports)?;
     for (name, index, end) in reports
         .brokers
         .values()

@@ -4,11 +4,12 @@ use klamm_admin_api::mirror::{
     GroupPlace, GroupStatus, MirrorStatus, PartitionStatus, TopicState, TopicStatus,
 };
 use klamm_metadata::{
-    Fence, FenceState, GroupHome, MetadataImage, MirrorLink, MirrorPhase, TopicImage,
+    Fence, FenceState, GroupHome, MetadataImage, MirrorLink, MirrorPhase, ResourceKind, TopicImage,
 };
 use klamm_model::Offset;
 
 use crate::Definition;
+use crate::copying::SIZE_SETTING;
 use crate::promotion::Conditions;
 use crate::report::{GroupReport, PartitionReport, Reports};
 
@@ -19,6 +20,8 @@ pub const FENCES: [(&str, Fence); 4] = [
     ("switch", Fence::Switch),
     ("none", Fence::None),
 ];
+
+const FENCED: &str = "another cluster has promoted its copy, and fenced this topic: see `resync`";
 
 /// Everything that a status is made of.
 #[derive(Clone, Copy, Debug)]
@@ -109,9 +112,19 @@ impl Inputs<'_> {
             .iter()
             .position(Option::is_none)
             .filter(|_| link.phase != MirrorPhase::Promoted);
+        let is_fenced = self
+            .image
+            .configs(ResourceKind::Topic, name)
+            .get(SIZE_SETTING)
+            .is_some_and(|size| size == "0");
         let lags = reports
             .iter()
-            .map(|report| report.and_then(|report| lag(report, link.phase)));
+            // The last response of a source that fails says nothing about now.
+            .map(|report| {
+                report
+                    .filter(|report| report.problem.is_none())
+                    .and_then(|report| lag(report, link.phase))
+            });
         let complete = reports.iter().map(|report| {
             report
                 .and_then(|report| report.complete_at)
@@ -142,6 +155,7 @@ impl Inputs<'_> {
                 Some(link.note.clone())
                     .filter(|note| !note.is_empty())
                     .or(problem)
+                    .or(is_fenced.then(|| FENCED.to_owned()))
                     .or(leaderless
                         .map(|index| format!("partition {index} has no leader that answers"))),
             partitions: (0..)

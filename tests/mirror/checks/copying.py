@@ -234,6 +234,7 @@ def test_revert_translates_offsets_after_transactions():
         klamm.commit("g", "a", klamm.records("a")[3].offset)
         assert "--translate" in klamm.refusal("revert", "old")
         klamm.wait_for_topic("a", state="promoted", fence="size")
+        klamm.mirror("verify", "old")
         klamm.mirror("revert", "old", "--translate")
         assert source.values("a") == ["old", "plain", "one", "two", "three"]
         assert source.committed("g") == {"a": 3}

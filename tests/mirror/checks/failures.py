@@ -94,6 +94,19 @@ def test_a_promotion_that_fails_lifts_its_fence_and_late_records_are_noticed():
         assert klamm.write("a", ["own"]) == [2]
 
 
+def test_a_revert_needs_all_brokers_and_a_promoted_topic():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm(3)
+        source.create("a")
+        klamm.follow(source)
+        assert klamm.mirror("revert", "old") == ""
+        klamm.promote()
+        klamm.write("a", range(10))
+        klamm.brokers[2].kill()
+        eventually("it is refused", lambda: "has a replica of a" in klamm.refusal("revert", "old"))
+        assert source.values("a") == []
+
+
 def test_wrong_commands_change_nothing():
     with Testbed() as bed:
         source, klamm = bed.klamm(), bed.klamm()

@@ -30,6 +30,22 @@ def test_a_planned_switch_and_its_return_keep_clients_running():
         return f"{audit(writers, readers)} records"
 
 
+def test_clusters_that_mirror_each_other_do_not_ask_about_a_group_in_a_circle():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        for topic in ["orders", "local"]:
+            west.create(topic)
+        east.create("payments")
+        west.commit("reader", "local", 0)
+        east.commit("other", "payments", 0)
+        east.follow(west, topics="orders")
+        west.follow(east, topics="payments")
+        east.wait_for_topic("orders", obstacles=[])
+        assert east.committed("reader") == {}
+        # Each side asks once in five seconds, and this test takes less than two minutes.
+        assert west.brokers[0].metric('klamm_requests_total{api="OffsetFetch"}') < 50
+
+
 def test_a_switch_that_the_primary_cannot_follow_is_given_up():
     with Testbed() as bed:
         west, east = bed.klamm(), bed.klamm()
@@ -66,6 +82,7 @@ def test_after_a_disaster_the_old_primary_is_fenced_and_resynced():
         assert not isinstance(west.produce("orders", ["refused"])[0], int)
 
         west.follow(east, "--skip-existing", name="east")
+        assert "has no topics" in west.refusal("promote", "east", "--fence", "switch")
         west.mirror("resync", "east", "orders", "--execute")
         east.write("orders", ["four"])
         west.wait_for_copy(east, "orders")

@@ -22,8 +22,10 @@ fn frame<R: Encodable + HeaderVersion>(response: &R, version: i16) -> Vec<u8> {
     let mut frame = BytesMut::new();
     ResponseHeader::default()
         .encode(&mut frame, R::header_version(version))
-        .unwrap();
-    response.encode(&mut frame, version).unwrap();
+        .expect("it can be encoded");
+    response
+        .encode(&mut frame, version)
+        .expect("it can be encoded");
     frame.to_vec()
 }
 

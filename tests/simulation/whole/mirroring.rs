@@ -349,19 +349,19 @@ impl MirrorRun {
                 .await,
             "there is no leader"
         );
-        let leader = self.world.hosts[self.world.leader_of(group).unwrap()]
+        let leader = self.world.hosts[self.world.leader_of(group).expect("it leads")]
             .broker()
-            .unwrap()
+            .expect("it leads")
             .shard()
             .hosted(group)
-            .unwrap();
+            .expect("it leads");
         let mut driver = leader.driver_mut();
         assert!(
             driver.leader_epoch().0 > EPOCH + 1_000,
             "clients of the source would ignore this leader"
         );
         let end = driver.log_end_offset();
-        batches(driver.log_mut(), Offset::ZERO, end).unwrap()
+        batches(driver.log_mut(), Offset::ZERO, end).expect("the log is sound")
     }
 
     async fn check_acknowledged(&self) -> usize {
@@ -376,11 +376,14 @@ impl MirrorRun {
                 .log(index)
                 .await
                 .iter()
-                .flat_map(|batch| batch.records(1 << 20).unwrap())
-                .map(Result::unwrap)
+                .flat_map(|batch| batch.records(1 << 20).expect("the log is sound"))
+                .map(|record| record.expect("the log is sound"))
             {
-                let value = payload::value(&Partition::new(TOPIC, index), &record.value.unwrap())
-                    .expect("a whole record");
+                let value = payload::value(
+                    &Partition::new(TOPIC, index),
+                    &record.value.expect("the log is sound"),
+                )
+                .expect("a whole record");
                 assert!(
                     found.insert(value, record.offset.get()).is_none(),
                     "{value:?} is there twice"

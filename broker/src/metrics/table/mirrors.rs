@@ -34,7 +34,8 @@ pub(super) const ROWS: &[Metric] = &[
     gauge("klamm_mirror_partitions", |from, to| {
         for mirror in &from.survey.mirrors {
             for state in TopicState::KNOWN {
-                to.add(&[&mirror.name, &state.to_string()], mirror.partitions.iter().filter(|one| *one == state).count() as u64);
+                let count = mirror.partitions.iter().filter(|one| *one == state).count();
+                to.add(&[&mirror.name, &state.to_string()], count as u64);
             }
         }
     })
@@ -67,7 +68,9 @@ pub(super) const ROWS: &[Metric] = &[
         .says("Batches of the record formats 0 and 1, which were converted."),
     gauge("klamm_mirror_late_records", |from, to| {
         for mirror in &from.survey.mirrors {
-            mirror.late_records.iter().for_each(|(topic, records)| to.add(&[&mirror.name, topic], records.unsigned_abs()));
+            for (topic, records) in &mirror.late_records {
+                to.add(&[&mirror.name, topic], records.unsigned_abs());
+            }
         }
     })
     .labels(BY_TOPIC)
@@ -75,7 +78,8 @@ pub(super) const ROWS: &[Metric] = &[
     gauge("klamm_mirror_groups", |from, to| {
         for mirror in &from.survey.mirrors {
             for place in GroupPlace::KNOWN {
-                to.add(&[&mirror.name, &place.to_string()], mirror.groups.iter().filter(|one| *one == place).count() as u64);
+                let count = mirror.groups.iter().filter(|one| *one == place).count();
+                to.add(&[&mirror.name, &place.to_string()], count as u64);
             }
         }
     })

@@ -224,7 +224,8 @@ impl Step<'_> {
     }
 }
 
-const TRANSLATED: &str = "the records have other offsets at the source now: restart the clients there, and delete or `resync` this topic";
+const TRANSLATED: &str = "the records have other offsets at the source now: restart the clients there, and delete \
+    or `resync` this topic";
 const TRANSLATED_AND: &str = "the records have other offsets at the source now, and ";
 
 /// The groups that have offsets in these topics.

@@ -226,7 +226,8 @@ pub(super) fn versions(survey: &Survey, all: &mut Findings) {
         .filter_map(counted_request)
         .collect();
     if counted.is_empty() {
-        let remedy = "name a Prometheus scrape of the brokers with --metrics, which has RequestsPerSec by request and version";
+        let remedy = "name a Prometheus scrape of the brokers with --metrics, which has RequestsPerSec \
+            by request and version";
         return all.add(
             Unknown,
             "clients",

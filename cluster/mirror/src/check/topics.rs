@@ -144,7 +144,13 @@ pub(super) fn settings(survey: &Survey, all: &mut Findings) {
     let unclean = topics(survey, |topic| {
         setting(topic, "unclean.leader.election.enable") == Some("true")
     });
-    all.about(place, unclean, "Klamm elects uncleanly only on request, and such an election at the source stops the mirror", "set unclean.leader.election.enable=false during the move");
+    all.about(
+        place,
+        unclean,
+        "Klamm elects uncleanly only on request, and such an election at the source stops the \
+        mirror",
+        "set unclean.leader.election.enable=false during the move",
+    );
     let tiered = topics(survey, |topic| {
         setting(topic, "remote.storage.enable") == Some("true")
     });
@@ -259,9 +265,10 @@ pub(super) fn capacity(survey: &Survey, all: &mut Findings) {
         .iter()
         .filter_map(|topic| topic.rate.as_ref().ok())
         .sum();
-    let time = Duration::from_secs(bytes.div_ceil(COPY_BYTES_PER_SECOND));
+    let time = Duration::from_secs(bytes.div_ceil(COPY_BYTES_PER_SECOND).max(1));
     let finding = format!(
-        "each replica needs {:.1} GiB, about {:.0} records arrive in a second, and three brokers copy the backlog in at least {time:?}",
+        "each replica needs {:.1} GiB, about {:.0} records arrive in a second, and three \
+            brokers copy the backlog in at least {time:?}",
         bytes as f64 / f64::from(1 << 30),
         rate.max(0.0),
     );

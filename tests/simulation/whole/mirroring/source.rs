@@ -114,20 +114,25 @@ impl Source {
             respond: impl AsyncFnOnce(R) -> R::Response,
         ) -> BytesMut {
             let version = i16::from_be_bytes([frame[2], frame[3]]);
-            let header = RequestHeader::decode(&mut frame, R::header_version(version)).unwrap();
+            let header = RequestHeader::decode(&mut frame, R::header_version(version))
+                .expect("the request is sound");
             let (response, mut out) = (
-                respond(R::decode(&mut frame, version).unwrap()).await,
+                respond(R::decode(&mut frame, version).expect("the request is sound")).await,
                 BytesMut::new(),
             );
             let header = ResponseHeader::default().with_correlation_id(header.correlation_id);
             header
                 .encode(&mut out, R::Response::header_version(version))
-                .unwrap();
-            response.encode(&mut out, version).unwrap();
+                .expect("the request is sound");
+            response
+                .encode(&mut out, version)
+                .expect("the request is sound");
             out
         }
         let mut is_refused = None;
-        let response = match ApiKey::try_from(i16::from_be_bytes([frame[0], frame[1]])).unwrap() {
+        let response = match ApiKey::try_from(i16::from_be_bytes([frame[0], frame[1]]))
+            .expect("the request is sound")
+        {
             ApiKey::ApiVersions => with(frame, async |_: ApiVersionsRequest| versions()).await,
             ApiKey::Metadata => with(frame, async |_: MetadataRequest| metadata()).await,
             ApiKey::ListGroups => {
@@ -225,7 +230,8 @@ impl Source {
                 let response = PartitionProduceResponse::default().with_index(one.index);
                 match self.append(
                     one.index,
-                    RecordBatch::parse(&mut one.records.unwrap()).unwrap(),
+                    RecordBatch::parse(&mut one.records.expect("the request is sound"))
+                        .expect("the request is sound"),
                 ) {
                     Ok(offset) => response.with_base_offset(offset.get()),
                     Err(error) => response.with_error_code(error.code()),

@@ -1,0 +1,104 @@
+//! Compares the progress of both sides: when topics were complete, and what the source got after a promotion.
+
+use std::collections::BTreeMap;
+
+use klamm_data_plane::opening::topic_config;
+use klamm_metadata::MirrorPhase;
+use klamm_mirror::promotion::leaders;
+use klamm_mirror::report::Depth;
+use klamm_model::Timestamp;
+use klamm_source::Landmark;
+
+use super::{Failure, Round};
+use crate::mirrors::phases::REVERT;
+use crate::mirrors::{LinkedTopic, reports};
+
+/// The longest time after which the metadata learns that a topic was complete.
+const COMPLETE_MS_MAX: u64 = 10 * 60 * 1_000;
+
+impl Round<'_> {
+    pub(super) async fn count_late_records(&self, topics: impl Iterator<Item = &LinkedTopic>) {
+        let promoted = topics
+            // A revert that has not ended well has left records of this cluster there.
+            .filter(|one| {
+                one.link.phase == MirrorPhase::Promoted && !one.link.note.starts_with(REVERT)
+            })
+            .flat_map(|one| {
+                (0..)
+                    .zip(&one.link.partitions)
+                    .filter_map(|(index, partition)| Some(((one.name(), index), partition.end?)))
+            });
+        let (keys, ends): (Vec<_>, Vec<_>) = promoted.unzip();
+        let mut late = BTreeMap::<_, i64>::new();
+        for (((name, _), end), found) in keys
+            .iter()
+            .zip(ends)
+            .zip(self.source.offsets(&keys, Landmark::End).await)
+        {
+            if let Ok(Some(found)) = found {
+                let sum = late.entry(name.clone()).or_default();
+                *sum = sum.saturating_add(found.since(end).max(0));
+            }
+        }
+        for (topic, records) in late.iter().filter(|(name, count)| {
+            **count > 0
+                && self
+                    .mirror
+                    .copier
+                    .late_records
+                    .borrow()
+                    .get(*name)
+                    .is_none_or(|known| *known == 0)
+        }) {
+            tracing::error!(
+                mirror = self.mirror.name,
+                topic,
+                records,
+                "the source has records after the promotion, which this cluster lacks"
+            );
+        }
+        self.mirror.copier.late_records.replace(late);
+    }
+
+    /// Records when topics were complete, so that new leaders know whether compaction may have overtaken them.
+    pub(super) async fn note_complete(&self) -> Result<(), Failure> {
+        let shard = self.mirror.shard();
+        let (image, config, now) = (shard.image(), shard.config(), shard.clock.wall().millis());
+        let is_due = |one: &LinkedTopic, complete_at: i64| {
+            let topic = topic_config(&config, &image, one.topic.name.as_str());
+            let limit = if topic.cleanup_policy.compact {
+                COMPLETE_MS_MAX.min(topic.delete_retention_ms / 4)
+            } else {
+                COMPLETE_MS_MAX
+            };
+            u64::try_from(complete_at - one.link.complete_at.millis())
+                .is_ok_and(|gained| gained > limit || one.link.accepts_gap)
+        };
+        let mut topics = self.mirror.topics(&image);
+        topics.retain(|one| one.link.phase == MirrorPhase::Following && is_due(one, now));
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let reports = reports::gather(
+            self.mirror,
+            &Vec::from_iter(topics.iter().map(LinkedTopic::name)),
+            Depth::Known,
+        )
+        .await;
+        let complete_at = |one: &LinkedTopic| {
+            let all = leaders(&one.topic, &reports).ok()?;
+            let oldest = all
+                .iter()
+                .map(|report| report.complete_at.filter(|_| report.problem.is_none()))
+                .min()?;
+            // A gap is accepted until the topic has caught up.
+            oldest.filter(|at| !one.link.accepts_gap || *at > one.link.deadline.millis())
+        };
+        topics.retain(|one| complete_at(one).is_some_and(|at| is_due(one, at)));
+        let noted = self.mirror.context.relink(&topics, |one, link| {
+            (link.complete_at, link.accepts_gap) =
+                (complete_at(one).map_or(link.complete_at, Timestamp), false);
+        });
+        Ok(noted.await?)
+    }
+}

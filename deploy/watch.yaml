@@ -102,6 +102,10 @@ Resources:
                   klamm_log_dir_total_bytes|\
                   klamm_log_dir_usable_bytes|\
                   klamm_metadata_has_majority|\
+                  klamm_mirror_groups|\
+                  klamm_mirror_lag_seconds|\
+                  klamm_mirror_late_records|\
+                  klamm_mirror_partitions|\
                   klamm_move_stuck_seconds|\
                   klamm_moved_bytes_total|\
                   klamm_moves|\
@@ -119,7 +123,10 @@ Resources:
                   klamm_version_pending_seconds"
               - action: drop
                 source_labels: [__name__, state]
-                regex: klamm_partitions;online
+                regex: klamm_partitions;online|klamm_mirror_groups;(at_source|idle|moved)
+              - action: drop
+                source_labels: [__name__, state]
+                regex: klamm_mirror_partitions;(following|paused|failing|promoting|promoted|reverting|yielding|resyncing)
               - action: drop
                 source_labels: [__name__, reason]
                 regex: klamm_ingest_refusals_total;(invalid|login|denied|no_destination|quota)
@@ -649,6 +656,78 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  MirrorIsLate:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-MirrorIsLate
+      AlarmDescription: >-
+        ticket: A mirror has been more than a minute behind for 10 minutes. Run `klamm mirror status`.
+      Namespace: Klamm
+      MetricName: klamm_mirror_lag_seconds
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 60
+      EvaluationPeriods: 10
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  MirrorStopped:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-MirrorStopped
+      AlarmDescription: >-
+        ticket: Partitions of a mirror have stopped. `klamm mirror status` names the choices.
+      Namespace: Klamm
+      MetricName: klamm_mirror_partitions
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 2
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  MirrorLeftRecordsBehind:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-MirrorLeftRecordsBehind
+      AlarmDescription: >-
+        ticket: A source has records after the promotion of their topic. Run `klamm mirror status`.
+      Namespace: Klamm
+      MetricName: klamm_mirror_late_records
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  MirrorGroupOnBothSides:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-MirrorGroupOnBothSides
+      AlarmDescription: >-
+        ticket: A group has read here and at the source for 10 minutes. Run `klamm mirror status`.
+      Namespace: Klamm
+      MetricName: klamm_mirror_groups
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 10
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   DevicesTurnedAway:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -703,6 +782,10 @@ Resources:
               "${GroupFallsBehind.Arn}",
               "${PushIsLate.Arn}",
               "${PushDeadLetters.Arn}",
+              "${MirrorIsLate.Arn}",
+              "${MirrorStopped.Arn}",
+              "${MirrorLeftRecordsBehind.Arn}",
+              "${MirrorGroupOnBothSides.Arn}",
               "${DevicesTurnedAway.Arn}",
               "${UpgradeNotFinalized.Arn}"
             ]}},

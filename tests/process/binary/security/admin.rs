@@ -150,7 +150,7 @@ const CHANGES: [Request; 21] = [
     ("POST", "/push", "{}"),
     ("POST", "/push/x/pause", ""),
     ("POST", "/mirrors", "{}"),
-    ("POST", "/mirrors/x/pause", ""),
+    ("POST", "/mirrors/x/set", "{}"),
     ("POST", "/mirror-verification?topic=x", ""),
     ("POST", "/tables/redriving?topic=t", ""),
     ("POST", "/tables/firehose", "{}"),

@@ -232,13 +232,12 @@ fn retention_limits_include_the_archive() {
     let whole = [&ARCHIVED[..], &[("retention.bytes", "30000")]].concat();
     client.create_topic("t", &whole);
     fill(&mut client, "t", 0, 200);
-    eventually("old records leave the archive", || {
+    // Retention may delete more between the two requests.
+    let left = eventually("old records leave the archive", || {
         let start = offset_of(&mut client, "t", EARLIEST).expect("it is known");
-        (start >= 130).then_some(())
+        let left = (start >= 130).then(|| client.read_all("t", 0))?;
+        (left.first()?.offset == start).then_some(left)
     });
-    let start = offset_of(&mut client, "t", EARLIEST).expect("it is known");
-    let left = client.read_all("t", 0);
-    assert_eq!(left.first().map(|read| read.offset), Some(start));
     assert!(left.len() >= 40, "30,000 bytes are kept: {}", left.len());
     broker.assert_no_errors();
 }

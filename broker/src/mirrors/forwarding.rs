@@ -54,7 +54,7 @@ fn retriable(reason: impl ToString) -> (ErrorCode, String) {
 }
 
 impl Mirrors {
-    /// Whether it is open at the moment which cluster appends the partition's next batch.
+    /// Whether the cluster that appends the partition's next batch is still undecided.
     pub(crate) fn is_undecided(&self, partition: &Partition) -> bool {
         let is_informed = || {
             self.of(partition)

@@ -127,7 +127,7 @@ fn deadline_of(mirror: &Mirror, link: &MirrorLink) -> Instant {
 struct Step<'a> {
     mirror: &'a Rc<Mirror>,
     topics: &'a [LinkedTopic],
-    /// That of the first topic. The command has given all the same deadline and options.
+    /// The first topic's link. The command gives all topics the same deadline and options.
     link: &'a MirrorLink,
     deadline: Instant,
 }

@@ -8,7 +8,7 @@ use klamm_mirror::status::{lag, place, state};
 
 use super::{Mirror, Mirrors, groups, reports};
 
-/// What a mirror has done on this broker since its start.
+/// The counters of a mirror on this broker, since the broker started.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) bytes: u64,

@@ -10,7 +10,7 @@ from typing import IO
 
 from .programs import ROOT, run
 
-HOME = ROOT / "target/test-tools"
+HOME = (ROOT / "target/test-tools").resolve()
 
 GO_PROGRAMS = {
     "versitygw": "github.com/versity/versitygw/cmd/versitygw@v1.8.0",
@@ -30,7 +30,11 @@ def python(*requirements: Path) -> Path:
         # Compiling all modules takes longer than installing them, and few are used.
         run(folder / "bin/pip", "install", "-q", "--no-compile", "--only-binary", ":all:", *packages, limit=None)
 
-    return once(f"python-{digest(' '.join(packages))}", create) / "bin/python"
+    def is_in_place(folder: Path) -> bool:
+        # An environment's scripts name their interpreter by its absolute path, so they break if the checkout moves.
+        return str(folder / "bin/python") in (folder / "bin/pip").read_text()
+
+    return once(f"python-{digest(' '.join(packages))}", create, is_in_place) / "bin/python"
 
 
 def enter_python(*requirements: Path) -> None:
@@ -49,14 +53,16 @@ def go_program(name: str) -> Path:
     return folder / source.split("@")[0].split("/")[-1]
 
 
-def once(name: str, install: Callable[[Path], object]) -> Path:
-    """Returns the folder with this name. Calls `install` to fill it, unless that has succeeded before."""
+def once(name: str, install: Callable[[Path], object], is_usable: Callable[[Path], bool] = lambda _: True) -> Path:
+    """Returns the folder with this name. Calls `install` to fill it, unless an earlier result is still usable."""
     folder = HOME / name
+    done = folder / "done"
     with lock(name):
-        if not (folder / "done").exists():
+        if not (done.exists() and is_usable(folder)):
+            done.unlink(missing_ok=True)
             folder.mkdir(exist_ok=True)
             install(folder)
-            (folder / "done").touch()
+            done.touch()
     return folder
 
 

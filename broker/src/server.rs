@@ -1,6 +1,7 @@
 //! Wiring, start and stop of the process: the one place where all parts meet.
 
 mod admin_port;
+mod announcing;
 mod certificates;
 mod device_ports;
 mod http_ports;
@@ -10,6 +11,7 @@ mod limits;
 mod listeners;
 mod lost_metadata;
 mod open_files;
+mod registering;
 mod rejoining;
 mod reset_users;
 mod seeking;
@@ -382,7 +384,7 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 /// it is ready.
 async fn become_ready(broker: &Broker, health: &Arc<Health>) -> Result<(), ServeError> {
     let shard = &broker.shard;
-    start::register_late(broker, health).await?;
+    registering::register_late(broker, health).await?;
     let report = |obstacle: &Obstacle| announce(shard, health, obstacle);
     lost_cluster::await_order(&broker.recovery, report).await;
     if shard.is_only_broker() {
@@ -392,14 +394,14 @@ async fn become_ready(broker: &Broker, health: &Arc<Health>) -> Result<(), Serve
         let catching_up = in_sync::await_caught_up(shard.clone(), health.clone());
         tasks::spawn(catching_up);
     }
-    start::announce(shard);
+    announcing::announce(shard);
     limits::check(shard);
     Ok(())
 }
 
 fn announce(shard: &Shard, health: &Health, obstacle: &Obstacle) {
     health.enter(obstacle.phase());
-    start::announce_obstacle(shard, obstacle);
+    announcing::announce_obstacle(shard, obstacle);
 }
 
 /// Accepts no clients while the archive is newer than the disks: their records would get offsets that
@@ -508,7 +510,7 @@ async fn serve(
     let serving = async {
         await_current_disks(&broker, &health).await;
         accepting = begin_serving(started, tls);
-        start::announce_addresses(&shard, &addresses);
+        announcing::announce_addresses(&shard, &addresses);
         let admin_port = url.map(|url| ("admin", url));
         broker.web_ports.borrow_mut().extend(admin_port);
         let host = BrokerHost {

@@ -2,12 +2,12 @@
 //! is for supervisors that keep volumes and restart whatever the exit code is, such as Kubernetes.
 
 use klamm_archive::TEMPORARY_DIRECTORIES;
-use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_settings::BrokerConfig;
 use klamm_settings::logging::LogControl;
 use klamm_storage::FileDisk;
 use klamm_storage::log_dir::clearing;
 
+use super::start::metadata_partition;
 use super::{BinaryHooks, ServeError, run};
 
 /// Like [`run`], but a removed broker without replicas joins as a new one at its next start.
@@ -20,7 +20,7 @@ pub fn run_or_rejoin(
     outside: BinaryHooks,
 ) -> Result<(), ServeError> {
     let (disk, paths) = (FileDisk::new(), config.identity.log_dirs.clone());
-    let metadata = format!("{METADATA_TOPIC}-0");
+    let metadata = metadata_partition().to_string();
     let spare = [&[metadata.as_str()][..], &TEMPORARY_DIRECTORIES].concat();
     if clearing::clear_marked(&disk, &paths, &spare)? {
         tracing::info!("cleared the log directories of a removed broker");

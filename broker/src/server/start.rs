@@ -1,7 +1,6 @@
 //! Starts the broker: from its settings and disks to the moment when clients can connect.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,35 +22,32 @@ use klamm_data_plane::opening::{Opener, PartitionToOpen};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::{Holders, metadata_replica};
 use klamm_data_plane::peer::encryption::Encryption;
-use klamm_data_plane::peer::{Address, Introduction, Peers, Request};
+use klamm_data_plane::peer::{Address, Introduction, Peers};
 use klamm_data_plane::shard::disks::Disks;
-use klamm_data_plane::shard::lost_cluster::Obstacle;
 use klamm_data_plane::shard::{Shard, ShardParts, clocks, hosting};
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::Writer;
 use klamm_identity::cluster::ClusterSecrets;
-use klamm_identity::scram::credential;
-use klamm_metadata::controller::{Decision, METADATA_PARTITION, METADATA_TOPIC, METADATA_TOPIC_ID};
+use klamm_metadata::controller::{METADATA_PARTITION, METADATA_TOPIC, METADATA_TOPIC_ID};
 use klamm_metadata::record::ListenerAddress;
-use klamm_metadata::{KLAMM_VERSION_LEVEL, MetadataRecord, PeerAddress};
+use klamm_metadata::{MetadataRecord, PeerAddress};
 use klamm_model::{BrokerId, TopicName, TopicPartition};
-use klamm_protocol::ErrorCode;
 use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
-use klamm_settings::{BrokerConfig, InitialUsersError, PeerSecurity};
+use klamm_settings::{BrokerConfig, PeerSecurity};
 use klamm_storage::FirstLog;
 
 use super::identity::Identity;
 use super::listeners::{Bound, PeerPort};
-use super::{ServeError, Threads, identity, limits, listeners, open_files, seeking};
+use super::{ServeError, Threads, identity, limits, listeners, open_files, registering, seeking};
 use crate::accounts::Accounts;
-use crate::broker::{Broker, events, follow};
+use crate::broker::{Broker, events};
 use crate::cleaner::Cleaner;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
 use crate::pushes::Pushes;
-use crate::recovery::{lost_cluster, old_disks, users};
+use crate::recovery::{lost_cluster, old_disks};
 use crate::replays::Replays;
 use crate::upkeep;
 
@@ -224,7 +220,7 @@ impl StartedBroker {
     /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
-        join_cluster(broker, &self.known_peers).await?;
+        registering::join_cluster(broker, &self.known_peers).await?;
         health.enter(Phase::Starting);
         clocks::compare(broker.shard.clone()).await;
         open_partitions(&broker.shard).await;
@@ -292,7 +288,7 @@ fn founding_log(founder: BrokerId) -> FirstLog {
     }
 }
 
-fn metadata_partition() -> TopicPartition {
+pub(super) fn metadata_partition() -> TopicPartition {
     let topic = TopicName::new(METADATA_TOPIC).expect("the name is legal");
     TopicPartition::new(topic, METADATA_PARTITION)
 }
@@ -349,183 +345,6 @@ async fn expire_delayed(shard: Rc<Shard>) {
     shard.purgatory.run(shard.clock, work).await;
 }
 
-/// Registers this broker with its cluster, gives a new cluster its id, and waits until this broker
-/// knows all earlier decisions.
-async fn join_cluster(broker: &Broker, known_peers: &[Address]) -> Result<(), ServeError> {
-    let shard = &broker.shard;
-    let joining = async {
-        if let Some(refusal) = seeking::refusing_broker(shard, known_peers).await {
-            return Err(refusal);
-        }
-        tokio::select! {
-            biased;
-            known = register(broker) => known,
-            () = do_without_controller(shard) => Ok(()),
-            reason = shard.peers.removed() => Err(ServeError::Removed(reason)),
-        }
-    };
-    tokio::select! {
-        biased;
-        error = follow::follow_quietly(broker) => return Err(error.into()),
-        joined = joining => joined?,
-    }
-    broker.resolve_all();
-    shard.peers.forget_removed(&shard.image());
-    for other in shard.image().brokers() {
-        follow::connect_to(shard, other.id);
-    }
-    Ok(())
-}
-
-/// How long a broker waits for a majority of the voters before it serves without a controller. Brokers
-/// that start together find each other in this time.
-const CONTROLLER_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Returns when the broker should serve with the metadata that it has: no controller can be elected, and
-/// the cluster knows this broker with these disks.
-async fn do_without_controller(shard: &Shard) {
-    tokio::time::sleep(CONTROLLER_PATIENCE).await;
-    let is_present = |disk: &_| {
-        shard
-            .log_dirs
-            .iter()
-            .any(|dir| dir.identity().directory_id == *disk)
-    };
-    let is_known = || {
-        let image = shard.image();
-        image
-            .broker(shard.node_id)
-            .is_some_and(|own| own.disks.iter().all(is_present))
-    };
-    while shard.reaches_metadata_majority() || !is_known() {
-        tokio::time::sleep(PAUSE).await;
-    }
-    tracing::warn!(
-        "serving with the metadata on this disk, because a majority of its voters cannot be reached: \
-         `klamm cluster status` says what to do"
-    );
-    shard.hosting.set_unregistered(true);
-}
-
-/// Registers a broker that serves without a controller, once there is one.
-pub(super) async fn register_late(broker: &Broker, health: &Health) -> Result<(), ServeError> {
-    let hosting = &broker.shard.hosting;
-    if hosting.is_unregistered() {
-        health.enter(Phase::LacksController);
-        register(broker).await?;
-        hosting.set_unregistered(false);
-        hosting::open_missing(&broker.shard).await;
-    }
-    Ok(())
-}
-
-async fn register(broker: &Broker) -> Result<(), ServeError> {
-    let (controller, shard) = (&broker.controller, &broker.shard);
-    let request = Request::Register(registration(shard));
-    let mut reported = None;
-    while let Err(refused) = controller::requests::ask(controller, request.clone()).await {
-        if refused.is_final() {
-            return Err(ServeError::Registration(refused.reason));
-        }
-        let now = tokio::time::Instant::now();
-        if reported.is_none_or(|last| now - last >= REPORT_INTERVAL) {
-            tracing::info!("waiting for the cluster: {refused}");
-            reported = Some(now);
-        }
-    }
-    while shard.is_controller() {
-        match initialize_cluster(broker).await {
-            // Only a cluster that is initialized already has another broker that can take over.
-            Ok(Err(ErrorCode::NotController)) => {
-                controller.shard.peers.wait_for_change(PAUSE).await
-            }
-            result => {
-                result?.map_err(|error| ServeError::Metadata(error.message()))?;
-                break;
-            }
-        }
-    }
-    let incarnation = Some(shard.peers.own().incarnation);
-    let is_known = || {
-        let image = shard.image();
-        let own = image.broker(shard.node_id);
-        own.is_some_and(|own| own.incarnation == incarnation)
-    };
-    while !is_known() {
-        controller.advanced().await;
-    }
-    Ok(())
-}
-
-/// The pause before a controller tries again to initialize its cluster.
-const PAUSE: Duration = Duration::from_millis(50);
-/// How often to log that the broker is waiting for its cluster.
-const REPORT_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Gives a new cluster its id, its feature levels and its first users. They are in one batch, so a
-/// cluster with an id has its users. Without an id, it admits no other broker.
-async fn initialize_cluster(broker: &Broker) -> Result<Result<(), ErrorCode>, InitialUsersError> {
-    let controller = &broker.controller;
-    let is_new = controller::change(controller, |decider| Decision {
-        records: Vec::new(),
-        reply: decider.image.cluster_id().is_none(),
-    });
-    let first = match is_new.await {
-        Ok(true) => founding_records(broker).await?,
-        Ok(false) => Vec::new(),
-        Err(error) => return Ok(Err(error)),
-    };
-    let initialized = controller::change(controller, |decider| {
-        let mut records = Vec::from_iter(decider.finalize_features());
-        records.extend(first);
-        Decision { records, reply: () }
-    });
-    Ok(initialized.await)
-}
-
-/// The id and the first users of a new cluster.
-async fn founding_records(broker: &Broker) -> Result<Vec<MetadataRecord>, InitialUsersError> {
-    let shard = &broker.shard;
-    let mut records = vec![MetadataRecord::Cluster {
-        id: shard.peers.own().cluster_id.clone(),
-    }];
-    let archived = || users::of_lost_cluster(&broker.recovery);
-    let Some(users) = shard.config().identity.initial_users.clone() else {
-        records.extend(archived().await.unwrap_or_default());
-        return Ok(records);
-    };
-    let derive = move || {
-        let users = users.read()?.into_iter();
-        let records = users.map(|user| MetadataRecord::ScramCredential {
-            credential: Some(user.credential(credential::salt(entropy::random_bytes()))),
-            user: user.name,
-            mechanism: user.mechanism,
-        });
-        Ok::<Vec<_>, InitialUsersError>(records.collect())
-    };
-    records.extend(match shard.background.run(derive).await {
-        // The file is deleted once the cluster runs, so it is missing after the loss of all disks.
-        Err(error @ InitialUsersError::Unreadable { .. }) => archived().await.ok_or(error)?,
-        given => given?,
-    });
-    Ok(records)
-}
-
-fn registration(shard: &Shard) -> MetadataRecord {
-    let own = shard.peers.own();
-    let address = own.address.clone();
-    let dirs = shard.log_dirs.iter();
-    MetadataRecord::RegisterBroker {
-        id: own.broker,
-        incarnation: Some(own.incarnation),
-        disks: dirs.map(|dir| dir.identity().directory_id).collect(),
-        peer: address.map(|Address { host, port }| PeerAddress { host, port }),
-        rack: shard.rack(),
-        listeners: shard.listeners().to_vec(),
-        version: KLAMM_VERSION_LEVEL,
-    }
-}
-
 /// Opens all partitions that the metadata assigns to this broker, and sets aside those of topics that
 /// were deleted while it was down.
 async fn open_partitions(shard: &Rc<Shard>) {
@@ -564,65 +383,6 @@ async fn set_strays_aside(shard: &Shard, wanted: &[PartitionToOpen]) {
     for (partition, topic_id) in strays() {
         tracing::warn!(%partition, %topic_id,
             "a partition directory belongs to no replica of this broker; it is left unchanged");
-    }
-}
-
-/// Logs the addresses of the broker and its log directories. `bound` is in the order of the shard's
-/// listeners.
-pub(super) fn announce_addresses(shard: &Shard, bound: &[SocketAddr]) {
-    for (advertised, bound) in shard.listeners().iter().zip(bound) {
-        tracing::info!("listening: {}", listening(advertised, *bound));
-    }
-    for path in &shard.config().identity.log_dirs {
-        tracing::info!("data: {}", path.display());
-    }
-}
-
-/// Logs why clients have to wait, and what to do.
-pub(super) fn announce_obstacle(shard: &Shard, obstacle: &Obstacle) {
-    match obstacle {
-        Obstacle::Found(_) => tracing::warn!(
-            "klamm {} is ready for `klamm recover`: {obstacle}, and this cluster is new. Clients have to wait until \
-             `klamm recover` restores the topics, or `klamm recover --start-fresh` starts without them",
-            env!("CARGO_PKG_VERSION"),
-        ),
-        Obstacle::NewerArchive(_) => {
-            tracing::error!(
-                "clients have to wait, because {obstacle}: {}",
-                obstacle.advice()
-            );
-        }
-        Obstacle::Unknown(_) => tracing::warn!(
-            "clients have to wait: this cluster is new, and {obstacle}. `klamm recover \
-             --start-fresh` starts without the archive; broker {} keeps trying",
-            shard.node_id.0,
-        ),
-    }
-}
-
-/// Logs that the broker is ready, and how to stop it.
-pub(super) fn announce(shard: &Shard) {
-    let image = shard.image();
-    let config = shard.config();
-    tracing::info!(
-        "klamm {} is ready: broker {} of cluster {}, {} topics; stop it with Ctrl-C or SIGTERM",
-        env!("CARGO_PKG_VERSION"),
-        shard.node_id.0,
-        image.cluster_id().unwrap_or_default(),
-        image.topic_count(),
-    );
-    for warning in config.warnings() {
-        tracing::warn!("{warning}");
-    }
-}
-
-/// Formats the address of a listener. The advertised address is added only if it differs.
-fn listening(advertised: &ListenerAddress, bound: SocketAddr) -> String {
-    let ListenerAddress { name, host, port } = advertised;
-    let ip = bound.ip().to_string();
-    match *host == ip && *port == bound.port() {
-        true => format!("{name}://{bound}"),
-        false => format!("{name}://{bound}, advertised as {host}:{port}"),
     }
 }
 
@@ -707,32 +467,5 @@ mod tests {
             }
         }
         assert!(kept > 0 && discarded > 0);
-    }
-
-    #[test]
-    fn the_advertised_address_is_shown_only_if_it_differs_from_the_bound_one() {
-        let check = |bound: &str, host: &str, port, expected: &str| {
-            let advertised = ListenerAddress {
-                name: "OUT".to_owned(),
-                host: host.to_owned(),
-                port,
-            };
-            let bound = bound.parse().unwrap();
-            assert_eq!(listening(&advertised, bound), expected);
-        };
-        check("127.0.0.1:9092", "127.0.0.1", 9092, "OUT://127.0.0.1:9092");
-        check("[::1]:9092", "::1", 9092, "OUT://[::1]:9092");
-        check(
-            "0.0.0.0:9092",
-            "broker.example",
-            1234,
-            "OUT://0.0.0.0:9092, advertised as broker.example:1234",
-        );
-        check(
-            "127.0.0.1:9092",
-            "127.0.0.1",
-            9093,
-            "OUT://127.0.0.1:9092, advertised as 127.0.0.1:9093",
-        );
     }
 }

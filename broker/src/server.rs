@@ -1,7 +1,6 @@
 //! Wiring, start and stop of the process: the one place where all parts meet.
 
 mod admin_port;
-mod announcing;
 mod certificates;
 mod device_ports;
 mod http_ports;
@@ -11,7 +10,6 @@ mod limits;
 mod listeners;
 mod lost_metadata;
 mod open_files;
-mod registering;
 mod rejoining;
 mod reset_users;
 mod seeking;
@@ -384,7 +382,7 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 /// it is ready.
 async fn become_ready(broker: &Broker, health: &Arc<Health>) -> Result<(), ServeError> {
     let shard = &broker.shard;
-    registering::register_late(broker, health).await?;
+    start::register_late(broker, health).await?;
     let report = |obstacle: &Obstacle| announce(shard, health, obstacle);
     lost_cluster::await_order(&broker.recovery, report).await;
     if shard.is_only_broker() {
@@ -394,14 +392,14 @@ async fn become_ready(broker: &Broker, health: &Arc<Health>) -> Result<(), Serve
         let catching_up = in_sync::await_caught_up(shard.clone(), health.clone());
         tasks::spawn(catching_up);
     }
-    announcing::announce(shard);
+    start::announce(shard);
     limits::check(shard);
     Ok(())
 }
 
 fn announce(shard: &Shard, health: &Health, obstacle: &Obstacle) {
     health.enter(obstacle.phase());
-    announcing::announce_obstacle(shard, obstacle);
+    start::announce_obstacle(shard, obstacle);
 }
 
 /// Accepts no clients while the archive is newer than the disks: their records would get offsets that
@@ -510,7 +508,7 @@ async fn serve(
     let serving = async {
         await_current_disks(&broker, &health).await;
         accepting = begin_serving(started, tls);
-        announcing::announce_addresses(&shard, &addresses);
+        start::announce_addresses(&shard, &addresses);
         let admin_port = url.map(|url| ("admin", url));
         broker.web_ports.borrow_mut().extend(admin_port);
         let host = BrokerHost {

@@ -1,5 +1,8 @@
 //! Starts the broker: from its settings and disks to the moment when clients can connect.
 
+mod announcing;
+mod registering;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -37,9 +40,11 @@ use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, PeerSecurity};
 use klamm_storage::FirstLog;
 
+pub(super) use self::announcing::{announce, announce_addresses, announce_obstacle};
+pub(super) use self::registering::register_late;
 use super::identity::Identity;
 use super::listeners::{Bound, PeerPort};
-use super::{ServeError, Threads, identity, limits, listeners, open_files, registering, seeking};
+use super::{ServeError, Threads, identity, limits, listeners, open_files, seeking};
 use crate::accounts::Accounts;
 use crate::broker::{Broker, events};
 use crate::cleaner::Cleaner;

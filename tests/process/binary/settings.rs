@@ -91,6 +91,16 @@ fn the_settings_file_of_kafka_works_with_warnings() {
     assert!(process.is_running());
 }
 
+/// Releases log these lines there, and operators may have named that logger.
+#[test]
+fn the_logger_of_the_start_reports_addresses_and_readiness() {
+    let dir = TempDir::new();
+    let level = ("klamm.log.level", "off,klamm_broker::server::start=info");
+    let process = Process::start(serve(&dir, &[level]));
+    process.says("listening:");
+    process.says("is ready");
+}
+
 #[test]
 fn the_command_line_overrides_variables_which_override_the_file() {
     let count = |file: bool, variable: bool, set: bool| {

@@ -8,7 +8,7 @@ use klamm_metadata::record::ListenerAddress;
 
 /// Logs the addresses of the broker and its log directories. `bound` is in the order of the shard's
 /// listeners.
-pub(super) fn announce_addresses(shard: &Shard, bound: &[SocketAddr]) {
+pub(crate) fn announce_addresses(shard: &Shard, bound: &[SocketAddr]) {
     for (advertised, bound) in shard.listeners().iter().zip(bound) {
         tracing::info!("listening: {}", listening(advertised, *bound));
     }
@@ -18,7 +18,7 @@ pub(super) fn announce_addresses(shard: &Shard, bound: &[SocketAddr]) {
 }
 
 /// Logs why clients have to wait, and what to do.
-pub(super) fn announce_obstacle(shard: &Shard, obstacle: &Obstacle) {
+pub(crate) fn announce_obstacle(shard: &Shard, obstacle: &Obstacle) {
     match obstacle {
         Obstacle::Found(_) => tracing::warn!(
             "klamm {} is ready for `klamm recover`: {obstacle}, and this cluster is new. Clients have to wait until \
@@ -40,7 +40,7 @@ pub(super) fn announce_obstacle(shard: &Shard, obstacle: &Obstacle) {
 }
 
 /// Logs that the broker is ready, and how to stop it.
-pub(super) fn announce(shard: &Shard) {
+pub(crate) fn announce(shard: &Shard) {
     let image = shard.image();
     let config = shard.config();
     tracing::info!(

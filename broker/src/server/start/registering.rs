@@ -12,10 +12,10 @@ use klamm_metadata::{KLAMM_VERSION_LEVEL, MetadataRecord, PeerAddress};
 use klamm_protocol::ErrorCode;
 use klamm_settings::InitialUsersError;
 
-use super::{ServeError, seeking};
 use crate::broker::{Broker, follow};
 use crate::controller;
 use crate::recovery::users;
+use crate::server::{ServeError, seeking};
 
 /// Registers this broker with its cluster, gives a new cluster its id, and waits until this broker
 /// knows all earlier decisions.
@@ -79,7 +79,7 @@ async fn do_without_controller(shard: &Shard) {
 }
 
 /// Registers a broker that serves without a controller, once there is one.
-pub(super) async fn register_late(broker: &Broker, health: &Health) -> Result<(), ServeError> {
+pub(crate) async fn register_late(broker: &Broker, health: &Health) -> Result<(), ServeError> {
     let hosting = &broker.shard.hosting;
     if hosting.is_unregistered() {
         health.enter(Phase::LacksController);

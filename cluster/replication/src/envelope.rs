@@ -139,7 +139,8 @@ pub enum PeerMessage {
         life: u64,
     },
     /// The leader's answer to [`PeerMessage::Recovering`]. A replica whose log agrees up to
-    /// `through` lacks nothing.
+    /// `through` lacks nothing. A leader that has stepped down sends it, too, until it restarts or
+    /// learns of a later term.
     CatchUpTo {
         /// The `life` of the question.
         life: u64,

@@ -16,12 +16,18 @@ pub(crate) struct Recovery {
     others: Vec<(ReplicaId, EntryId)>,
     /// The newest configuration in force that any of them has reported.
     configuration: Configuration,
+    /// The replica's term at its start. It cannot have acknowledged an entry of a later one.
+    term_at_start: Term,
+    /// A present or former leader whose log contains everything that this replica may have lost.
+    guarantor: Option<ReplicaId>,
 }
 
 impl Recovery {
-    pub(crate) fn new(life: u64) -> Self {
+    pub(crate) fn new(life: u64, term_at_start: Term) -> Self {
         Self {
             life,
+            term_at_start,
+            guarantor: None,
             target: None,
             others: Vec::new(),
             configuration: Configuration::default(),
@@ -38,6 +44,25 @@ impl Recovery {
         if life == self.life && self.target.is_none_or(|(known, _)| term > known) {
             self.target = Some((term, through));
         }
+    }
+
+    /// Called when `leader` has said that it led `term`, and has run without a restart since.
+    pub(crate) fn note_guarantor(&mut self, leader: ReplicaId, life: u64, term: Term) {
+        // A replica without a term has lost its journal, too. It may have followed any later leader.
+        let knows_own_term = self.term_at_start > Term::ZERO;
+        if life == self.life && knows_own_term && term >= self.term_at_start {
+            self.guarantor = Some(leader);
+        }
+    }
+
+    /// Called when another replica may have restarted, and lost entries itself.
+    pub(crate) fn peer_restarted(&mut self, peer: ReplicaId) {
+        self.guarantor.take_if(|guarantor| *guarantor == peer);
+    }
+
+    /// Whether a candidate is known to have everything that this replica may have lost.
+    pub(crate) fn is_guarantor(&self, candidate: ReplicaId) -> bool {
+        self.guarantor == Some(candidate)
     }
 
     /// Whether the recovery is finished, if the log agrees with the leader of `term` up to

@@ -89,6 +89,8 @@ pub struct Replica {
     leader_visible: (Term, LogIndex),
     /// `Some` while the replica must not vote.
     recovery: Option<Recovery>,
+    /// The last term that this replica has led since its start.
+    last_led: Option<Term>,
     preferred: bool,
     early_election: EarlyElection,
     sleep: Sleep,
@@ -178,7 +180,10 @@ impl Replica {
             written: LogProgress::new(last.index),
             peers: Peers::new(id, members),
             leader_visible: (Term::ZERO, LogIndex::ZERO),
-            recovery: settings.recovering.then(|| Recovery::new(settings.life)),
+            recovery: settings
+                .recovering
+                .then(|| Recovery::new(settings.life, restored.hard_state.term)),
+            last_led: None,
             preferred: settings.preferred,
             early_election: EarlyElection::new(settings.seed),
             sleep: Sleep::new(settings.seed),

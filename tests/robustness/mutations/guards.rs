@@ -46,7 +46,7 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "vote-bar",
         loses: "a replica votes although it may have lost entries that it acknowledged",
         file: "cluster/replication/src/replica/recovering.rs",
-        guard: "self.recovery.is_none() || self.chosen() == Some(envelope.from)",
+        guard: "recovery.is_guarantor(envelope.from) || self.chosen() == Some(envelope.from)",
         without: "true",
         noticed_by: Simulation::Replicas,
     },

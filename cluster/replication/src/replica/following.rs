@@ -39,6 +39,7 @@ impl Replica {
                 configuration,
                 ..
             } => self.note_holds(envelope.from, *life, *last, configuration),
+            PeerMessage::CatchUpTo { life, .. } => self.note_guarantor(&envelope, *life),
             _ => {}
         }
         // Messages with an older term were dropped, and newer ones have raised this replica's term.

@@ -72,6 +72,7 @@ impl Replica {
         };
         if self.written.reached() >= noop && self.consensus.is_leader() {
             self.leadership = Leadership::Leading;
+            self.last_led = Some(self.consensus.term());
             let Position { offset, .. } = self.positions.at(noop);
             effects.push(Effect::BecameLeader {
                 term: self.consensus.term(),
@@ -88,6 +89,9 @@ impl Replica {
     pub(super) fn peer_restarted(&mut self, peer: ReplicaId) {
         self.peers.restarted(peer);
         self.consensus.peer_restarted(peer);
+        if let Some(recovery) = &mut self.recovery {
+            recovery.peer_restarted(peer);
+        }
     }
 
     /// Begins to transfer leadership. Ignored before the leader's no-op is in the journal.

@@ -23,6 +23,8 @@ struct Peer {
     /// When the member last sent a message of the leader's term. raft-rs only records whether it
     /// did since the last check.
     heard: Option<Instant>,
+    /// The life in which the member has last reported that it may have lost entries.
+    recovering_life: Option<u64>,
 }
 
 impl Peer {
@@ -32,6 +34,7 @@ impl Peer {
             written: LogIndex::ZERO,
             committed: LogIndex::ZERO,
             heard: None,
+            recovering_life: None,
         }
     }
 }
@@ -100,6 +103,12 @@ impl Peers {
             // A restarted replica may know less.
             peer.committed = LogIndex::ZERO;
         }
+    }
+
+    /// Records that a member may have lost entries before this life. Returns whether that is news.
+    pub(super) fn note_life(&mut self, peer: ReplicaId, life: u64) -> bool {
+        let peer = self.of(peer);
+        peer.is_some_and(|peer| peer.recovering_life.replace(life) != Some(life))
     }
 
     /// Forgets everything, because it was known in another term.

@@ -8,6 +8,11 @@
 //! - If the voter has lost it, the voter is barred until it has copied the log of a leader, which
 //!   has the entry.
 //!
+//! A barred replica also votes for a *guarantor*: a leader of its own term or a later one, who may
+//! have stepped down but has not restarted. Terms are always fsynced, so the replica has acknowledged
+//! nothing in a term after the guarantor's, and a leader has all visible entries up to its own term.
+//! Without this rule, a group would stop if one follower is down and the other loses power.
+//!
 //! If too many are barred to elect a leader, all voters report their last entry, and the barred
 //! ones vote for the one with the most up-to-date log. The list of voters may be lost too. So every
 //! answer contains the configuration, and the newest one determines which voters to ask.
@@ -34,9 +39,9 @@ impl Replica {
     /// Whether a message may be passed to raft-rs.
     pub(super) fn may_receive(&self, envelope: &Envelope) -> bool {
         match envelope.message {
-            PeerMessage::VoteRequest { .. } => {
-                self.recovery.is_none() || self.chosen() == Some(envelope.from)
-            }
+            PeerMessage::VoteRequest { .. } => self.recovery.as_ref().is_none_or(|recovery| {
+                recovery.is_guarantor(envelope.from) || self.chosen() == Some(envelope.from)
+            }),
             PeerMessage::TimeoutNow => self.recovery.is_none(),
             // No replica can have entries that were never sent. raft-rs would not notice.
             PeerMessage::Accepted { through, .. } | PeerMessage::Written { through } => {
@@ -88,29 +93,39 @@ impl Replica {
     }
 
     /// Answers a recovering replica. A leader that has committed an entry of its own term replies
-    /// how far to catch up.
+    /// how far to catch up. It still does after it has stepped down, until there is a later term.
     pub(super) fn answer_recovering(
         &mut self,
         from: ReplicaId,
         life: u64,
         effects: &mut Vec<Effect>,
     ) {
+        // A repair replaces a follower's log while the connection to its broker stays open.
+        if self.consensus.is_leader() && self.peers.note_life(from, life) {
+            self.peer_restarted(from);
+        }
         let term = self.consensus.term();
         let own_committed = self.consensus.term_at(self.consensus.committed()) == Some(term);
-        let message = match self.consensus.is_leader() {
-            true if self.is_leading() && own_committed => PeerMessage::CatchUpTo {
-                life,
-                through: self.last().index,
-            },
-            true => return,
-            false => PeerMessage::Holds {
+        if self.last_led == Some(term) && own_committed {
+            let through = self.last().index;
+            effects.push(self.send_to(from, PeerMessage::CatchUpTo { life, through }));
+        }
+        if !self.consensus.is_leader() {
+            let holds = PeerMessage::Holds {
                 life,
                 last: self.last_entry(),
                 commit: self.committed_entry(),
                 configuration: Box::new(self.configuration()),
-            },
-        };
-        effects.push(self.send_to(from, message));
+            };
+            effects.push(self.send_to(from, holds));
+        }
+    }
+
+    /// Called with each [`PeerMessage::CatchUpTo`], whatever its term.
+    pub(super) fn note_guarantor(&mut self, envelope: &Envelope, life: u64) {
+        if let Some(recovery) = &mut self.recovery {
+            recovery.note_guarantor(envelope.from, life, envelope.term);
+        }
     }
 
     pub(super) fn note_holds(

@@ -22,6 +22,7 @@ mod files;
 mod finish;
 mod indexes;
 mod lookup;
+mod losses;
 mod open;
 mod plan;
 mod populate;
@@ -141,6 +142,7 @@ pub struct Log {
     cursors: cursors::Cursors,
     open_indexes: indexes::OpenIndexes,
     tail: tail::Tail,
+    losses: losses::Losses,
     /// Number of times that the end of the log was truncated.
     truncations: u64,
     offline: Option<OfflineError>,

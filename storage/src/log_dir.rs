@@ -10,12 +10,14 @@
 //! .kafka_cleanshutdown               exists after a clean shutdown
 //! klamm.boot                         the last kernel boot, and whether an fsync failed
 //! klamm.journal                      the Raft journal
+//! klamm.incomplete                   logs that may lack acknowledged entries, if there are any
 //! klamm.directories                  the log directories that are used together
 //! klamm.ballast                      reserved space that can be freed on a full disk
 //! <topic>-<partition>/               the log of one partition
 //! <topic>-<partition>.<id>-copy/     an unfinished copy of another replica's log, or of one in another log directory
 //! <topic>-<partition>.<id>-delete/   a log that is being deleted; also .<id>.<number>-delete/
 //! <topic>-<partition>.<id>-stray/    a directory found in a partition's place; never deleted
+//! <topic>-<partition>.<offset>.<epoch>-cut/   visible records that a leader did not have; never deleted
 //! ```
 //!
 //! Only directories whose names end with `-copy` or `-delete` are ever removed, and an unused
@@ -29,7 +31,9 @@ mod copies;
 mod error;
 mod first_log;
 mod identity;
+mod incomplete;
 pub mod moving;
+mod orphans;
 mod partitions;
 mod siblings;
 mod strays;
@@ -54,6 +58,7 @@ pub use checkpoints::LogCheckpoint;
 pub use error::LogDirError;
 pub use first_log::FirstLog;
 pub use identity::LogDirIdentity;
+use incomplete::IncompleteLogs;
 use partitions::Partitions;
 pub(crate) use partitions::write_metadata;
 pub use partitions::{DeleteLogTicket, FoundPartition};
@@ -89,6 +94,7 @@ pub struct LogDir {
     mappings: Arc<Mappings>,
     appended: AppendedBytes,
     partitions: Partitions,
+    incomplete: IncompleteLogs,
     checkpoints: Mutex<Checkpoints>,
     /// The partitions that are being copied.
     copies: Turns,
@@ -172,6 +178,8 @@ impl LogDir {
         let mut checkpoints = Checkpoints::read(&*disk, path)?;
         copies::place_all(&*disk, path, &journal, &mark)?;
         let partitions = Partitions::find(&*disk, path, &journal, 2 * options.ballast_bytes)?;
+        let incomplete = IncompleteLogs::read(&disk, path, &journal)?;
+        orphans::settle(&partitions, &journal, &incomplete)?;
         for copied in partitions.of_groups(|group| journal.copy_state(group).is_some()) {
             checkpoints.forget(&copied);
         }
@@ -188,6 +196,7 @@ impl LogDir {
             mappings: Arc::new(Mappings::new(options.mappings_max, boot.incarnation)),
             appended: AppendedBytes::default(),
             partitions,
+            incomplete,
             checkpoints: Mutex::new(checkpoints),
             copies: Turns::default(),
             copies_placed: AtomicU64::new(boot.incarnation << 32),

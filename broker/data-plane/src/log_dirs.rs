@@ -16,8 +16,8 @@ use klamm_model::{
 };
 use klamm_storage::log_dir::{DeleteLogTicket, LogCheckpoint};
 use klamm_storage::{
-    CopyError, Disk, DiskError, FirstLog, FoundPartition, Log, LogConfig, LogDir, LogDirError,
-    LogDirIdentity, LogDirOptions, LogManifest, OpenLogError, Sibling,
+    CopyError, Disk, DiskError, FirstLog, FoundPartition, GroupId, Log, LogConfig, LogDir,
+    LogDirError, LogDirIdentity, LogDirOptions, LogManifest, OpenLogError, Sibling,
 };
 use tokio::sync::RwLock;
 
@@ -265,11 +265,26 @@ impl LogDirs {
         topic_id: TopicId,
         config: LogConfig,
     ) -> OpeningLog {
+        self.keep_lost_log_in_place(partition, topic_id);
         OpeningLog {
             dir: self.place(partition),
             partition: partition.clone(),
             topic_id,
             config,
+        }
+    }
+
+    /// Assigns a partition whose files are lost to the directory that had them. Only that one has its
+    /// vote, and knows of the loss.
+    fn keep_lost_log_in_place(&self, partition: &TopicPartition, topic_id: TopicId) {
+        let group = GroupId {
+            topic_id,
+            partition: partition.partition,
+        };
+        if self.find(partition).is_none()
+            && let Some(number) = self.iter().position(|dir| dir.is_incomplete(group))
+        {
+            self.set_place(partition, number);
         }
     }
 

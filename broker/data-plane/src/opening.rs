@@ -188,6 +188,11 @@ impl Opener<'_> {
                 next_offset = %damage.next_offset,
                 "records are damaged; the records before and after them are still served");
         }
+        if log.is_incomplete() {
+            tracing::warn!(partition = %wanted.id, end = %log.log_end_offset(),
+                "records of this replica may be missing, because its files were deleted, shortened or replaced; \
+                 it does not vote until it has caught up with the other replicas, if there are any");
+        }
         let recovering = self.dirs.is_recovering(&wanted.id) && !syncs_before_ack(&wanted.config);
         let params = DriverParams {
             members: wanted.members,

@@ -12,6 +12,7 @@ pub mod events;
 mod exchange;
 pub mod hosting;
 pub mod in_sync;
+pub mod incomplete;
 mod journals;
 pub mod leaders;
 pub mod leadership;

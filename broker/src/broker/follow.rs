@@ -18,22 +18,23 @@ use crate::coordinator::concerns_groups;
 use crate::recovery::{old_replicas, snapshot};
 
 /// Applies committed changes without opening partitions. Used during the start, which opens all
-/// partitions at its end. Returns only if a change cannot be read.
-pub(crate) async fn follow_quietly(broker: &Broker) -> LoadError {
+/// partitions at its end. `inspect` sees all changes. Returns only if a change cannot be read.
+pub(crate) async fn follow_quietly(broker: &Broker, inspect: impl Fn(&Changes)) -> LoadError {
     loop {
-        if let Err(error) = catch_up(broker) {
+        if let Err(error) = catch_up(broker, &inspect) {
             return error;
         }
         broker.controller.committed().await;
     }
 }
 
-fn catch_up(broker: &Broker) -> Result<(), LoadError> {
+fn catch_up(broker: &Broker, inspect: &impl Fn(&Changes)) -> Result<(), LoadError> {
     let (shard, controller) = (&broker.shard, &broker.controller);
     let mut image = MetadataImage::clone(&shard.image());
     let mut last = None;
     while let Some(changes) = controller.next_changes()? {
         changes.apply_to(&mut image)?;
+        inspect(&changes);
         controller.note_read(&changes);
         last = Some(changes);
     }

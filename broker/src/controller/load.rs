@@ -63,6 +63,12 @@ impl Changes {
         &self.records
     }
 
+    /// The records from an offset on.
+    pub(crate) fn records_from(&self, from: Offset) -> impl Iterator<Item = &MetadataRecord> {
+        let all = self.records.iter().zip(&self.offsets);
+        all.filter_map(move |(record, offset)| (*offset >= from).then_some(record))
+    }
+
     /// Whether anything may have changed, also what the records do not describe.
     pub(crate) fn replaces_image(&self) -> bool {
         self.image.is_some()

@@ -17,6 +17,7 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         withheld(shard),
         archive(operations),
         clock(shard),
+        kept_records(shard),
     ];
     let certificates = operations.certificates.borrow();
     let certificates = certificates.iter().map(|one| one.alarm(shard.clock.wall()));
@@ -28,6 +29,13 @@ fn problem(code: Code, text: String) -> Alarm {
         code,
         is_problem: true,
         text,
+    }
+}
+
+fn note(code: Code, text: String) -> Alarm {
+    Alarm {
+        is_problem: false,
+        ..problem(code, text)
     }
 }
 
@@ -67,6 +75,21 @@ fn archive(operations: &Operations) -> Option<Alarm> {
         failing.first()?.1,
     );
     Some(problem(Code::Archive, text))
+}
+
+/// A note, because clients are served, and waiting brings nothing back.
+fn kept_records(shard: &Shard) -> Option<Alarm> {
+    let mut files = Vec::new();
+    for partition in shard.all_partitions() {
+        let driver = partition.driver();
+        let kept = driver.log().kept_records().iter();
+        files.extend(kept.map(|path| path.display().to_string()));
+    }
+    let text = format!(
+        "a leader lacked acknowledged records that only this broker still had: `klamm dump` reads them from {}",
+        words::list(&files),
+    );
+    (!files.is_empty()).then(|| note(Code::RecordsCut, text))
 }
 
 /// A note, because nothing expires early and clients are served.

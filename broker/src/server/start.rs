@@ -34,7 +34,7 @@ use klamm_identity::cluster::ClusterSecrets;
 use klamm_metadata::controller::{METADATA_PARTITION, METADATA_TOPIC, METADATA_TOPIC_ID};
 use klamm_metadata::record::ListenerAddress;
 use klamm_metadata::{MetadataRecord, PeerAddress};
-use klamm_model::{BrokerId, TopicName, TopicPartition};
+use klamm_model::{BrokerId, Offset, TopicName, TopicPartition};
 use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, PeerSecurity};
@@ -133,6 +133,7 @@ pub(super) async fn start(
         counters: &counters,
     };
     let metadata = open_metadata(&opener, owner.node_id, is_founder).await?;
+    let metadata_on_disk = metadata.driver().log_end_offset();
     if peers.is_none() {
         check_votes_alone(&metadata, owner.node_id)?;
     }
@@ -209,6 +210,7 @@ pub(super) async fn start(
         handler,
         listeners,
         known_peers,
+        metadata_on_disk,
     })
 }
 
@@ -219,13 +221,15 @@ pub(super) struct StartedBroker {
     pub(super) listeners: Vec<Listener>,
     /// The last known addresses of the other brokers.
     known_peers: Vec<Address>,
+    /// The end of the metadata's log when it was opened.
+    metadata_on_disk: Offset,
 }
 
 impl StartedBroker {
     /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
-        registering::join_cluster(broker, &self.known_peers).await?;
+        registering::join_cluster(broker, &self.known_peers, self.metadata_on_disk).await?;
         health.enter(Phase::Starting);
         clocks::compare(broker.shard.clone()).await;
         open_partitions(&broker.shard).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
-use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::{Shard, incomplete};
 use klamm_model::TopicPartition;
 use klamm_storage::log_dir::LogCheckpoint;
 
@@ -29,6 +29,7 @@ async fn write(shard: &Rc<Shard>) {
     let _turn = dirs.checkpointing().await;
     let written = dirs.write_checkpoints(&shard.background, &all(shard)).await;
     dirs.checkpoints_written(written, &all(shard));
+    incomplete::unmark_complete(shard).await;
 }
 
 /// The checkpoints of all partitions.
@@ -46,7 +47,8 @@ pub(crate) fn of(shard: &Shard, partition: &Partition) -> LogCheckpoint {
         recovery_point: driver.log().recovery_point(),
         high_watermark: match partition.group() {
             METADATA_GROUP => shard.metadata_end(),
-            _ => driver.high_watermark(),
+            // After a start, the replica knows no high watermark until a leader tells it.
+            _ => (driver.log().checkpointed_high_watermark()).max(driver.high_watermark()),
         },
         log_start_offset: driver.log_start_offset(),
         cleaned_to: driver.log().cleaned_to(),

@@ -86,6 +86,8 @@ codes! {
     Archive = "archive",
     /// Clients wait for `klamm recover`.
     Recovery = "recovery",
+    /// A replica had acknowledged records that its leader lacked, and has kept them in a file.
+    RecordsCut = "records_cut",
     /// A broker's clock differs from the others.
     Clock = "clock",
     /// The certificate of a listener has expired, expires soon, or could not be replaced.

@@ -86,6 +86,7 @@ impl OpenLog {
             cursors: super::cursors::Cursors::default(),
             open_indexes: super::indexes::OpenIndexes::default(),
             tail,
+            losses: super::losses::Losses::default(),
             truncations: 0,
             offline: None,
             closed: false,

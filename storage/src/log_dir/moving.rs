@@ -148,6 +148,12 @@ impl LogDir {
         self.make_way(topic_partition, topic_id)
             .map_err(MoveError::Target)?;
         let group = group_of(topic_partition, topic_id);
+        // The vote bar moves with the log. An interrupted move may have left one here.
+        let marked = match from.is_incomplete(group) {
+            true => self.mark_incomplete(&[group]),
+            false => self.mark_complete(&[group]),
+        };
+        marked.map_err(MoveError::Target)?;
         let state = GroupState {
             closed_at: Some((left.files.end_offset(), left.next_index)),
             cut_to: None,

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use klamm_model::{Offset, Timestamp, TopicId, TopicPartition};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{LogDir, LogDirError, moving};
+use super::{BootKind, LogDir, LogDirError, moving};
 use crate::checkpoint;
 use crate::disk::{self, Disk, DiskError};
 use crate::journal::{GroupId, Journal};
@@ -54,6 +54,8 @@ pub(super) struct Partitions {
     interrupted_moves: Vec<TopicPartition>,
     /// Directories of deleted partitions that still existed when the log directory was opened.
     leftovers: Mutex<Vec<PathBuf>>,
+    /// The groups of those directories.
+    deleted: BTreeSet<GroupId>,
 }
 
 impl Partitions {
@@ -71,11 +73,17 @@ impl Partitions {
         let mut nameless = Vec::new();
         let mut interrupted_moves = Vec::new();
         let mut leftovers = Vec::new();
+        let mut deleted = BTreeSet::new();
         let is_full = disk.space(root)?.available_bytes < needed_bytes;
         let groups: BTreeSet<_> = journal.groups().into_iter().collect();
         for entry in disk.list(root)?.into_iter().filter(|entry| entry.is_dir) {
             let path = root.join(&entry.name);
-            if is_leftover(&entry.name) {
+            if let Some(group) = group_of_leftover(&entry.name) {
+                // A directory with a number is that of a log which a copy has replaced.
+                let stem = entry.name.strip_suffix(DELETE_SUFFIX);
+                if stem.is_some_and(|stem| without_number(stem) == stem) {
+                    deleted.insert(group);
+                }
                 // Another copy of the partition will get the same name.
                 if !is_full && !entry.name.ends_with(COPY_SUFFIX) {
                     leftovers.push(path);
@@ -121,35 +129,32 @@ impl Partitions {
                 }
             }
         }
-        let partitions = Self {
+        Ok(Self {
             by_name: Mutex::new(by_name),
             nameless,
             interrupted_moves,
             leftovers: Mutex::new(leftovers),
-        };
-        // While a partition's topic id is unknown, its group would look like an orphan.
-        if partitions.nameless.is_empty() {
-            partitions.drop_orphans(journal)?;
-        }
-        Ok(partitions)
+            deleted,
+        })
     }
 
-    /// Drops the groups without a directory: their deletion was interrupted after the directory was
-    /// renamed.
-    fn drop_orphans(&self, journal: &Journal) -> Result<(), LogDirError> {
-        let groups: BTreeSet<GroupId> = {
-            let by_name = self.lock();
-            by_name
-                .iter()
-                .map(|(name, known)| group_of(name, known.topic_id))
-                .collect()
-        };
-        for group in journal.groups() {
-            if !groups.contains(&group) {
-                journal.drop_group(group)?;
-            }
-        }
-        Ok(())
+    /// The groups of all partitions whose topic id is known.
+    pub(super) fn groups(&self) -> BTreeSet<GroupId> {
+        let by_name = self.lock();
+        let groups = by_name
+            .iter()
+            .map(|(name, known)| group_of(name, known.topic_id));
+        groups.collect()
+    }
+
+    /// Whether the topic id of some partition is unknown.
+    pub(super) fn has_nameless(&self) -> bool {
+        !self.nameless.is_empty()
+    }
+
+    /// Whether the previous process had begun to delete a partition.
+    pub(super) fn was_deleted(&self, group: GroupId) -> bool {
+        self.deleted.contains(&group)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, KnownDirectory>> {
@@ -328,7 +333,31 @@ impl LogDir {
                 .unwrap_or(Offset::ZERO),
             now,
         };
-        open.open()
+        let high_watermark = checkpoint.map_or(Offset::ZERO, |known| known.high_watermark);
+        let written_end = self.written_end(group, high_watermark);
+        let mut log = open.open()?;
+        if log.log_end_offset() < written_end {
+            self.incomplete.add(&[group])?;
+        }
+        log.set_history(self.incomplete.contains(group), high_watermark);
+        Ok(log)
+    }
+
+    /// An offset that the files of a log must reach, according to the journal and the checkpoint.
+    /// Recovery itself takes a missing end for a write that did not finish.
+    fn written_end(&self, group: GroupId, high_watermark: Offset) -> Offset {
+        // Unsynced records may be missing for good reason, and no replica votes anyway.
+        if self.boot().kind == BootKind::Lossy {
+            return Offset::ZERO;
+        }
+        let state = self.journal.group(group);
+        // An entry without records is journaled after the batches before it are written.
+        let last_meta = state.metas.last();
+        let journaled = last_meta.map_or(Offset::ZERO, |meta| meta.at_offset);
+        match state.cut_to {
+            Some(_) => journaled,
+            None => journaled.max(high_watermark),
+        }
     }
 
     fn create(
@@ -502,18 +531,18 @@ pub(super) fn set_aside_name(
     format!("{}{suffix}", &topic[..kept])
 }
 
-/// Whether a directory has a name that [`set_aside_name`] creates for directories to be removed.
-fn is_leftover(name: &str) -> bool {
+/// The group of a directory with a name that [`set_aside_name`] creates for directories to be removed;
+/// `None` for other names.
+fn group_of_leftover(name: &str) -> Option<GroupId> {
     let deleted = name.strip_suffix(DELETE_SUFFIX).map(without_number);
-    let Some(stem) = deleted.or_else(|| name.strip_suffix(COPY_SUFFIX)) else {
-        return false;
-    };
-    let is_id = |id: &str| {
-        let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        id.len() == 32 && id.bytes().all(is_digit)
-    };
-    stem.rsplit_once('.')
-        .is_some_and(|(partition, id)| is_id(id) && TopicPartition::parse(partition).is_some())
+    let stem = deleted.or_else(|| name.strip_suffix(COPY_SUFFIX))?;
+    let (partition, id) = stem.rsplit_once('.')?;
+    let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    if id.len() != 32 || !id.bytes().all(is_digit) {
+        return None;
+    }
+    let topic_id = TopicId::from_bytes(u128::from_str_radix(id, 16).ok()?.to_be_bytes());
+    Some(group_of(&TopicPartition::parse(partition)?, topic_id))
 }
 
 /// Removes the number from the name of an old log that a copy has replaced.

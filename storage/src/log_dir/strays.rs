@@ -19,13 +19,19 @@ impl LogDir {
         topic_id: TopicId,
     ) -> Result<bool, DiskError> {
         let found = self.partitions.lock().get(topic_partition).copied();
+        let group = group_of(topic_partition, topic_id);
         match found {
             Some(found) if found.topic_id == topic_id && found.is_ours => return Ok(true),
+            Some(found) if found.topic_id == topic_id => {
+                // The records may be this replica's, and its journal lost or too old.
+                self.incomplete.add(&[group])?;
+                self.set_stray_aside(topic_partition, topic_id)?;
+            }
             Some(found) => self.set_stray_aside(topic_partition, found.topic_id)?,
             None => {
                 // If the journal has the group, the records are valid and only the file with the
                 // topic id is missing.
-                let is_known = self.journal.knows(group_of(topic_partition, topic_id));
+                let is_known = self.journal.knows(group);
                 let directory = self.path.join(topic_partition.to_string());
                 if !is_known && is_in_use(&*self.disk, &directory)? {
                     self.set_stray_aside(topic_partition, topic_id)?;

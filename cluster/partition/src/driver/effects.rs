@@ -137,8 +137,14 @@ impl PartitionDriver {
         outcomes: &mut Vec<Outcome>,
     ) {
         self.sending.truncate(from);
-        self.steps
-            .push(Step::Truncate { from, end }, &mut self.writes);
+        // The replica knows only what was visible since its start.
+        let were_visible = lost_visible || end < self.log.checkpointed_high_watermark();
+        let step = Step::Truncate {
+            from,
+            end,
+            keeps_records: were_visible,
+        };
+        self.steps.push(step, &mut self.writes);
         let last = LogIndex(from.0 - 1);
         self.flush_wanted = last.min(self.flush_wanted);
         self.watermarks.truncate(end);
@@ -147,7 +153,7 @@ impl PartitionDriver {
         }
         outcomes.push(Outcome::Truncated {
             end_offset: end,
-            lost_visible,
+            lost_visible: were_visible,
         });
     }
 

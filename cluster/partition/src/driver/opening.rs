@@ -27,7 +27,8 @@ pub struct DriverParams {
     pub seed: u64,
     /// A number that differs each time the replica starts.
     pub life: u64,
-    /// Whether acknowledged entries may be missing from the log.
+    /// Whether acknowledged entries may be missing from the log because of a power loss. The log knows
+    /// the other causes itself.
     pub recovering: bool,
     /// Whether this replica is the group's preferred leader.
     pub preferred: bool,
@@ -77,7 +78,7 @@ impl PartitionDriver {
             id: params.replica,
             seed: params.seed,
             life: params.life,
-            recovering: params.recovering,
+            recovering: params.recovering || log.is_incomplete(),
             preferred: params.preferred,
             visible_when: visible_when(log.config()),
         };

@@ -42,6 +42,8 @@ pub(super) enum Step {
     Truncate {
         from: LogIndex,
         end: Offset,
+        /// Whether the records were visible, so that they are copied to a file first.
+        keeps_records: bool,
     },
     /// Record that the log is committed up to this entry.
     Committed(LogIndex),
@@ -122,7 +124,14 @@ impl Steps {
                     })?;
                     self.unsynced_hint = true;
                 }
-                Step::Truncate { from, end } => {
+                Step::Truncate {
+                    from,
+                    end,
+                    keeps_records,
+                } => {
+                    if *keeps_records {
+                        log.keep_records(*end);
+                    }
                     log.truncate_from(*from)?;
                     assert_eq!(log.log_end_offset(), *end, "replicas agree on what stays");
                 }

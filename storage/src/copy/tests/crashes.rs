@@ -372,6 +372,11 @@ fn a_partition_deleted_meanwhile_does_not_reappear() {
         disk.restart(Crash::PowerLoss);
         let dir = open_dir(&disk).unwrap();
         assert_eq!(dir.partitions(), [], "{at}");
+        // The journal may not know of the deletion, and keeps the vote until the broker confirms it.
+        dir.mark_complete(&dir.incomplete_logs()).unwrap();
+        drop(dir);
+        disk.restart(Crash::Kill);
+        let dir = open_dir(&disk).unwrap();
         assert_eq!(dir.journal().groups(), [], "{at}");
         no_leftovers(&disk, "deleted");
     }

@@ -166,8 +166,10 @@ fn go_on(disk: &MemDisk, dirs: Dirs, log: &mut Log, what: &str) {
     assert_eq!(said(&mut log), expected, "{what}");
     assert_eq!(log.hard_state(), voted(9), "{what}");
     for dir in [&dirs.old, &dirs.new] {
-        let groups = usize::from(dirs.has(dir));
-        assert_eq!(dir.journal().groups().len(), groups, "{what}");
+        let mut groups = dir.journal().groups();
+        // An orphan keeps its vote until the broker finds the partition in the other directory.
+        groups.retain(|group| !dir.is_incomplete(*group));
+        assert_eq!(groups.len(), usize::from(dirs.has(dir)), "{what}");
     }
     let is_leftover = |path: &std::path::PathBuf| {
         let path = path.display().to_string();
@@ -346,4 +348,16 @@ fn an_interrupted_move_is_known_after_a_restart() {
             .interrupted_moves()
             .is_empty()
     );
+}
+
+#[test]
+fn an_incomplete_log_stays_incomplete_in_its_new_directory() {
+    let (disk, _) = template();
+    let group = group_of(&partition(), TOPIC_ID);
+    open_dir(&disk).unwrap().mark_incomplete(&[group]).unwrap();
+    assert!(start_and_move(&disk));
+    disk.restart(Crash::PowerLoss);
+    let dirs = Dirs::open(&disk).unwrap();
+    assert!(dirs.has(&dirs.new));
+    assert!(dirs.open_log().unwrap().is_incomplete());
 }

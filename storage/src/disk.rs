@@ -4,6 +4,7 @@
 //! The two implementations, [`FileDisk`](crate::FileDisk) and [`MemDisk`](crate::MemDisk), pass the
 //! same test suite. Both traits are object safe: a virtual call per system call costs nothing.
 
+mod calls;
 mod closing;
 mod mapping;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use calls::{CallAges, DiskCalls, RunningCall};
 pub use closing::ReleasedHandle;
 pub(crate) use closing::{ClosedBy, Closer};
 pub use mapping::Mapping;

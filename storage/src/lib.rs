@@ -45,7 +45,7 @@ pub use copy::{
     CopiedSegment, CopyEnd, CopyError, LogCopy, LogManifest, MalformedManifest, ManifestError,
     Part, PartError, WantedPart,
 };
-pub use disk::{Disk, DiskError, DiskFile, Mapping, ReleasedHandle, Space};
+pub use disk::{CallAges, Disk, DiskCalls, DiskError, DiskFile, Mapping, ReleasedHandle, Space};
 pub use file_disk::FileDisk;
 pub use journal::{
     Anchor, CompactedPart, CopiedLog, CopyState, GroupId, GroupState, Journal, JournalError,

@@ -48,7 +48,7 @@ use klamm_model::{
     Instant, LeaderEpoch, LogIndex, Offset, ProducerId, Term, Timestamp, TopicId, TopicPartition,
 };
 
-use crate::disk::{self, Disk, DiskError};
+use crate::disk::{self, Disk, DiskCalls, DiskError};
 use crate::journal::{GroupId, GroupState, Journal};
 use crate::segment::mappings::Mappings;
 use crate::segment::{Segment, Spare};
@@ -153,6 +153,8 @@ pub struct Log {
 #[derive(Clone, Debug)]
 pub(crate) struct LogLocation {
     pub(crate) disk: Arc<dyn Disk>,
+    /// `disk` counts its own calls. Loading mapped pages does not go through it.
+    pub(crate) calls: Arc<DiskCalls>,
     /// The permanent id of the log directory.
     pub(crate) directory_id: TopicId,
     pub(crate) directory: Arc<Path>,
@@ -179,6 +181,11 @@ impl Log {
     /// The journal that all logs of the directory share.
     pub fn journal(&self) -> &Arc<Journal> {
         &self.place.journal
+    }
+
+    /// The running calls to the disk, of all logs of the directory.
+    pub fn disk_calls(&self) -> &Arc<DiskCalls> {
+        &self.place.calls
     }
 
     /// The log's settings.

@@ -38,6 +38,7 @@ mod partitions;
 mod siblings;
 mod strays;
 mod unsynced;
+mod watched;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -47,7 +48,7 @@ use klamm_model::TopicPartition;
 use parking_lot::Mutex;
 
 use crate::copy::Turns;
-use crate::disk::{Disk, DiskError, DiskLock, Space};
+use crate::disk::{Disk, DiskCalls, DiskError, DiskLock, Space};
 use crate::journal::Journal;
 use crate::log::AppendedBytes;
 use crate::segment::mappings::Mappings;
@@ -63,7 +64,8 @@ use partitions::Partitions;
 pub(crate) use partitions::write_metadata;
 pub use partitions::{DeleteLogTicket, FoundPartition};
 pub use siblings::Sibling;
-use unsynced::{Mark, MarkingDisk};
+use unsynced::Mark;
+use watched::WatchedDisk;
 
 /// How to open a log directory.
 #[derive(Clone, Debug)]
@@ -103,6 +105,7 @@ pub struct LogDir {
     copies_placed: AtomicU64,
     ballast: Ballast,
     mark: Arc<Mark>,
+    calls: Arc<DiskCalls>,
     /// Declared last, so that the lock is released after everything else is dropped.
     _lock: Box<dyn DiskLock>,
 }
@@ -157,8 +160,13 @@ impl LogDir {
             }
             Err(error) => return Err(error.into()),
         };
-        let (marking, mark) = MarkingDisk::new(disk, path);
-        let disk: Arc<dyn Disk> = Arc::new(marking);
+        let mark = Arc::new(Mark::new(Arc::clone(&disk), path));
+        let calls = Arc::new(DiskCalls::default());
+        let disk: Arc<dyn Disk> = Arc::new(WatchedDisk {
+            disk,
+            mark: Arc::clone(&mark),
+            calls: Arc::clone(&calls),
+        });
         let (boot, unsynced) = boot::begin(&*disk, path, is_new)?;
         mark.renew()?;
         if is_new {
@@ -202,6 +210,7 @@ impl LogDir {
             copies_placed: AtomicU64::new(boot.incarnation << 32),
             ballast: Ballast::new(options.ballast_bytes),
             mark,
+            calls,
             disk,
             _lock: lock,
         };
@@ -249,6 +258,11 @@ impl LogDir {
     /// The Raft journal.
     pub fn journal(&self) -> &Arc<Journal> {
         &self.journal
+    }
+
+    /// The running calls to the disk.
+    pub fn calls(&self) -> &Arc<DiskCalls> {
+        &self.calls
     }
 
     /// The space on the disk. The ballast counts as used, even while it is freed.

@@ -1,8 +1,10 @@
 //! Reads that do not block on the disk. If bytes are not in memory, the caller gets a ticket that
 //! loads them.
 
+use std::sync::Arc;
+
 use super::{Log, OfflineError, ReadError};
-use crate::disk::DiskError;
+use crate::disk::{DiskCalls, DiskError};
 use crate::segment::residency::{ColdRange, TryLoadError};
 
 /// The result of a read that does not block on the disk.
@@ -22,6 +24,7 @@ pub enum Attempt<T> {
 #[must_use = "nothing is loaded until the ticket runs"]
 pub struct PopulateTicket {
     cold: ColdRange,
+    calls: Arc<DiskCalls>,
     truncations: u64,
 }
 
@@ -42,6 +45,7 @@ impl PopulateTicket {
 
     /// Loads the bytes. Blocks on the disk.
     pub fn run(self) -> PopulateDone {
+        let _call = self.calls.begin_short();
         PopulateDone {
             result: self.cold.populate(),
             truncations: self.truncations,
@@ -114,6 +118,7 @@ impl Log {
             Ok(done) => Ok(Attempt::Done(done)),
             Err(TryReadError::Cold(cold)) => Ok(Attempt::Cold(PopulateTicket {
                 cold,
+                calls: Arc::clone(&self.place.calls),
                 truncations: self.truncations,
             })),
             Err(TryReadError::Failed(error)) => Err(error),

@@ -316,6 +316,7 @@ impl LogDir {
         let open = OpenLog {
             place: LogLocation {
                 disk: Arc::clone(&self.disk),
+                calls: Arc::clone(&self.calls),
                 directory_id: self.identity.directory_id,
                 directory: directory.into(),
                 group,

@@ -5,7 +5,7 @@
 //! power loss they are gone. Therefore:
 //!
 //! 1. The first fsync that fails in a log directory leaves a mark in its boot file
-//!    ([`MarkingDisk`]).
+//!    ([`WatchedDisk`](super::watched::WatchedDisk)).
 //! 2. If a start finds the mark, it considers nothing above a recovery point as durable. It writes
 //!    the same bytes again, which makes the pages dirty, and syncs them, before anything else is
 //!    read ([`write_again`]).
@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use super::checkpoints::Checkpoints;
 use super::partitions::Partitions;
 use super::{LogDirError, boot};
-use crate::disk::{DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, OpenMode, Space};
+use crate::disk::{DirEntry, Disk, DiskError, DiskFile, OpenMode};
 use crate::journal::{Journal, JournalError};
 use crate::log::parse_name;
 use crate::segment::residency::WaitPolicy;
@@ -50,7 +50,7 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    fn new(disk: Arc<dyn Disk>, root: &Path) -> Self {
+    pub(super) fn new(disk: Arc<dyn Disk>, root: &Path) -> Self {
         Self {
             disk,
             root: root.to_owned(),
@@ -73,7 +73,7 @@ impl Mark {
     }
 
     /// Passes the result of an fsync on. Writes the mark if it failed.
-    fn note_failure(&self, synced: Result<(), DiskError>) -> Result<(), DiskError> {
+    pub(super) fn note_failure(&self, synced: Result<(), DiskError>) -> Result<(), DiskError> {
         if let Err(cause) = &synced
             // The file could not be opened, so nothing is lost.
             && !(cause.is_not_found() || cause.is_no_files())
@@ -232,108 +232,6 @@ impl Rewriter<'_> {
 fn base_of_log(entry: &DirEntry) -> Option<Offset> {
     let (base, suffix) = parse_name(&entry.name)?;
     (suffix == "log").then_some(base)
-}
-
-/// A disk that writes the [`Mark`] of a log directory when an fsync fails, on any thread.
-#[derive(Debug)]
-pub(super) struct MarkingDisk {
-    disk: Arc<dyn Disk>,
-    mark: Arc<Mark>,
-}
-
-impl MarkingDisk {
-    pub(super) fn new(disk: Arc<dyn Disk>, root: &Path) -> (Self, Arc<Mark>) {
-        let mark = Arc::new(Mark::new(Arc::clone(&disk), root));
-        let marking = Self {
-            disk,
-            mark: Arc::clone(&mark),
-        };
-        (marking, mark)
-    }
-}
-
-impl Disk for MarkingDisk {
-    fn create_dir_all(&self, path: &Path) -> Result<(), DiskError> {
-        self.disk.create_dir_all(path)
-    }
-
-    fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError> {
-        let file = self.disk.open(path, open)?;
-        let mark = Arc::clone(&self.mark);
-        Ok(Arc::new(MarkingFile { file, mark }))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
-        self.disk.rename(from, to)
-    }
-
-    fn remove_file(&self, path: &Path) -> Result<(), DiskError> {
-        self.disk.remove_file(path)
-    }
-
-    fn remove_dir_all(&self, path: &Path) -> Result<(), DiskError> {
-        self.disk.remove_dir_all(path)
-    }
-
-    fn list(&self, path: &Path) -> Result<Vec<DirEntry>, DiskError> {
-        self.disk.list(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> Result<(), DiskError> {
-        self.mark.note_failure(self.disk.sync_dir(path))
-    }
-
-    fn space(&self, path: &Path) -> Result<Space, DiskError> {
-        self.disk.space(path)
-    }
-
-    fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, DiskError> {
-        self.disk.lock(path)
-    }
-
-    fn boot_id(&self) -> Option<String> {
-        self.disk.boot_id()
-    }
-}
-
-#[derive(Debug)]
-struct MarkingFile {
-    file: Arc<dyn DiskFile>,
-    mark: Arc<Mark>,
-}
-
-impl DiskFile for MarkingFile {
-    fn write_at(&self, slices: &mut [IoSlice<'_>], position: u64) -> Result<(), DiskError> {
-        self.file.write_at(slices, position)
-    }
-
-    fn read_at(&self, buffer: &mut [u8], position: u64) -> Result<usize, DiskError> {
-        self.file.read_at(buffer, position)
-    }
-
-    fn read_at_once(&self, buffer: &mut [u8], position: u64) -> Result<Option<usize>, DiskError> {
-        self.file.read_at_once(buffer, position)
-    }
-
-    fn sync_data(&self) -> Result<(), DiskError> {
-        self.mark.note_failure(self.file.sync_data())
-    }
-
-    fn truncate(&self, length: u64) -> Result<(), DiskError> {
-        self.file.truncate(length)
-    }
-
-    fn allocate(&self, position: u64, length: u64) -> Result<(), DiskError> {
-        self.file.allocate(position, length)
-    }
-
-    fn length(&self) -> Result<u64, DiskError> {
-        self.file.length()
-    }
-
-    fn map_read_only(&self, length: usize) -> Result<Mapping, DiskError> {
-        self.file.map_read_only(length)
-    }
 }
 
 #[cfg(test)]

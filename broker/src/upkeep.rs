@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use klamm_archive::{Archiver, worker};
 use klamm_data_plane::counters::history;
-use klamm_data_plane::shard::{Shard, clocks, disks, hosting, in_sync, log_starts};
+use klamm_data_plane::shard::{
+    Shard, clocks, disks, hosting, in_sync, links, log_starts, withdrawal,
+};
 use klamm_data_plane::tasks;
 use klamm_metadata::Decision;
 
@@ -51,9 +53,8 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         every(IN_SYNC_INTERVAL, shard, in_sync::review);
         every(BALANCE_INTERVAL, shard, replicas::restore_preferred_leaders);
         every(LOG_START_INTERVAL, shard, log_starts::tell_all);
-        every(clocks::INTERVAL, shard, |shard| {
-            tasks::spawn(clocks::compare(shard.clone()));
-        });
+        tasks::spawn(clocks::watch(shard.clone()));
+        tasks::spawn(links::watch(shard.clone()));
         tasks::spawn(rounds::run(broker.operations.clone()));
         tasks::spawn(outages::watch(broker.operations.clone()));
     }
@@ -64,7 +65,8 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         apply_retention,
     ));
     tasks::spawn(open_missing(shard.clone()));
-    tasks::spawn(disks::watch(shard.clone()));
+    every(disks::TICK, shard, disks::tick_calls);
+    tasks::spawn(withdrawal::watch(shard.clone()));
     cleaner::start(&broker.cleaner);
     broker.mirrors.metadata_changed();
     let intervals = [

@@ -3,9 +3,10 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::Poll;
 
-use klamm_storage::{PopulateDone, PopulateTicket};
+use klamm_storage::{DiskCalls, PopulateDone, PopulateTicket};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -126,7 +127,23 @@ impl Background {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let mut task = self.start_boxed(Box::new(move || Box::new(work())));
+        let mut task = self.start_boxed(Box::new(move || Box::new(work())), None);
+        async move { tasks::unbox(tasks::join(&mut task).await) }
+    }
+
+    /// Like [`start_work`](Self::start_work), for a write or an fsync that partitions wait for. If it
+    /// takes more than a few seconds, its disk counts as hanging. Waiting for a free thread does not
+    /// count, because thousands of new partitions can cause that on a good disk.
+    pub(crate) fn start_disk_work<T, W>(
+        &self,
+        calls: Arc<DiskCalls>,
+        work: W,
+    ) -> impl Future<Output = T> + use<T, W>
+    where
+        T: Send + 'static,
+        W: FnOnce() -> T + Send + 'static,
+    {
+        let mut task = self.start_boxed(Box::new(move || Box::new(work())), Some(calls));
         async move { tasks::unbox(tasks::join(&mut task).await) }
     }
 
@@ -134,12 +151,17 @@ impl Background {
     fn start_boxed(
         &self,
         work: Box<dyn FnOnce() -> BoxedResult + Send>,
+        calls: Option<Arc<DiskCalls>>,
     ) -> JoinHandle<BoxedResult> {
         match simulation::machine() {
-            None => self.handle.spawn_blocking(work),
+            None => self.handle.spawn_blocking(move || {
+                let _call = calls.as_deref().map(DiskCalls::begin_short);
+                work()
+            }),
             Some(machine) => {
                 let time = machine.background_time(self.name);
                 tokio::task::spawn_local(async move {
+                    let _call = calls.as_deref().map(DiskCalls::begin_short);
                     tokio::time::sleep(time).await;
                     work()
                 })

@@ -2,7 +2,7 @@
 //!
 //! *Ready* is for load balancers and rolling restarts: in a cluster, all replicas were open and had
 //! caught up with their leaders once since the start, the disks accept new records, and the broker
-//! is not stopping. A broker that is alone is ready although a partition cannot be opened: nobody
+//! has not withdrawn and is not stopping. A broker that is alone is ready although a partition cannot be opened: nobody
 //! else could serve the others.
 //!
 //! *Live* is for supervisors that kill and restart a hanging broker: the data plane's thread still
@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use klamm_model::Instant;
+use parking_lot::Mutex;
 
 use crate::clock::Clock;
 
@@ -93,11 +94,26 @@ impl DiskHealth {
     const ALL: [Self; 3] = [Self::Sound, Self::Full, Self::Failed];
 }
 
+/// Why a running broker sends its clients to other brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Withdrawal {
+    /// A call to a disk has not returned for seconds.
+    #[error("the disk of a log directory hangs")]
+    DiskHangs,
+    /// Most other brokers are unreachable.
+    #[error("it cannot reach most of the other brokers")]
+    Isolated,
+    /// A majority of the brokers agrees on another time.
+    #[error("its clock differs from those of the other brokers")]
+    Clock,
+}
+
 /// State that the data plane sets and the admin port reads.
 #[derive(Debug)]
 pub struct Health {
     phase: AtomicU8,
     disks: AtomicU8,
+    withdrawal: Mutex<Option<Withdrawal>>,
     /// Time of the last heartbeat, in milliseconds since the start.
     heartbeat: AtomicU64,
 }
@@ -175,6 +191,9 @@ pub enum HealthProblem {
     /// At least one log directory has failed, and stays offline until a restart.
     #[error("the disk of a log directory has failed: replace it, then restart the broker")]
     DiskFailed,
+    /// The broker returns by itself when the cause is gone.
+    #[error("the broker has withdrawn, because {0}: `klamm cluster status` has the details")]
+    Withdrawn(Withdrawal),
 }
 
 impl Health {
@@ -183,6 +202,7 @@ impl Health {
         let health = Self {
             phase: AtomicU8::new(Phase::Starting as u8),
             disks: AtomicU8::new(DiskHealth::Sound as u8),
+            withdrawal: Mutex::new(None),
             heartbeat: AtomicU64::new(0),
         };
         health.beat(now);
@@ -199,6 +219,17 @@ impl Health {
     /// Sets the current state of the disks.
     pub(crate) fn set_disks(&self, disks: DiskHealth) {
         self.disks.store(disks as u8, Ordering::Release);
+    }
+
+    /// Sets why the broker has withdrawn, or that it has not.
+    pub(crate) fn set_withdrawal(&self, withdrawal: Option<Withdrawal>) {
+        *self.withdrawal.lock() = withdrawal;
+    }
+
+    /// Fails if clients should use other brokers until this one has returned.
+    pub fn not_withdrawn(&self) -> Result<(), HealthProblem> {
+        let withdrawal = *self.withdrawal.lock();
+        withdrawal.map_or(Ok(()), |why| Err(HealthProblem::Withdrawn(why)))
     }
 
     fn disks(&self) -> Result<(), HealthProblem> {
@@ -237,6 +268,13 @@ impl Health {
     /// Succeeds if clients should connect to this broker, and a rolling restart may continue with
     /// the next one.
     pub fn ready(&self, now: Instant) -> Result<(), HealthProblem> {
+        self.running(now).and_then(|()| self.not_withdrawn())
+    }
+
+    /// Like [`ready`](Self::ready), but a withdrawal is no failure. For supervisors that restart a broker
+    /// whose check fails, such as systemd and ECS: a restart cures no cause of a withdrawal, and the broker
+    /// may be the only one left.
+    pub fn running(&self, now: Instant) -> Result<(), HealthProblem> {
         match self.phase() {
             Phase::Starting => Err(HealthProblem::Starting),
             Phase::SeeksCluster => Err(HealthProblem::SeeksCluster),
@@ -297,6 +335,10 @@ mod tests {
             assert_eq!(health.ready(at(607)), expected);
             assert_eq!(health.live(at(607)), Ok(()), "a restart makes no room");
         }
+        health.set_withdrawal(Some(Withdrawal::Isolated));
+        let withdrawn = HealthProblem::Withdrawn(Withdrawal::Isolated);
+        assert_eq!(health.ready(at(607)), Err(withdrawn));
+        assert_eq!(health.running(at(607)), Ok(()), "a restart cures nothing");
         health.enter(Phase::Stopping);
         health.enter(Phase::Running);
         assert_eq!(health.ready(at(607)), Err(HealthProblem::Stopping));

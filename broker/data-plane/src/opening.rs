@@ -87,6 +87,8 @@ pub struct Opener<'a> {
     pub background: &'a Background,
     /// The clock of the shard.
     pub clock: Clock,
+    /// The time by which idle producers expire: see [`Shard::checked_wall`](crate::shard::Shard::checked_wall).
+    pub wall: Timestamp,
     /// The broker's settings, which complete those of the topics.
     pub config: &'a BrokerConfig,
     /// Where lost records and the traffic of the partitions are counted.
@@ -103,7 +105,8 @@ impl Opener<'_> {
             .map(|wanted| {
                 let config = log_config(&wanted.config, self.config);
                 let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
-                let (first, now) = (wanted.first_log(), self.clock.wall());
+                let first = wanted.first_log();
+                let now = self.wall;
                 let work = move || {
                     first.map_or(Ok(()), |first| open.begin_if_missing(&first))?;
                     open_log(open, now)
@@ -177,7 +180,7 @@ impl Opener<'_> {
         }
         let config = log_config(&wanted.config, self.config);
         let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
-        let now = self.clock.wall();
+        let now = self.wall;
         self.background.run(move || open_log(open, now)).await
     }
 

@@ -28,7 +28,7 @@ use klamm_partition::{AppendOrigin, Outcome, PartitionDriver, StageError, Staged
 use klamm_protocol::ErrorCode;
 use klamm_replication::{JournalTicket, Members, ReplicaId};
 use klamm_storage::GroupId as Group;
-use klamm_storage::{AppendDone, AppendTicket, LogConfig};
+use klamm_storage::{AppendDone, AppendTicket, DiskCalls, LogConfig};
 use tokio::sync::Notify;
 
 use self::acks::{AckPoint, AckTarget, Acks};
@@ -222,6 +222,11 @@ impl Partition {
     /// The writer for the partition's log directory.
     pub fn writer(&self) -> &Rc<Writer> {
         &self.writer
+    }
+
+    /// The running calls to the disk of the partition's log directory.
+    pub(crate) fn disk_calls(&self) -> Arc<DiskCalls> {
+        self.driver().log().disk_calls().clone()
     }
 
     /// Traffic counters of the topic.

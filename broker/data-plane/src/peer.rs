@@ -185,6 +185,19 @@ impl Peers {
         broker == self.own.broker || self.link(broker).is_some_and(|link| link.is_up())
     }
 
+    /// The other brokers with a connection in each direction.
+    pub(crate) fn connected(&self) -> BTreeSet<BrokerId> {
+        let incoming = self.incoming.borrow();
+        let senders = incoming.keys().copied();
+        senders.filter(|broker| self.is_alive(*broker)).collect()
+    }
+
+    /// Whether a broker is unreachable without having closed or refused a connection. Then the network
+    /// may be at fault.
+    pub(crate) fn is_silent(&self, broker: BrokerId) -> bool {
+        self.link(broker).is_some_and(|link| link.is_silent())
+    }
+
     /// The state of the links to all other brokers.
     pub fn link_states(&self) -> Vec<(BrokerId, LinkState)> {
         let links = self.links.borrow();

@@ -16,6 +16,7 @@ pub mod incomplete;
 mod journals;
 pub mod leaders;
 pub mod leadership;
+pub mod links;
 pub mod log_starts;
 pub mod lost_cluster;
 mod metadata_log;
@@ -24,6 +25,7 @@ mod syncing;
 mod ticks;
 pub mod topics;
 mod turns;
+pub mod withdrawal;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -46,12 +48,14 @@ use self::disks::Disks;
 use self::events::{Events, PartitionEvent};
 use self::hosting::HostingState;
 use self::journals::Journals;
+use self::links::Links;
 use self::lost_cluster::LostCluster;
 use self::ticks::Ticks;
 use self::topics::Topics;
 use crate::background::Background;
 use crate::clock::Clock;
 use crate::counters::Counters;
+use crate::health::Health;
 use crate::log_dirs::LogDirs;
 use crate::net::connection::NetShared;
 use crate::net::quota::ConnectionLimits;
@@ -120,6 +124,11 @@ pub struct Shard {
     pub background: Background,
     /// The rate limits for copies of logs.
     pub copy_throttles: CopyThrottles,
+    /// Whether the broker is alive and ready.
+    pub health: Arc<Health>,
+    /// Why this broker lets others lead, as last reviewed.
+    withdrawal_causes: RefCell<Vec<withdrawal::Cause>>,
+    links: Links,
     clocks: Clocks,
     events: Events,
     listeners: Vec<ListenerAddress>,
@@ -157,6 +166,8 @@ pub struct ShardParts {
     pub log_dirs: LogDirs,
     /// The state of the log directories' disks.
     pub disks: Disks,
+    /// Whether the broker is alive and ready.
+    pub health: Arc<Health>,
     /// The threads for work that may block.
     pub background: Background,
 }
@@ -180,6 +191,9 @@ impl Shard {
             disks: parts.disks,
             background: parts.background,
             copy_throttles: CopyThrottles::new(parts.clock),
+            health: parts.health,
+            withdrawal_causes: RefCell::default(),
+            links: Links::default(),
             clocks: Clocks::default(),
             events: Events::default(),
             listeners: parts.listeners,
@@ -320,6 +334,7 @@ impl Shard {
             dirs: &self.log_dirs,
             background: &self.background,
             clock: self.clock,
+            wall: self.checked_wall(),
             config,
             counters: self.counters(),
         }

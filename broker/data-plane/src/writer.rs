@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use klamm_model::Instant;
 use klamm_settings::WriterMode;
-use klamm_storage::{AppendDone, AppendTicket};
+use klamm_storage::{AppendDone, AppendTicket, DiskCalls};
 use nix::sys::resource::{UsageWho, getrusage};
 
 use crate::background::Background;
@@ -77,11 +77,12 @@ impl Writer {
     pub(crate) fn write_offloaded(
         self: Rc<Self>,
         ticket: AppendTicket,
+        calls: Arc<DiskCalls>,
     ) -> impl Future<Output = AppendDone> + 'static {
         let clock = self.clock;
         let written = self
             .thread
-            .start_work(move || WriteTiming::measure(clock, ticket));
+            .start_disk_work(calls, move || WriteTiming::measure(clock, ticket));
         async move {
             let (done, timing, end) = written.await;
             self.note(end, timing);

@@ -40,11 +40,11 @@ pub(super) async fn serve(call: Call<'_>, route: ClusterRoute) -> response::Resp
     answer_with(respond(call, route).await.unwrap_or_else(Response::from))
 }
 
-/// `GET /health/settled`: whether this broker is ready, and has been up for long enough that the
+/// `GET /health/settled`: whether this broker has finished its start, and has been up for long enough that the
 /// next one may stop. Like the other health checks, it does not need the data plane.
 pub(super) async fn settled(Call { subject, .. }: Call<'_>) -> Outcome {
     let now = subject.clock.now();
-    let problem = match subject.health.ready(now) {
+    let problem = match subject.health.running(now) {
         Err(why) => Some(why.to_string()),
         Ok(()) if now.since_start() >= subject.settled_after => None,
         Ok(()) => Some("the broker has just started, and clients may still avoid it".to_owned()),

@@ -119,8 +119,9 @@ fn idle(group: Group, size_bytes: u64) -> ReplicaReport {
 
 fn condition(readiness: Result<(), HealthProblem>) -> Condition {
     match readiness {
-        // A data plane that reports is no longer stuck.
-        Ok(()) | Err(HealthProblem::Stuck { .. }) => Condition::Ready,
+        // A data plane that reports is no longer stuck. A withdrawal is among the alarms, because older
+        // brokers reject a report with a new condition.
+        Ok(()) | Err(HealthProblem::Stuck { .. } | HealthProblem::Withdrawn(_)) => Condition::Ready,
         Err(
             HealthProblem::Starting
             | HealthProblem::SeeksCluster

@@ -3,7 +3,7 @@
 use klamm_archive::location;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request};
-use klamm_data_plane::shard::{clocks, log_starts};
+use klamm_data_plane::shard::{clocks, links, log_starts};
 use klamm_protocol::ErrorCode;
 
 use crate::appending;
@@ -37,6 +37,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if request == Request::ReadClock {
         return clocks::answer(shard);
+    }
+    if request == Request::ListLinks {
+        return links::answer(shard);
     }
     if let Request::FindToken(token) = request {
         return location::find_token(&broker.archiver, token).await;

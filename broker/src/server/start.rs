@@ -129,6 +129,7 @@ pub(super) async fn start(
         dirs: &log_dirs,
         background: &background,
         clock,
+        wall: clock.wall(),
         config: &config,
         counters: &counters,
     };
@@ -158,7 +159,8 @@ pub(super) async fn start(
         net: Rc::new(net_shared(&config, connections_max, meter)),
         metadata,
         peers: Peers::new(introduction, Rc::new(encryption(&owner.cluster_id))),
-        disks: Disks::new(config.identity.log_dirs.clone(), health.clone()),
+        disks: Disks::new(config.identity.log_dirs.clone()),
+        health: health.clone(),
         log_dirs,
         background,
         config,
@@ -435,6 +437,7 @@ mod tests {
             dirs: &dirs,
             background: &background,
             clock,
+            wall: clock.wall(),
             config: &BrokerConfig::of_defaults(),
             counters: &counters,
         };

@@ -45,7 +45,7 @@ impl Systemd {
         loop {
             let readiness = health.ready(clock.now());
             let status = readiness.map_or_else(|why| why.to_string(), |()| "ready".to_owned());
-            let is_news = readiness.is_ok() && !has_been_ready;
+            let is_news = health.running(clock.now()).is_ok() && !has_been_ready;
             let ready = if is_news { "READY=1\n" } else { "" };
             let is_sent = self.send(&format!("{ready}WATCHDOG=1\nSTATUS={status}"));
             has_been_ready |= is_news && is_sent;

@@ -1,5 +1,5 @@
-//! Replicas that should not lead, as reported by the brokers that hold them: because their disk has
-//! no room, or because they are offline.
+//! Replicas that should not lead, as reported by the brokers that hold them. The causes are in
+//! `shard::withdrawal`.
 //!
 //! Each broker sends the whole list to all others whenever it changes, and whenever it connects.
 //! Brokers whose version does not send a list count as fit.
@@ -13,12 +13,13 @@ use klamm_model::{BrokerId, PartitionIndex, TopicId};
 use super::Peers;
 use super::wire::Group;
 
-/// Why a replica should not lead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How badly a replica is suited to lead; later variants are worse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Unfitness {
-    /// The replica can lead, but its disk is nearly full or has begun to fail: others are better
-    /// leaders.
+    /// The replica can lead and vote, but others are better leaders.
     StepsDown,
+    /// The replica's disk does not respond, so it may be unable even to vote.
+    Hangs,
     /// The replica is offline. If it led, its followers have to elect another leader.
     Offline,
 }
@@ -72,6 +73,12 @@ impl Peers {
     /// Whether a broker is reachable, and its replica is not offline.
     pub fn is_serving(&self, broker: BrokerId, group: Group) -> bool {
         self.is_alive(broker) && self.unfit(broker, group) != Some(Unfitness::Offline)
+    }
+
+    /// Whether a broker is reachable, and has not reported a disk that hangs.
+    pub(crate) fn has_responsive_disks(&self, broker: BrokerId) -> bool {
+        let unfit = self.fitness.of(broker);
+        self.is_alive(broker) && !unfit.values().any(|why| *why == Unfitness::Hangs)
     }
 
     /// Whether a broker is reachable, and has not reported that its replica should not lead.

@@ -45,6 +45,9 @@ pub(crate) struct Link {
     /// Wakes the link's task, to connect immediately, to write, or to close.
     woken: Notify,
     is_closed: Cell<bool>,
+    /// Whether the last connection, or an attempt to connect since, has timed out. A later refusal does
+    /// not reset this, because it may come from a firewall.
+    has_timed_out: Cell<bool>,
     /// Why the connection must be replaced.
     broken: RefCell<Option<LinkError>>,
     pending_requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
@@ -97,6 +100,7 @@ impl Link {
             state: RefCell::default(),
             woken: Notify::new(),
             is_closed: Cell::new(false),
+            has_timed_out: Cell::new(false),
             broken: RefCell::default(),
             pending_requests: RefCell::default(),
             next_request: Cell::new(0),
@@ -141,6 +145,11 @@ impl Link {
     /// Whether there is a connection.
     pub(crate) fn is_up(&self) -> bool {
         self.up.borrow().is_some() && !self.is_broken()
+    }
+
+    /// See [`Peers::is_silent`](super::Peers::is_silent).
+    pub(super) fn is_silent(&self) -> bool {
+        !self.is_up() && self.has_timed_out.get()
     }
 
     fn is_broken(&self) -> bool {
@@ -210,8 +219,9 @@ impl Link {
 
     /// Tells the other broker which replicas here should not lead, if its version understands that.
     pub(super) fn send_unfit(&self, replicas: &UnfitReplicas) {
-        if self.level() >= Levels::FITNESS {
-            self.send(|unsent| unsent.push(&wire::unfit(replicas)));
+        let level = self.level();
+        if level >= Levels::FITNESS {
+            self.send(|unsent| unsent.push(&wire::unfit(replicas, level)));
         }
     }
 
@@ -306,6 +316,9 @@ impl Link {
         let (channel, welcome) = match socket::connect(&address, greeting, encryption).await {
             Ok(connected) => connected,
             Err(error) => {
+                if error.is_silence() {
+                    self.has_timed_out.set(true);
+                }
                 self.report(&address, &error, clock.now());
                 return Err(error);
             }
@@ -313,6 +326,7 @@ impl Link {
         let Channel { reader, writer } = channel.with_workers(workers);
         let writer = Rc::new(writer);
         self.broken.take();
+        self.has_timed_out.set(false);
         self.since.set(clock.now());
         self.state.borrow_mut().connections += 1;
         self.up.replace(Some(OpenConnection {
@@ -333,6 +347,7 @@ impl Link {
     /// Writes queued messages and receives replies until the connection ends.
     pub(crate) async fn serve(&self, connected: NewConnection, clock: Clock) {
         let end = self.run(connected).await;
+        self.has_timed_out.set(end.is_silence());
         self.up.take();
         self.since.set(clock.now());
         self.pending_requests.take();

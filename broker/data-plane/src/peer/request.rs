@@ -107,6 +107,8 @@ pub enum Request {
     CreateTopic(NewTopic),
     /// A `klamm_mirror::Query`, in JSON.
     Mirror(Bytes),
+    /// Asks which brokers the other one is connected to.
+    ListLinks,
 }
 
 /// The answer to a [`Request`].
@@ -178,6 +180,7 @@ mod kind {
     pub(super) const APPEND: u8 = 25;
     pub(super) const CREATE_TOPIC: u8 = 26;
     pub(super) const MIRROR: u8 = 27;
+    pub(super) const LIST_LINKS: u8 = 28;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -205,6 +208,7 @@ impl Request {
             | Self::SkipToArchiveEnd(_) => Levels::CROSS_CHECKS,
             Self::ShareState(_) | Self::Append(..) | Self::CreateTopic(_) => Levels::MODERN_GROUPS,
             Self::Mirror(_) => Levels::MIRRORS,
+            Self::ListLinks => Levels::HALF_FAILURES,
             _ => Levels::FIRST,
         }
     }
@@ -299,6 +303,7 @@ impl Request {
                 out.put_u8(kind::ADMIN_REQUEST);
                 request.put(&mut out);
             }
+            Self::ListLinks => out.put_u8(kind::LIST_LINKS),
             Self::ReadClock => out.put_u8(kind::READ_CLOCK),
             Self::FindToken(token) => {
                 out.put_u8(kind::FIND_TOKEN);
@@ -374,6 +379,7 @@ impl Request {
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
+            kind::LIST_LINKS => Self::ListLinks,
             kind::READ_CLOCK => Self::ReadClock,
             kind::FIND_TOKEN => Self::FindToken(take_id(bytes)?),
             kind::METADATA_START => Self::MetadataStart,
@@ -589,6 +595,7 @@ mod tests {
             Request::ReportLog(group),
             Request::Report,
             Request::ReadClock,
+            Request::ListLinks,
             Request::FindToken(TopicId::from_bytes([5; 16])),
             Request::MetadataStart,
             Request::ShareState(ShareState {

@@ -72,6 +72,23 @@ pub enum LinkError {
     WriteFailed(io::Error),
 }
 
+impl LinkError {
+    /// Whether the other machine did not respond at all.
+    pub(super) fn is_silence(&self) -> bool {
+        use io::ErrorKind::{HostUnreachable, NetworkUnreachable, TimedOut};
+        match self {
+            Self::NoAnswer | Self::Silent => true,
+            Self::Io(error) | Self::WriteFailed(error) => {
+                matches!(
+                    error.kind(),
+                    TimedOut | HostUnreachable | NetworkUnreachable
+                )
+            }
+            _ => false,
+        }
+    }
+}
+
 /// Errors of TLS arrive as errors of the socket.
 impl From<io::Error> for LinkError {
     fn from(error: io::Error) -> Self {

@@ -17,7 +17,7 @@
 //! request    1 B (3), number 8 B, a request as in `request`
 //! reply      1 B (4), number 8 B, an answer as in `request`
 //! unfit      1 B (5), count 4 B, each replica of the sender that should not lead: topic id 16 B,
-//!            partition 4 B, 1 B (1: its disk is nearly full or begins to fail, 2: it is offline)
+//!            partition 4 B, 1 B (1: others are better leaders, 2: it is offline, 3: its disk hangs)
 //! client     length 4 B, principal, 1 B (1: logged in with a delegation token),
 //!            1 B (4 or 6: version of the address), address, port 2 B
 //! ```
@@ -59,6 +59,7 @@ const UNFIT: u8 = 5;
 
 const STEPS_DOWN: u8 = 1;
 const OFFLINE: u8 = 2;
+const HANGS: u8 = 3;
 
 /// A partition's Raft group.
 pub use klamm_storage::GroupId as Group;
@@ -224,14 +225,15 @@ pub(crate) fn leaders(leaders: &[LeaderAnnouncement]) -> Bytes {
     finished(out)
 }
 
-pub(crate) fn unfit(replicas: &UnfitReplicas) -> Bytes {
+pub(crate) fn unfit(replicas: &UnfitReplicas, level: u8) -> Bytes {
     let mut out = frame();
     out.put_u8(UNFIT);
     out.put_u32(u32::try_from(replicas.len()).expect("partitions are far fewer"));
     for (group, why) in replicas {
         put_group(&mut out, *group);
         out.put_u8(match why {
-            Unfitness::StepsDown => STEPS_DOWN,
+            Unfitness::Hangs if level >= Levels::HALF_FAILURES => HANGS,
+            Unfitness::StepsDown | Unfitness::Hangs => STEPS_DOWN,
             Unfitness::Offline => OFFLINE,
         });
     }
@@ -271,6 +273,7 @@ fn take_unfit(bytes: &mut Bytes) -> Result<(Group, Unfitness), WireError> {
     let group = take_group(bytes)?;
     let why = match bytes.try_get_u8()? {
         STEPS_DOWN => Unfitness::StepsDown,
+        HANGS => Unfitness::Hangs,
         OFFLINE => Unfitness::Offline,
         other => return Err(WireError::Kind(other)),
     };
@@ -323,10 +326,16 @@ mod tests {
         };
         let replicas = [
             (group(0), Unfitness::StepsDown),
+            (group(3), Unfitness::Hangs),
             (group(7), Unfitness::Offline),
         ];
+        let for_older_broker = payload(&unfit(&replicas.into(), Levels::MIRRORS));
+        let Ok(Frame::Unfit(read)) = Frame::decode(for_older_broker) else {
+            panic!("a list of replicas");
+        };
+        assert_eq!(read[&group(3)], Unfitness::StepsDown);
         for replicas in [UnfitReplicas::new(), replicas.into()] {
-            let bytes = payload(&unfit(&replicas));
+            let bytes = payload(&unfit(&replicas, Levels::HALF_FAILURES));
             for end in 0..bytes.len() {
                 assert!(Frame::decode(bytes.slice(..end)).is_err(), "{end}");
             }

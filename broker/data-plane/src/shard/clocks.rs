@@ -1,4 +1,5 @@
-//! Compares this broker's wall clock with those of the others, so that one wrong clock deletes nothing.
+//! Compares this broker's wall clock with those of the others, so that one wrong clock deletes nothing,
+//! and its broker [withdraws](super::withdrawal).
 //!
 //! Readings are kept as differences to the monotonic clock. So they stay valid if this broker's wall
 //! clock jumps, and while the other broker is away.
@@ -16,7 +17,11 @@ use super::Shard;
 use crate::peer::{Answer, Request};
 
 /// How often to compare the clocks.
-pub const INTERVAL: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(10);
+/// How often to compare them while the clock of another broker is unknown.
+const FIRST_INTERVAL: Duration = Duration::from_secs(1);
+/// How often to ask that soon. The other broker may be down for long.
+const FIRST_ATTEMPTS: u32 = 30;
 /// A slower answer would distort the reading.
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// Clocks that differ by less count as equal.
@@ -37,6 +42,19 @@ impl Clocks {
         all.sort_unstable();
         let median = (all.len() > 1).then(|| all[(all.len() - 1) / 2]);
         self.median.set(median);
+    }
+
+    /// Whether more than half of all clocks agree with the median. One of two clocks that differ is
+    /// no majority, so neither can be called wrong.
+    fn have_majority(&self) -> bool {
+        let others = self.others.borrow();
+        let agrees = |clock: &&Timestamp| {
+            let median = self.median.get();
+            median.is_some_and(|median| {
+                clock.millis().abs_diff(median.millis()) <= TOLERANCE_MS as u64
+            })
+        };
+        2 * others.values().filter(agrees).count() > others.len() + 1
     }
 
     /// How many milliseconds a reading of this broker's clock is ahead of the median.
@@ -64,6 +82,28 @@ impl Shard {
     /// is behind. `None` if they agree, or none is known.
     pub fn clock_lead_ms(&self) -> Option<i64> {
         self.clocks.lead_ms(self.clock.wall(), self.clock.now())
+    }
+
+    /// Like [`clock_lead_ms`](Self::clock_lead_ms), but only if a majority of the brokers agrees on
+    /// the time.
+    pub(super) fn outvoted_clock_lead_ms(&self) -> Option<i64> {
+        self.clock_lead_ms().filter(|_| self.clocks.have_majority())
+    }
+}
+
+/// Compares the clocks until the runtime ends.
+pub async fn watch(shard: Rc<Shard>) {
+    let mut first_attempts = 0..FIRST_ATTEMPTS;
+    loop {
+        // A broker that has just started may have reached only some of the others.
+        let known_count = shard.clocks.others.borrow().len();
+        let is_incomplete = known_count + 1 < shard.image().broker_count();
+        let pause = match is_incomplete && first_attempts.next().is_some() {
+            true => FIRST_INTERVAL,
+            false => INTERVAL,
+        };
+        tokio::time::sleep(pause).await;
+        compare(shard.clone()).await;
     }
 }
 
@@ -113,6 +153,24 @@ mod tests {
         let later = Instant::START + Duration::from_secs(3_600);
         let wall = Timestamp(own + 3_600_000 + jump);
         assert_eq!(clocks.lead_ms(wall, later), expected);
+    }
+
+    #[test]
+    fn a_clock_is_outvoted_only_by_a_majority_that_agrees() {
+        let is_outvoted = |others: &[i64]| {
+            let clocks = Clocks::default();
+            let others = (1..)
+                .map(BrokerId)
+                .zip(others.iter().copied().map(Timestamp));
+            clocks.others.replace(others.collect());
+            clocks.update_median(Timestamp(9 * DAY));
+            clocks.have_majority()
+        };
+        assert!(is_outvoted(&[DAY, DAY + 900]));
+        assert!(is_outvoted(&[DAY, DAY, DAY, 5 * DAY]));
+        assert!(!is_outvoted(&[DAY]));
+        assert!(!is_outvoted(&[DAY, 2 * DAY]));
+        assert!(!is_outvoted(&[DAY, DAY, 9 * DAY]));
     }
 
     #[test]

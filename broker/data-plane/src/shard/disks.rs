@@ -1,30 +1,25 @@
-//! Watches the disks of the log directories, and hands leaderships over when a disk is full or
-//! fails.
+//! Watches the disks of the log directories: whether they are full, have failed, or hang.
 //!
 //! The free space of each directory is measured every second, and immediately when an append finds
-//! no room or a partition goes offline. Partitions led on a disk that is nearly full or has begun
-//! to fail are handed over to replicas on better disks. The other brokers are told not to hand them
-//! back until there is room again. If no other replica is better off, nothing changes: appends are
-//! refused with an error that producers retry.
+//! no room or a partition goes offline. [`withdrawal`](super::withdrawal) acts on the result. If no other
+//! replica is better off, nothing changes: appends are refused with an error that producers retry.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_model::Instant;
 use klamm_partition::OfflineReason;
-use klamm_storage::Space;
+use klamm_storage::{CallAges, Space};
 use tokio::sync::Notify;
 
-use super::leadership;
-use crate::health::{DiskHealth, Health};
+use crate::health::DiskHealth;
 use crate::log_dirs::room::{Room, RoomGauge};
 use crate::partition::Partition;
-use crate::peer::{UnfitReplicas, Unfitness};
+use crate::peer::Unfitness;
 use crate::shard::Shard;
 use crate::tasks;
 
@@ -32,7 +27,6 @@ use crate::tasks;
 pub struct Disks {
     /// In the order of `log.dirs`.
     states: Vec<DiskState>,
-    health: Arc<Health>,
     /// Notified when the disks must be checked before the next regular measurement.
     recheck: Notify,
     /// The bytes of removed replicas, by the time from which measurements no longer include them.
@@ -46,6 +40,8 @@ struct DiskState {
     /// Whether an append has found no room since the last measurement.
     was_refused: Cell<bool>,
     has_failed: Cell<bool>,
+    /// For how many more ticks the disk counts as hanging; 0 if it does not.
+    hangs_for: Cell<u32>,
     /// The worst problem that was logged since the disk was last healthy.
     reported: Cell<Trouble>,
 }
@@ -61,20 +57,19 @@ enum Trouble {
 }
 
 impl Disks {
-    /// `paths` are the log directories, in the order of `log.dirs`. `health` receives the state of
-    /// the disks after each review.
-    pub fn new(paths: Vec<PathBuf>, health: Arc<Health>) -> Self {
+    /// `paths` are the log directories, in the order of `log.dirs`.
+    pub fn new(paths: Vec<PathBuf>) -> Self {
         let state = |path| DiskState {
             path,
             space: Cell::default(),
             gauge: RefCell::default(),
             was_refused: Cell::default(),
             has_failed: Cell::default(),
+            hangs_for: Cell::default(),
             reported: Cell::default(),
         };
         Self {
             states: paths.into_iter().map(state).collect(),
-            health,
             recheck: Notify::new(),
             deletions: RefCell::default(),
         }
@@ -93,6 +88,27 @@ impl Disks {
     /// Whether a write or an fsync has failed in a log directory.
     pub fn has_failed(&self, directory: usize) -> bool {
         self.states[directory].has_failed.get()
+    }
+
+    /// The log directories whose disks hang, or did a moment ago.
+    pub fn hanging(&self) -> impl Iterator<Item = &Path> {
+        let hanging = self.states.iter().filter(|state| state.hangs());
+        hanging.map(|state| state.path.as_path())
+    }
+
+    /// How its disk affects a replica's fitness to lead; `None` if it does not.
+    pub(super) fn unfitness(&self, directory: usize) -> Option<Unfitness> {
+        let state = &self.states[directory];
+        match state.hangs() {
+            true => Some(Unfitness::Hangs),
+            false => (state.trouble() > Trouble::None).then_some(Unfitness::StepsDown),
+        }
+    }
+
+    /// Waits until the disks have to be measured again.
+    pub(super) async fn await_next_review(&self) {
+        let recheck = self.recheck.notified();
+        tokio::time::timeout(INTERVAL, recheck).await.ok();
     }
 
     /// Call when a replica is removed. Its files are deleted after `delay`.
@@ -126,6 +142,21 @@ impl Disks {
 }
 
 impl DiskState {
+    fn hangs(&self) -> bool {
+        self.hangs_for.get() > 0
+    }
+
+    /// Called with each tick. Returns whether the disk has begun or ceased to hang.
+    fn note_calls(&self, ages: CallAges) -> bool {
+        let hung = self.hangs();
+        let hangs_now = ages.short >= SHORT_CALL_TICKS_MAX || ages.long >= LONG_CALL_TICKS_MAX;
+        self.hangs_for.set(match hangs_now {
+            true => RESPONSIVE_TICKS_MIN,
+            false => self.hangs_for.get().saturating_sub(1),
+        });
+        hung != self.hangs()
+    }
+
     fn trouble(&self) -> Trouble {
         match self.gauge.borrow().room() {
             _ if self.has_failed.get() => Trouble::Failed,
@@ -165,25 +196,46 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// on other disks.
 const MEASUREMENT_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// How often [`tick_calls`] has to be called.
+pub const TICK: Duration = Duration::from_secs(1);
+/// A disk hangs if a write, a read or the fsync of a log takes this long. That leaves time for an election
+/// and for clients to find the new leader within ten seconds.
+const SHORT_CALL_TICKS_MAX: u32 = 4;
+/// The limit for other calls. Syncing a compacted segment of a gigabyte can take many seconds.
+const LONG_CALL_TICKS_MAX: u32 = 30;
+/// A disk that has hung has to respond for this long, so that leaderships do not move back and forth.
+const RESPONSIVE_TICKS_MIN: u32 = 10;
+
+/// Notices disks that have begun or ceased to hang.
+pub fn tick_calls(shard: &Rc<Shard>) {
+    for (state, dir) in shard.disks.states.iter().zip(shard.log_dirs.iter()) {
+        if state.note_calls(dir.calls().tick()) {
+            shard.disks.recheck.notify_one();
+        }
+    }
+}
+
 /// A measurement in progress. It returns the space of each disk, in the order of `log.dirs`.
 type Measurement = Pin<Box<dyn Future<Output = Vec<Option<Space>>>>>;
 
-/// Watches the disks until the runtime ends.
-pub async fn watch(shard: Rc<Shard>) {
-    let mut unfinished: Option<Measurement> = None;
-    loop {
-        let mut measurement = unfinished.take().unwrap_or_else(|| measure(&shard));
+/// Measures the free space of the disks.
+#[derive(Default)]
+pub(super) struct SpaceMeter {
+    unfinished: Option<Measurement>,
+}
+
+impl SpaceMeter {
+    /// Updates the free space of all disks, unless one of them takes too long.
+    pub(super) async fn measure(&mut self, shard: &Shard) {
+        let mut measurement = self.unfinished.take().unwrap_or_else(|| measure(shard));
         match tokio::time::timeout(MEASUREMENT_TIMEOUT, &mut measurement).await {
             Ok(spaces) => {
                 for (state, space) in shard.disks.states.iter().zip(spaces) {
                     state.space.set(space);
                 }
             }
-            Err(_) => unfinished = Some(measurement),
+            Err(_) => self.unfinished = Some(measurement),
         }
-        review(&shard);
-        let recheck = shard.disks.recheck.notified();
-        tokio::time::timeout(INTERVAL, recheck).await.ok();
     }
 }
 
@@ -196,35 +248,16 @@ fn measure(shard: &Shard) -> Measurement {
     Box::pin(measurement)
 }
 
-/// Updates the state of each disk, and hands partitions over if necessary.
-fn review(shard: &Rc<Shard>) {
-    let partitions = shard.all_partitions();
-    let partitions: Vec<_> = partitions
-        .into_iter()
-        .filter_map(|partition| Some((shard.log_dirs.written_by(partition.writer())?, partition)))
-        .collect();
+/// Updates the state of each disk. `partitions` come with the numbers of their log directories.
+pub(super) fn update(shard: &Rc<Shard>, partitions: &[(usize, Rc<Partition>)]) {
+    update_states(&shard.disks, shard.clock.now(), partitions);
+    release_ballast(shard, partitions);
+}
+
+/// Logs changes of the disks' states, and makes readiness reflect them. `handed_over` counts the
+/// partitions of each log directory that other brokers are taking over.
+pub(super) fn report(shard: &Shard, handed_over: &BTreeMap<usize, usize>) {
     let disks = &shard.disks;
-    update_states(disks, shard.clock.now(), &partitions);
-    release_ballast(shard, &partitions);
-    let mut handed_over = BTreeMap::new();
-    if !shard.peers.is_alone() {
-        let unfit = partitions.iter().filter_map(|(directory, partition)| {
-            let why = unfit(&disks.states[*directory], partition)?;
-            Some((partition.group(), why))
-        });
-        shard.peers.tell_unfit(unfit.collect::<UnfitReplicas>());
-        let newcomers = shard.newcomers();
-        for (directory, partition) in &partitions {
-            let is_unfit = shard
-                .peers
-                .unfit(shard.node_id, partition.group())
-                .is_some();
-            if is_unfit && leadership::step_down(shard, &newcomers, partition) {
-                *handed_over.entry(*directory).or_default() += 1;
-            }
-        }
-        shard.peers.flush();
-    }
     for (directory, state) in disks.states.iter().enumerate() {
         state.report(handed_over.get(&directory).copied().unwrap_or(0));
     }
@@ -237,7 +270,7 @@ fn review(shard: &Rc<Shard>) {
             true => state.trouble(),
             false => state.reported.get(),
         });
-    disks.health.set_disks(match troubles.max() {
+    shard.health.set_disks(match troubles.max() {
         Some(Trouble::Failed) => DiskHealth::Failed,
         Some(Trouble::Full) => DiskHealth::Full,
         Some(Trouble::NearlyFull | Trouble::None) | None => DiskHealth::Sound,
@@ -298,12 +331,22 @@ fn release_ballast(shard: &Rc<Shard>, partitions: &[(usize, Rc<Partition>)]) {
     }
 }
 
-/// Why a replica on this broker should not lead its partition; `None` if it can.
-fn unfit(disk: &DiskState, partition: &Partition) -> Option<Unfitness> {
-    match partition.driver().offline() {
-        Some(OfflineReason::Replaced) => None,
-        Some(_) => Some(Unfitness::Offline),
-        None if disk.trouble() > Trouble::None => Some(Unfitness::StepsDown),
-        None => None,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_hangs_from_its_first_stuck_call_until_it_has_responded_for_a_while() {
+        let disks = Disks::new(vec![PathBuf::from("/data")]);
+        let tick = |short, long| {
+            disks.states[0].note_calls(CallAges { short, long });
+            disks.unfitness(0)
+        };
+        assert_eq!(tick(3, 29), None);
+        for (short, long) in [(4, 0), (0, 30)] {
+            assert_eq!(tick(short, long), Some(Unfitness::Hangs));
+            assert!((1..10).all(|_| tick(0, 0) == Some(Unfitness::Hangs)));
+            assert_eq!(tick(0, 0), None);
+        }
     }
 }

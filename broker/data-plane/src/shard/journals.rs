@@ -59,8 +59,13 @@ impl Shard {
                 .iter()
                 .map(|partition| partition.journal_sync_begins())
                 .collect();
-            let journal = self.log_dirs.dir(number).journal().clone();
-            let result = self.background.run(move || journal.sync()).await;
+            let dir = self.log_dirs.dir(number);
+            let journal = dir.journal().clone();
+            let sync = move || journal.sync();
+            let result = self
+                .background
+                .start_disk_work(dir.calls().clone(), sync)
+                .await;
             let now = self.clock.now();
             for (partition, ticket) in partitions.iter().zip(tickets) {
                 partition.drive(|driver, outcomes| {

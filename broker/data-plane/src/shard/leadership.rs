@@ -8,7 +8,7 @@ use klamm_storage::GroupId as Group;
 
 use super::Shard;
 use crate::partition::Partition;
-use crate::peer::SUCCESSION_TIME;
+use crate::peer::{SUCCESSION_TIME, Unfitness};
 
 impl Shard {
     /// Starts to hand the leadership of a partition over to another broker. Returns `false` if this
@@ -55,11 +55,26 @@ pub fn follow_duty(shard: &Rc<Shard>, count_max: usize) {
     handed_over.take(count_max).for_each(drop);
 }
 
-/// How unsuitable a broker is as the leader of a partition: because of its disk, and less so
-/// because of its duty.
-fn unsuitability(shard: &Shard, broker: BrokerId, group: Group) -> (bool, bool) {
-    let is_unfit = shard.peers.unfit(broker, group).is_some();
-    (is_unfit, !shard.image().duty(broker).leads())
+/// How unsuitable a broker is as the leader of a partition. The first field counts most.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Unsuitability {
+    unfitness: Option<Unfitness>,
+    /// Whether its duty is not to lead.
+    is_relieved: bool,
+}
+
+impl Unsuitability {
+    fn of(shard: &Shard, broker: BrokerId, group: Group) -> Self {
+        Self {
+            unfitness: shard.peers.unfit(broker, group),
+            is_relieved: !shard.image().duty(broker).leads(),
+        }
+    }
+
+    /// A duty alone is no reason to hand over to an unfit broker.
+    fn is_better_than(self, other: Self) -> bool {
+        self.unfitness < other.unfitness || self.unfitness.is_none() && self < other
+    }
 }
 
 /// Hands a partition over if this broker should not lead it, and a more suitable replica can lead
@@ -74,8 +89,13 @@ pub(crate) fn step_down(
         let driver = partition.driver();
         driver.is_leader() && !driver.is_transferring_leadership()
     };
-    let own = unsuitability(shard, shard.node_id, group);
-    if !leads || own == (false, false) {
+    let own = Unsuitability::of(shard, shard.node_id, group);
+    if !leads || own == Unsuitability::default() {
+        return false;
+    }
+    // A vote has to be fsynced. If the election needs this replica's, it would leave the partition
+    // without a leader, whereas a leader whose fsyncs hang still accepts records.
+    if own.unfitness == Some(Unfitness::Hangs) && !can_elect_without_own_vote(shard, partition) {
         return false;
     }
     let successor = best_successor(shard, newcomers, partition);
@@ -83,13 +103,24 @@ pub(crate) fn step_down(
         let replica = partition.replica_on(*successor);
         let has_caught_up =
             replica.is_some_and(|successor| partition.driver().has_caught_up(successor));
-        has_caught_up
-            && shard.peers.can_lead(*successor, group)
-            && unsuitability(shard, *successor, group) < own
+        has_caught_up && Unsuitability::of(shard, *successor, group).is_better_than(own)
     };
     successor
         .filter(is_better)
         .is_some_and(|successor| shard.hand_over(group, successor))
+}
+
+/// Whether the voters on other reachable brokers with responsive disks are a majority.
+fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
+    let can_vote = |broker: BrokerId| {
+        let unfitness = shard.peers.unfit(broker, partition.group());
+        broker != shard.node_id
+            && shard.peers.is_alive(broker)
+            && unfitness < Some(Unfitness::Hangs)
+    };
+    let driver = partition.driver();
+    let members = driver.members();
+    members.have_majority(|voter| partition.broker_of(voter).is_some_and(can_vote))
 }
 
 fn transferable(shard: &Rc<Shard>) -> Vec<(Rc<Partition>, BrokerId)> {
@@ -116,10 +147,13 @@ fn best_successor(
     let able = driver.followers().filter_map(|(replica, written)| {
         let holder = partition.broker_of(replica)?;
         let is_able = voters.contains(&replica) && shard.peers.is_alive(holder);
-        let (is_unfit, is_relieved) = unsuitability(shard, holder, partition.group());
+        let Unsuitability {
+            unfitness,
+            is_relieved,
+        } = Unsuitability::of(shard, holder, partition.group());
         let lacks = (!driver.has_caught_up(replica)).then_some(Reverse(written));
         let newness = newcomers.iter().position(|newcomer| *newcomer == holder);
-        is_able.then_some((is_unfit, lacks, is_relieved, newness, replica, holder))
+        is_able.then_some((unfitness, lacks, is_relieved, newness, replica, holder))
     });
     able.min().map(|(.., holder)| holder)
 }

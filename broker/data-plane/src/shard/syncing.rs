@@ -50,7 +50,10 @@ impl Shard {
         tasks::spawn(async move {
             let clock = shard.clock;
             let sync = move || clock.timed(|| ticket.run());
-            let (done, took) = shard.background.run(sync).await;
+            let (done, took) = shard
+                .background
+                .start_disk_work(partition.disk_calls(), sync)
+                .await;
             drop(work);
             shard.counters().fsync_times.observe_time(took);
             let now = clock.now();

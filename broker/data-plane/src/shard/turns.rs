@@ -162,7 +162,9 @@ impl Shard {
             let writer = partition.writer();
             let is_bulk = ticket.size_bytes() >= BULK_BYTES_MIN && self.net.workers.exist();
             if writer.is_offloading(now) || (is_bulk && writer.may_offload()) {
-                let written = writer.clone().write_offloaded(ticket);
+                let written = writer
+                    .clone()
+                    .write_offloaded(ticket, partition.disk_calls());
                 self.await_offloaded_write(partition.clone(), written);
                 break;
             }

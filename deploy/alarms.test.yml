@@ -287,6 +287,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="KlammDiskFailed", cluster="a"}', value: 1}
 
+  - name: a withdrawal pages if it lasts
+    interval: 1m
+    input_series:
+      - series: 'klamm_withdrawn{job="klamm", cluster="a", instance="b1"}'
+        values: 1 0 1x9
+    promql_expr_test:
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 4m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammBrokerWithdrawn", cluster="a"}', value: 1}
+
   - name: partitions that cannot be opened are a ticket
     interval: 1m
     input_series:

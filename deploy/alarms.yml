@@ -85,6 +85,14 @@ groups:
           summary: A write to {{ $labels.dir }} on {{ $labels.instance }} has failed
           action: Replace the disk or repair its file system, then restart the broker.
 
+      - alert: KlammBrokerWithdrawn
+        expr: klamm_withdrawn > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has a hanging disk, a broken link or a wrong clock"
+          action: Run `klamm cluster status`, which names the cause.
+
       - alert: KlammPartitionsOffline
         expr: klamm_partitions{state="offline"} > 0 unless on (cluster, instance) klamm_log_dir_offline > 0
         for: 5m

@@ -137,6 +137,7 @@ Resources:
                     klamm_ingest_refusals_total|\
                     klamm_leaderless_partitions|\
                     klamm_log_dir_offline|\
+                    klamm_withdrawn|\
                     klamm_log_dir_total_bytes|\
                     klamm_log_dir_usable_bytes|\
                     klamm_metadata_has_majority|\
@@ -467,6 +468,24 @@ Resources:
       ComparisonOperator: GreaterThanThreshold
       Threshold: 0
       EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  BrokerWithdrawn:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-BrokerWithdrawn
+      AlarmDescription: >-
+        page: A broker has a hanging disk, a broken link or a wrong clock. Run `klamm cluster status`.
+      Namespace: Klamm
+      MetricName: klamm_withdrawn
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 2
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
@@ -814,6 +833,7 @@ Resources:
               "${UnderReplicated.Arn}",
               "${RecordsLost.Arn}",
               "${DiskFailed.Arn}",
+              "${BrokerWithdrawn.Arn}",
               "${PartitionsOffline.Arn}",
               "${DiskFillsUp.Arn}",
               "${DiskNearlyFull.Arn}",

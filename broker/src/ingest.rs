@@ -21,9 +21,17 @@ use crate::gateway::BrokerHost;
 
 impl Host for BrokerHost {
     fn view(&self) -> LocalBoxFuture<'_, Option<ClusterView>> {
-        Box::pin(self.data_plane.ask(async |broker| ClusterView {
-            image: broker.shard.image(),
-            authorizer: broker.shard.authorizer(),
+        Box::pin(self.data_plane.ask(async |broker| {
+            ClusterView {
+                image: broker.shard.image(),
+                authorizer: broker.shard.authorizer(),
+                withdrawal: broker
+                    .shard
+                    .health
+                    .not_withdrawn()
+                    .err()
+                    .map(|why| why.to_string()),
+            }
         }))
     }
 

@@ -103,6 +103,10 @@ impl Operations {
         if query == Query::Broker(own) && self.shard.peers.is_removed() {
             return Ok(removed_broker(own)).into();
         }
+        // All background threads may be waiting for that disk, just when the answer matters most.
+        if self.shard.disks.hanging().next().is_some() {
+            return query.answer(&snapshot);
+        }
         let answering = move || query.answer(&snapshot);
         self.shard.background.run(answering).await
     }

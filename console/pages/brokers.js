@@ -19,7 +19,7 @@ import { Drain, Undrain } from './brokers/drain.js';
  * @typedef {{data: Cluster, seconds: number}} Earlier
  */
 
-const BAD_STATES = ['away', 'lost', 'silent', 'disk_full', 'disk_failed'];
+const BAD_STATES = ['away', 'lost', 'silent', 'disk_full', 'disk_failed', 'withdrawn'];
 
 /** @type {Record<string, string>} */
 const DUTIES = { nothing_new: 'no new replicas', follows: 'only follows', drains: 'draining', leaves: 'leaving' };

@@ -47,4 +47,6 @@ pub struct ClusterView {
     pub image: Arc<MetadataImage>,
     /// `None` if everybody may do everything.
     pub authorizer: Option<Arc<AuthorizerConfig>>,
+    /// Why load balancers should send devices to other brokers, if they should.
+    pub withdrawal: Option<String>,
 }

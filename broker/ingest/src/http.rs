@@ -131,10 +131,10 @@ async fn respond(
     let mut call = Call::new(intake, peer, activity, (head, body), segments);
     let response = match route {
         Route::Health => {
-            let view = call.intake.view().await;
-            view.map_or_else(
+            let health = call.intake.check_health().await;
+            health.map_or_else(
                 |refusal| refuse(&refusal),
-                |_| response::json(StatusCode::OK, &json!({})),
+                |()| response::json(StatusCode::OK, &json!({})),
             )
         }
         Route::Records => {

@@ -84,6 +84,7 @@ impl Intake {
                 cluster: ClusterView {
                     image,
                     authorizer: None,
+                    withdrawal: None,
                 },
                 has_accounts: config.has_sasl,
                 taken_at: None,
@@ -109,6 +110,13 @@ impl Intake {
         }
         // Rare paths are boxed, or each idle connection would hold their state.
         Box::pin(self.view_since(now.since_start().saturating_sub(VIEW_AGE_MAX))).await
+    }
+
+    /// Fails if devices should use another broker.
+    pub(crate) async fn check_health(&self) -> Result<(), Refusal> {
+        let view = self.view().await?;
+        let withdrawal = view.cluster.withdrawal.clone();
+        withdrawal.map_or(Ok(()), |why| Err(Refusal::Unavailable(why)))
     }
 
     /// The metadata as it is now, for something that the copy lacks.

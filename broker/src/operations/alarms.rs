@@ -1,9 +1,12 @@
 //! The faults that only this broker can notice, for `klamm cluster status`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use klamm_archive::status;
+use klamm_data_plane::shard::withdrawal::Cause;
 use klamm_data_plane::shard::{Shard, lost_cluster};
+use klamm_model::BrokerId;
 use klamm_operations::{Alarm, Code, words};
 
 use super::Operations;
@@ -21,7 +24,36 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
     ];
     let certificates = operations.certificates.borrow();
     let certificates = certificates.iter().map(|one| one.alarm(shard.clock.wall()));
-    alarms.into_iter().chain(certificates).flatten().collect()
+    let alarms = alarms.into_iter().chain(certificates).flatten();
+    let causes = shard.withdrawal_causes().into_iter();
+    causes.filter_map(withdrawal).chain(alarms).collect()
+}
+
+fn withdrawal(cause: Cause) -> Option<Alarm> {
+    let brokers = |ids: BTreeSet<BrokerId>| words::brokers(&Vec::from_iter(ids));
+    Some(match cause {
+        Cause::DiskHangs(path) => {
+            let text = format!(
+                "the disk of {} hangs, so other brokers lead where they can: check the disk, and the kernel's log",
+                path.display()
+            );
+            problem(Code::DiskHangs, text)
+        }
+        Cause::Isolated => {
+            let text = "most other brokers cannot be reached from here: if they are running, check the network, and ask one of them";
+            problem(Code::Network, text.to_owned())
+        }
+        Cause::Links(broken) => {
+            let text = format!(
+                "the link to {} is broken, but not the one through {}: check the network and the firewalls for klamm.peer.listener",
+                brokers(broken.unreached),
+                brokers(broken.witnesses),
+            );
+            problem(Code::Network, text)
+        }
+        // Reported also without a withdrawal.
+        Cause::Clock => return None,
+    })
 }
 
 fn problem(code: Code, text: String) -> Alarm {
@@ -92,7 +124,7 @@ fn kept_records(shard: &Shard) -> Option<Alarm> {
     (!files.is_empty()).then(|| note(Code::RecordsCut, text))
 }
 
-/// A note, because nothing expires early and clients are served.
+/// A problem if the broker has withdrawn. If no majority agrees on the time, it is only a note.
 fn clock(shard: &Shard) -> Option<Alarm> {
     let lead_ms = shard.clock_lead_ms()?;
     let text = format!(
@@ -100,8 +132,8 @@ fn clock(shard: &Shard) -> Option<Alarm> {
         words::time(Duration::from_millis(lead_ms.unsigned_abs())),
         if lead_ms > 0 { "ahead of" } else { "behind" },
     );
-    Some(Alarm {
-        is_problem: false,
-        ..problem(Code::Clock, text)
+    Some(match shard.withdrawal_causes().contains(&Cause::Clock) {
+        true => problem(Code::Clock, text),
+        false => note(Code::Clock, text),
     })
 }

@@ -34,6 +34,10 @@ pub(super) async fn take(operations: &Operations, mut reports: Reports) -> Snaps
         controller: operations.controller.reachable(),
         voters: shard.metadata_voters(),
         brokers: brokers.collect(),
+        cut_off: shard
+            .broken_links()
+            .map(|broken| broken.unreached)
+            .unwrap_or_default(),
         leaders,
         upgraded_for: operations.upgraded_for(),
         image,

@@ -8,7 +8,8 @@ use klamm_metadata::{
 };
 use klamm_model::{BrokerId, PartitionIndex, TopicPartition};
 
-use crate::report::{Condition, ReplicaReport, Report};
+use crate::reason::Code;
+use crate::report::{Alarm, Condition, ReplicaReport, Report};
 use crate::snapshot::{PartitionKey, Presence, Rules, Snapshot};
 
 /// See the [module](self).
@@ -67,6 +68,7 @@ impl<'a> Cluster<'a> {
             // The operator has given up a draining broker already: there is nothing to wait for.
             broker.is_lost = (broker.duty.drains() && !broker.is_reached())
                 || (!has_outage && broker.is_dead(&snapshot.rules));
+            broker.is_lost &= !snapshot.cut_off.contains(&broker.id);
         }
         Self {
             snapshot,
@@ -174,6 +176,15 @@ impl<'a> Broker<'a> {
         }
     }
 
+    /// What the broker has reported to be wrong with itself.
+    pub(crate) fn alarms(&self) -> impl Iterator<Item = &'a Alarm> + use<'a> {
+        self.report().into_iter().flat_map(|report| &report.alarms)
+    }
+
+    pub(crate) fn has_alarm(&self, code: Code) -> bool {
+        self.alarms().any(|alarm| alarm.code == code)
+    }
+
     /// The report, if it lists the broker's replicas.
     pub(crate) fn inventory(&self) -> Option<&'a Report> {
         let report = self.report();
@@ -189,7 +200,7 @@ impl<'a> Broker<'a> {
     pub(crate) fn can_receive(&self) -> bool {
         let works =
             |report: &Report| matches!(report.condition, Condition::Ready | Condition::CatchingUp);
-        self.has_share() && self.report().is_some_and(works)
+        self.has_share() && self.report().is_some_and(works) && !self.has_alarm(Code::DiskHangs)
     }
 
     fn is_dead(&self, rules: &Rules) -> bool {

@@ -20,7 +20,7 @@ pub(crate) fn problems(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Re
     reasons.extend(brokers().filter_map(|broker| away(cluster, broker)));
     reasons.extend(alarms(cluster, true));
     reasons.extend(shared_addresses(cluster, true));
-    let unexplained = brokers().filter(|broker| !awaits_recovery(broker));
+    let unexplained = brokers().filter(|broker| !broker.has_alarm(Code::Recovery));
     reasons.extend(unexplained.filter_map(not_ready));
     reasons.extend(brokers().filter_map(|broker| bad_disk(cluster, broker)));
     reasons.extend(single_voter(cluster));
@@ -79,8 +79,10 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
 fn alarms(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
     let mut merged: Vec<(&Alarm, Vec<BrokerId>)> = Vec::new();
     for broker in cluster.brokers.values() {
-        let alarms = broker.report().into_iter().flat_map(|one| &one.alarms);
-        for alarm in alarms.filter(|alarm| alarm.is_problem == are_problems) {
+        for alarm in broker
+            .alarms()
+            .filter(|alarm| alarm.is_problem == are_problems)
+        {
             match merged.iter_mut().find(|(known, _)| *known == alarm) {
                 Some((_, ids)) => ids.push(broker.id),
                 None => merged.push((alarm, vec![broker.id])),
@@ -120,11 +122,6 @@ fn shared_addresses(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
         Reason::new(Code::SharedAddress, text)
     });
     reasons.collect()
-}
-
-fn awaits_recovery(broker: &Broker<'_>) -> bool {
-    let mut alarms = broker.report().into_iter().flat_map(|one| &one.alarms);
-    alarms.any(|alarm| alarm.code == Code::Recovery)
 }
 
 /// A majority of two is both, so these partitions are down twice as often as those with one replica.
@@ -233,7 +230,16 @@ fn no_controller(cluster: &Cluster<'_>) -> Option<Reason> {
 
 fn leaderless(cluster: &Cluster<'_>) -> Option<Reason> {
     let partitions = cluster.partitions.iter();
-    let partitions: Vec<_> = partitions.filter(|one| one.leader.is_none()).collect();
+    // Behind a broken link, a leader is unknown here but serves clients. The link is a reason of its own.
+    let cut_off = &cluster.snapshot.cut_off;
+    let may_be_led = |partition: &Partition<'_>| {
+        let holders = || partition.image.broker_ids();
+        let running = holders().filter(|id| cluster.is_reached(*id) || cut_off.contains(id));
+        holders().any(|id| cut_off.contains(&id)) && 2 * running.count() > holders().count()
+    };
+    let is_leaderless =
+        |partition: &&Partition<'_>| partition.leader.is_none() && !may_be_led(partition);
+    let partitions: Vec<_> = partitions.filter(is_leaderless).collect();
     let holders = partitions.iter().flat_map(|one| one.image.broker_ids());
     let away = holders.filter(|id| !cluster.is_reached(*id) && cluster.brokers.contains_key(id));
     let away = Vec::from_iter(away.collect::<BTreeSet<_>>());
@@ -270,6 +276,9 @@ pub(crate) fn names(partitions: &[&Partition<'_>]) -> String {
 }
 
 fn away(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
+    if cluster.snapshot.cut_off.contains(&broker.id) {
+        return None;
+    }
     let (time, id, rules) = (broker.away_for()?, broker.id.0, cluster.rules());
     let replicas = cluster.held_by(broker.id).count();
     let held = count(replicas, "replica");
@@ -391,6 +400,7 @@ pub(crate) fn obstacles_to_stop(
     let mut reasons = Vec::new();
     for other in cluster.brokers.values().filter(|other| other.id != id) {
         reasons.extend(not_ready(other).or_else(|| just_started(cluster, other)));
+        reasons.extend(cannot_take_over(cluster, other, id));
     }
     let voters = &cluster.snapshot.voters;
     let left = voters.iter().filter(|voter| **voter != id);
@@ -422,6 +432,25 @@ pub(crate) fn obstacles_to_stop(
         reasons.push(Reason::new(Code::Pause, text));
     }
     reasons
+}
+
+/// Why a broker that counts as in sync may still be unable to take the place of the one that stops.
+fn cannot_take_over(
+    cluster: &Cluster<'_>,
+    other: &Broker<'_>,
+    stopping: BrokerId,
+) -> Option<Reason> {
+    // Stopping one end of a broken link takes nothing away, and may be the cure.
+    let is_end_of_link = cluster
+        .brokers
+        .get(&stopping)
+        .is_some_and(|broker| broker.has_alarm(Code::Network));
+    let alarm = other.alarms().find(|alarm| match alarm.code {
+        Code::Network => !is_end_of_link,
+        _ => alarm.is_withdrawal(),
+    })?;
+    let text = format!("broker {}: {}", other.id.0, alarm.text);
+    Some(Reason::new(alarm.code, text))
 }
 
 fn just_started(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {

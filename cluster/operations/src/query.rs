@@ -14,7 +14,7 @@ use crate::health;
 use crate::plan::{MARGIN_PERCENT, Scope, plan};
 use crate::progress::Progress;
 use crate::reason::{Rejection, Response, described};
-use crate::report::{Condition, ReplicaReport, Report};
+use crate::report::{Alarm, Condition, ReplicaReport, Report};
 use crate::snapshot::Snapshot;
 
 /// A question that any broker can answer.
@@ -180,6 +180,9 @@ fn broker(cluster: &Cluster<'_>, progress: &Progress<'_>, broker: &Broker<'_>) -
 
 fn state(broker: &Broker<'_>) -> BrokerState {
     match broker.report().map(|report| report.condition) {
+        Some(Condition::Ready) if broker.alarms().any(Alarm::is_withdrawal) => {
+            BrokerState::Withdrawn
+        }
         Some(Condition::Ready) => BrokerState::Ready,
         Some(Condition::Starting) => BrokerState::Starting,
         Some(Condition::CatchingUp) => BrokerState::CatchingUp,

@@ -50,6 +50,10 @@ codes! {
     BrokerRuns = "broker_runs",
     /// A disk is full, nearly full, or has failed.
     Disk = "disk",
+    /// A call to a disk has not returned for seconds.
+    DiskHangs = "disk_hangs",
+    /// A broker is isolated, or cannot reach another that is running.
+    Network = "network",
     /// Partitions have no leader.
     NoLeader = "no_leader",
     /// Partitions have replicas that are not in sync.

@@ -48,6 +48,13 @@ pub struct Alarm {
     pub text: String,
 }
 
+impl Alarm {
+    /// Whether the broker lets others lead because of this fault.
+    pub fn is_withdrawal(&self) -> bool {
+        self.is_problem && matches!(self.code, Code::DiskHangs | Code::Network | Code::Clock)
+    }
+}
+
 /// The state of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaReport {

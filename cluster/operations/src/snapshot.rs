@@ -1,6 +1,6 @@
 //! The input of every decision: what one broker knows about the cluster at one moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ pub struct Snapshot {
     pub voters: Vec<BrokerId>,
     /// The state of each registered broker. One that is missing counts as just lost.
     pub brokers: BTreeMap<BrokerId, Presence>,
+    /// The brokers that are away only for the one that took the snapshot: others reach them.
+    pub cut_off: BTreeSet<BrokerId>,
     /// The partitions that have a reachable leader.
     pub leaders: BTreeMap<PartitionKey, Leadership>,
     /// How long all brokers have supported a higher level of `klamm.version` than the cluster's.

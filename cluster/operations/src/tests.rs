@@ -48,6 +48,8 @@ struct Machine {
     replicas_max: Option<usize>,
     started: Instant,
     alarms: Vec<Alarm>,
+    /// Whether it is away only for the broker that is asked.
+    is_cut_off: bool,
 }
 
 fn ids(numbers: &[i32]) -> Vec<BrokerId> {
@@ -116,6 +118,7 @@ impl World {
             replicas_max: None,
             started: Instant::START,
             alarms: Vec::new(),
+            is_cut_off: false,
         };
         self.machines.insert(id, machine);
         id
@@ -265,6 +268,9 @@ impl World {
             voters,
             brokers: registered().map(|id| (id, presence(id))).collect(),
             leaders: leaders.collect(),
+            cut_off: registered()
+                .filter(|id| self.machines[id].is_cut_off)
+                .collect(),
             upgraded_for: None,
         }
     }

@@ -103,6 +103,7 @@ names! {
         Stopping = "stopping",
         DiskFull = "disk_full",
         DiskFailed = "disk_failed",
+        Withdrawn = "withdrawn",
         Lost = "lost",
         Away = "away",
         Outdated = "outdated",

@@ -29,6 +29,7 @@ pub(crate) struct ClusterSurvey {
     /// Metadata records that are committed but not applied here.
     pub(crate) metadata_lag: u64,
     pub(crate) has_metadata_majority: bool,
+    pub(crate) has_withdrawn: bool,
     pub(crate) duty: Duty,
     /// The level of `klamm.version` in force.
     pub(crate) level: u16,
@@ -63,6 +64,7 @@ impl ClusterSurvey {
             is_controller: shard.is_controller(),
             metadata_lag: broker.controller.lag(),
             has_metadata_majority: shard.reaches_metadata_majority(),
+            has_withdrawn: !shard.withdrawal_causes().is_empty(),
             duty: shard.image().duty(shard.node_id),
             level: shard.image().level(),
             upgraded_for: broker.operations.upgraded_for().unwrap_or_default(),

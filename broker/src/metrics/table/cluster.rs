@@ -52,6 +52,10 @@ pub(super) const ROWS: &[Metric] = &[
         to.add(&[], u64::from(from.history.has_recent_loss()));
     })
     .says("1 for 15 minutes after a scrape has found new acknowledged losses or unclean elections, including those from before the first scrape."),
+    gauge("klamm_withdrawn", |from, to| {
+        to.add(&[], u64::from(from.survey.cluster.has_withdrawn));
+    })
+    .says("1 while a disk of this broker hangs, it is isolated or has a broken link, or its clock is wrong."),
     gauge("klamm_controller", |from, to| {
         to.add(&[], u64::from(from.survey.cluster.is_controller));
     })

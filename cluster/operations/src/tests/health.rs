@@ -332,3 +332,35 @@ fn equal_alarms_of_brokers_are_merged_and_replace_the_advice_to_wait() {
     let note = json!({"code": "clock", "text": "broker 2: ahead", "since": null});
     assert_eq!(world.ask(Query::Status).body["notes"], json!([note]));
 }
+
+fn problem(code: Code, text: &str) -> Vec<Alarm> {
+    vec![Alarm {
+        code,
+        is_problem: true,
+        text: text.to_owned(),
+    }]
+}
+
+#[test]
+fn a_withdrawn_broker_may_stop_but_no_other() {
+    let mut world = World::of("---");
+    world.add("orders", &[1, 2, 3], GB);
+    world.machine(2).alarms = problem(Code::DiskHangs, "the disk hangs");
+    let hangs = ("disk_hangs", "broker 2: the disk hangs");
+    check(&world, Query::Health, 409, &[hangs]);
+    check(&world, before_stop(1, false), 409, &[hangs]);
+    check(&world, before_stop(2, false), 200, &[]);
+    let status = world.ask(Query::Status).body;
+    assert_eq!(status["brokers"][1]["state"], "withdrawn");
+}
+
+#[test]
+fn a_broker_behind_a_broken_link_is_neither_away_nor_lost() {
+    let mut world = World::of("----");
+    world.add("solo", &[2], GB);
+    world.stop(2);
+    world.machine(2).is_cut_off = true;
+    world.machine(1).alarms = problem(Code::Network, "the link to broker 2 is broken");
+    world.pass(20 * MINUTE);
+    check(&world, Query::Health, 409, &[("network", "the link")]);
+}

@@ -41,8 +41,8 @@ fn an_outage_is_one_error_and_status_explains_it_without_a_controller() {
     let lines = cluster.broker(0).process.lines().split_off(before);
     assert_eq!(
         lines.len(),
-        4,
-        "one for each broker, one for each outage: {lines:#?}"
+        5,
+        "one for each broker, one for each outage, one for readiness: {lines:#?}"
     );
 
     cluster.start_one(1);

@@ -26,12 +26,18 @@ pub(crate) struct BrokerAddress {
 /// another leader, librdkafka may lose track of them for a second. So leaders have to change first.
 const NAMED_TIME: Duration = Duration::from_secs(9);
 
-/// All brokers that are reached, or were until recently, with their addresses for the listener with
+/// Whether clients should know a broker: it is reached, was until recently, or may be running behind a
+/// broken network. A client replaces its list of brokers with each response, so an isolated broker that
+/// named only itself would never be left again.
+fn is_named(shard: &Shard, broker: BrokerId) -> bool {
+    let now = shard.clock.now();
+    shard.peers.was_reached(broker, NAMED_TIME, now) || shard.is_presumed_running(broker)
+}
+
+/// All brokers that [clients should know](is_named), with their addresses for the listener with
 /// this index. Brokers without a listener of that name are left out.
 pub(crate) fn brokers(shard: &Shard, image: &MetadataImage, listener: usize) -> Vec<BrokerAddress> {
-    let now = shard.clock.now();
-    let is_named = |broker: &&BrokerImage| shard.peers.was_reached(broker.id, NAMED_TIME, now);
-    let brokers = image.brokers().filter(is_named);
+    let brokers = image.brokers().filter(|broker| is_named(shard, broker.id));
     brokers
         .filter_map(|broker| address_of(shard, broker, listener))
         .collect()
@@ -44,9 +50,7 @@ pub(crate) fn fenced_brokers(
     image: &MetadataImage,
     listener: usize,
 ) -> Vec<BrokerAddress> {
-    let now = shard.clock.now();
-    let is_fenced = |broker: &&BrokerImage| !shard.peers.was_reached(broker.id, NAMED_TIME, now);
-    let brokers = image.brokers().filter(is_fenced);
+    let brokers = image.brokers().filter(|broker| !is_named(shard, broker.id));
     brokers
         .filter_map(|broker| address_of(shard, broker, listener))
         .collect()
@@ -59,14 +63,15 @@ pub(crate) fn controller(shard: &Shard) -> BrokerId {
     shard.peers.controller().unwrap_or(shard.node_id)
 }
 
-/// The address of one broker; `None` if it is not reached.
+/// The address of one broker; `None` if it is neither reached nor presumed to be running.
 pub(crate) fn broker(
     shard: &Shard,
     image: &MetadataImage,
     listener: usize,
     id: BrokerId,
 ) -> Option<BrokerAddress> {
-    let broker = image.broker(id).filter(|_| shard.peers.is_alive(id))?;
+    let may_serve = shard.peers.is_alive(id) || shard.is_presumed_running(id);
+    let broker = image.broker(id).filter(|_| may_serve)?;
     address_of(shard, broker, listener)
 }
 
@@ -113,6 +118,27 @@ pub(crate) fn leader_of(
     let leader = shard.peers.leader(group)?;
     let is_serving = shard.peers.is_serving(leader.broker, group);
     (is_serving && !shard.peers.has_resigned(group)).then_some(leader)
+}
+
+/// A broker that probably leads a partition, or knows its leader, although this one cannot reach it.
+///
+/// librdkafka keeps asking the broker that it is connected to, however often that says "no leader". Named
+/// as the leader, the other broker gets a connection, and corrects the guess with a newer epoch. An
+/// isolated broker of Kafka names outdated leaders, too.
+pub(crate) fn presumed_leader(
+    shard: &Shard,
+    topic_id: TopicId,
+    partition: PartitionIndex,
+) -> Option<BrokerId> {
+    let image = shard.image();
+    let replicas = image.topic_by_id(topic_id)?.partition(partition)?;
+    let last_leader = shard.peers.leader(Group {
+        topic_id,
+        partition,
+    });
+    let last_leader = last_leader.map(|leader| leader.broker);
+    let mut candidates = last_leader.into_iter().chain(replicas.broker_ids());
+    candidates.find(|broker| shard.is_presumed_running(*broker))
 }
 
 /// The leader to name to a client that this broker has refused. Never this broker itself, unless it

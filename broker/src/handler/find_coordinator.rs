@@ -159,8 +159,9 @@ fn broker_of(call: &Call, key: &str, topic: Option<&str>) -> Result<BrokerAddres
     }
     let place =
         coordinator::place_of(shard, topic, key).ok_or(ErrorCode::CoordinatorNotAvailable)?;
-    let leader = cluster::leader_of(shard, place.0, place.1);
-    let found = leader
-        .and_then(|leader| cluster::broker(shard, &shard.image(), call.listener(), leader.broker));
+    let (topic_id, partition) = place;
+    let known = cluster::leader_of(shard, topic_id, partition).map(|leader| leader.broker);
+    let leader = known.or_else(|| cluster::presumed_leader(shard, topic_id, partition));
+    let found = leader.and_then(|id| cluster::broker(shard, &shard.image(), call.listener(), id));
     found.ok_or(ErrorCode::CoordinatorNotAvailable)
 }

@@ -10,7 +10,7 @@ use klamm_data_plane::shard::lost_cluster;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicImage;
 use klamm_metadata::acl::{Operation, Resource};
-use klamm_model::TopicName;
+use klamm_model::{PartitionIndex, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{
@@ -169,7 +169,14 @@ fn describe(shard: &Shard, topic: &TopicImage) -> MetadataResponseTopic {
         .iter()
         .enumerate()
         .map(|(index, partition)| {
-            let state = leaders.partition(index);
+            let mut state = leaders.partition(index);
+            let number = PartitionIndex(index as i32);
+            if state.leader < 0
+                && let Some(presumed) = cluster::presumed_leader(shard, topic.id, number)
+            {
+                state.error = ErrorCode::None;
+                state.leader = presumed.0;
+            }
             let replicas: Vec<_> = partition.broker_ids().collect();
             let ids = |ids: &[klamm_model::BrokerId]| ids.iter().map(|id| BrokerId(id.0)).collect();
             MetadataResponsePartition::default()

@@ -494,6 +494,10 @@ async fn serve(
     };
     let broker = started.broker.clone();
     let shard = broker.shard.clone();
+    if !shard.peers.is_alone() {
+        let watching = shard.net.watchdog.start(health.clone(), clock);
+        watching.map_err(ServeError::Process)?;
+    }
 
     let handshakes = Rc::new(Handshakes::new(
         handshake_thread.clone(),

@@ -17,10 +17,12 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedWriteHalf;
 
 pub use self::blocking::BlockingChannel;
 pub(crate) use self::reader::Arrival;
@@ -76,6 +78,14 @@ impl Channel {
         let session = self.reader.session.as_ref();
         let session = session.and_then(|session| session.try_borrow().ok());
         session.map_or_else(Vec::new, |session| session.peer_certificates())
+    }
+
+    /// The socket, for a thread that may have to shut it down; `None` in a simulation.
+    pub(crate) fn weak_socket(&self) -> Option<Weak<OwnedWriteHalf>> {
+        match &self.writer.socket {
+            socket::WriteHalf::Tcp(socket) => Some(Arc::downgrade(socket)),
+            socket::WriteHalf::Simulated(_) => None,
+        }
     }
 
     /// The same connection for a thread that may wait for the network. Reads and writes there fail

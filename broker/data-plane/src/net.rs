@@ -15,5 +15,6 @@ pub(crate) mod outbox;
 pub mod quota;
 pub mod session;
 pub mod unread;
+pub mod watchdog;
 
 pub use connection::ReplySlot;

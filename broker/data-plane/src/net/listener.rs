@@ -95,6 +95,7 @@ pub struct Acceptor {
 impl Acceptor {
     /// Accepts until the task is dropped.
     pub async fn run(self) {
+        let _watched = self.shared.watchdog.watch_listener(&self.listener);
         let failing = Cell::new(false);
         loop {
             self.wait_for_leave().await;
@@ -157,6 +158,7 @@ impl Acceptor {
         let (security, listener, name) = (self.security.clone(), self.index, self.name.clone());
         tasks::spawn(async move {
             if let Some((channel, session)) = security.admit(stream, peer, &shared).await {
+                shared.watchdog.watch_connection(&channel);
                 let origin = Origin {
                     peer,
                     sender: Sender::Client,

@@ -184,6 +184,10 @@ fn hand_over(
 fn report(shard: &Shard, causes: Vec<Cause>) {
     let for_readiness = causes.iter().find_map(|cause| cause.for_readiness(shard));
     shard.health.set_withdrawal(for_readiness);
+    shard
+        .net
+        .watchdog
+        .set_has_other_brokers(!shard.is_only_broker());
     let before = shard.withdrawal_causes.replace(causes.clone());
     let new = causes.iter().filter(|cause| !before.contains(cause));
     new.for_each(Cause::log_beginning);

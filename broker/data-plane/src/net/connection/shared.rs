@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -17,6 +18,7 @@ use crate::net::budget::RequestBudget;
 use crate::net::handshakes::HandshakeError;
 use crate::net::quota::ConnectionQuota;
 use crate::net::unread::{self, UnreadReplies};
+use crate::net::watchdog::Watchdog;
 use crate::workers::Workers;
 
 /// Maximum time for closing all connections.
@@ -36,6 +38,8 @@ pub struct NetShared {
     pub address_rates: AddressRates,
     /// The threads for work that grows with bytes.
     pub workers: Rc<Workers>,
+    /// Disconnects clients while the data plane is stuck.
+    pub watchdog: Arc<Watchdog>,
     pub(crate) meter: Meter,
     open: RefCell<Vec<Weak<Connection>>>,
     /// Number of connections whose sockets are not closed yet.
@@ -66,6 +70,7 @@ impl NetShared {
             quota,
             address_rates: AddressRates::default(),
             workers: Rc::default(),
+            watchdog: Arc::default(),
             meter,
             open: RefCell::default(),
             serving: Cell::new(0),

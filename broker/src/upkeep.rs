@@ -54,6 +54,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         every(BALANCE_INTERVAL, shard, replicas::restore_preferred_leaders);
         every(LOG_START_INTERVAL, shard, log_starts::tell_all);
         tasks::spawn(clocks::watch(shard.clone()));
+        tasks::spawn(hosting::forget_unwritten_entries(shard.clone()));
         tasks::spawn(links::watch(shard.clone()));
         tasks::spawn(rounds::run(broker.operations.clone()));
         tasks::spawn(outages::watch(broker.operations.clone()));

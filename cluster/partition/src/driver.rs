@@ -297,6 +297,11 @@ impl PartitionDriver {
         self.steps.retry_at().is_some() || self.writes.retry_at().is_some()
     }
 
+    /// Whether received entries wait for room on a full disk.
+    pub fn has_unwritten_entries(&self) -> bool {
+        self.offline.is_none() && self.writes.retry_at().is_some()
+    }
+
     /// Whether a write to the log or the journal found the disk full since the last call. Batches
     /// refused by [`stage`](Self::stage) do not count.
     pub fn take_refused(&mut self) -> bool {

@@ -90,6 +90,12 @@ impl Disks {
         self.states[directory].has_failed.get()
     }
 
+    /// Whether any disk is full or nearly full.
+    pub(super) fn is_any_full(&self) -> bool {
+        let mut rooms = self.states.iter().map(|state| state.gauge.borrow().room());
+        rooms.any(|room| room != Room::Enough)
+    }
+
     /// The log directories whose disks hang, or did a moment ago.
     pub fn hanging(&self) -> impl Iterator<Item = &Path> {
         let hanging = self.states.iter().filter(|state| state.hangs());
@@ -303,7 +309,8 @@ fn release_ballast(shard: &Rc<Shard>, partitions: &[(usize, Rc<Partition>)]) {
     let metadata = shard.metadata();
     let is_urgent = |partition: &Rc<Partition>| {
         let driver = partition.driver();
-        driver.awaits_journal_room() || Rc::ptr_eq(partition, metadata) && driver.awaits_room()
+        let holds_up_others = Rc::ptr_eq(partition, metadata) || !driver.knows_leader();
+        driver.awaits_journal_room() || holds_up_others && driver.awaits_room()
     };
     let mut urgent: BTreeMap<usize, Vec<Rc<Partition>>> = BTreeMap::new();
     for (directory, partition) in partitions.iter().filter(|(_, one)| is_urgent(one)) {

@@ -217,7 +217,10 @@ pub fn update_replica(
         None => remove_partition(shard, &held, removed),
         // A replica that has failed stays offline until the broker restarts.
         Some(_) if held.driver().offline().is_some() => {}
-        Some(replica) if !is_up_to_date(&held, replica, partition) => replace(shard, held),
+        Some(replica) if !is_up_to_date(&held, replica, partition) => {
+            tracing::warn!(partition = %held.id(), "reopening the replica: its assignment has changed in the metadata");
+            replace(shard, held);
+        }
         Some(_) => {}
     }
 }
@@ -232,10 +235,38 @@ fn is_up_to_date(held: &Partition, replica: u64, wanted: &PartitionImage) -> boo
     driver.replica_id().get() == replica && wanted.unclean_election.is_none_or(is_told)
 }
 
-/// Closes a partition whose replica or members are outdated, and opens it as described in the
-/// metadata.
+/// Reopens the replicas that hold up an election, because their last entries do not fit on a full disk.
+///
+/// Such a replica cannot stand, because a candidate needs a durable log, and it votes for no replica with a
+/// shorter one. Reopening forgets the entries that were never written, and so never acknowledged.
+pub async fn forget_unwritten_entries(shard: Rc<Shard>) {
+    /// Longer than an election among the other replicas takes.
+    const PATIENCE: Duration = Duration::from_secs(3);
+    let is_stuck = |partition: &Rc<Partition>| {
+        let driver = partition.driver();
+        !partition.is_deleted() && driver.has_unwritten_entries() && !driver.knows_leader()
+    };
+    loop {
+        let mut stuck = match shard.disks.is_any_full() {
+            true => shard.partitions(),
+            false => Vec::new(),
+        };
+        stuck.retain(is_stuck);
+        tokio::time::sleep(PATIENCE).await;
+        if stuck.is_empty() {
+            continue;
+        }
+        let _unchanged = shard.hosting.lock().await;
+        for partition in stuck.into_iter().filter(is_stuck) {
+            tracing::warn!(partition = %partition.id(),
+                "reopening the replica: it has no leader, and entries that do not fit on the full disk prevent an election");
+            replace(&shard, partition);
+        }
+    }
+}
+
+/// Closes a partition, and opens it again as described in the metadata.
 fn replace(shard: &Rc<Shard>, held: Rc<Partition>) {
-    tracing::warn!(partition = %held.id(), "reopening the replica: its assignment has changed in the metadata");
     let (closed, shard) = (close(shard, &held), shard.clone());
     tasks::spawn(async move {
         closed.await;

@@ -117,6 +117,8 @@ pub struct Log {
     /// The group's state in the journal, as of this log's last change to it.
     raft: GroupState,
     epochs: LeaderEpochs,
+    /// Whether `epochs` have changed since their file was written.
+    are_epochs_outdated: bool,
     producers: ProducerState,
     /// Offsets of the producer `.snapshot` files.
     snapshots: BTreeSet<Offset>,
@@ -385,7 +387,7 @@ impl Log {
                 .epochs
                 .assign(entry.term.leader_epoch(), entry.at_offset)
         {
-            self.write_epochs()?;
+            self.are_epochs_outdated = true;
         }
         Ok(())
     }
@@ -435,6 +437,16 @@ impl Log {
     /// The start offset of each leader epoch.
     pub fn leader_epochs(&self) -> &LeaderEpochs {
         &self.epochs
+    }
+
+    /// Returns a ticket that writes Kafka's file of leader epochs, if they have changed. Only Kafka's tools
+    /// read the file, so an election does not wait for it. The ticket has to end before the log is closed.
+    pub fn begin_writing_epochs(&mut self) -> Option<EpochsTicket> {
+        let is_due = std::mem::take(&mut self.are_epochs_outdated) && self.offline.is_none();
+        is_due.then(|| EpochsTicket {
+            place: self.place.clone(),
+            epochs: self.epochs.clone(),
+        })
     }
 
     /// Answers OffsetForLeaderEpoch; `None` where Kafka answers "undefined".
@@ -508,16 +520,6 @@ impl Log {
     fn next_data_index(&self, index: LogIndex) -> LogIndex {
         next_data_index(&self.raft.metas, index)
     }
-
-    /// Writes Kafka's file of leader epochs. It is not synced, because the journal is
-    /// authoritative. A full disk is ignored, so that it does not prevent a replica from leading.
-    fn write_epochs(&mut self) -> Result<(), AppendError> {
-        match write_epochs(&self.place, &self.epochs) {
-            Ok(()) => Ok(()),
-            Err(error) if error.is_refusal() => Ok(()),
-            Err(error) => Err(self.go_offline(error).into()),
-        }
-    }
 }
 
 pub(crate) fn is_noop(meta: &MetaEntry) -> bool {
@@ -534,6 +536,22 @@ fn next_data_index(metas: &[MetaEntry], index: LogIndex) -> LogIndex {
         next = next.next();
     }
     next
+}
+
+/// Writes Kafka's file of leader epochs, on any thread. It is not synced, because the journal is
+/// authoritative.
+#[derive(Debug)]
+#[must_use = "nothing is written until the ticket runs"]
+pub struct EpochsTicket {
+    place: LogLocation,
+    epochs: LeaderEpochs,
+}
+
+impl EpochsTicket {
+    /// Writes the file. Blocks on the disk.
+    pub fn run(self) -> Result<(), DiskError> {
+        write_epochs(&self.place, &self.epochs)
+    }
 }
 
 fn write_epochs(place: &LogLocation, epochs: &LeaderEpochs) -> Result<(), DiskError> {

@@ -30,6 +30,24 @@ async fn write(shard: &Rc<Shard>) {
     let written = dirs.write_checkpoints(&shard.background, &all(shard)).await;
     dirs.checkpoints_written(written, &all(shard));
     incomplete::unmark_complete(shard).await;
+    write_epochs(shard).await;
+}
+
+/// Writes the files of the leader epochs that have changed.
+async fn write_epochs(shard: &Shard) {
+    for partition in shard.all_partitions() {
+        if partition.is_deleted() {
+            continue;
+        }
+        let Some(ticket) = partition.driver_mut().log_mut().begin_writing_epochs() else {
+            continue;
+        };
+        let _work = partition.begin_work();
+        // The file is written again when the log is closed. Other writes report a bad disk.
+        if let Err(error) = shard.background.run(move || ticket.run()).await {
+            tracing::debug!(partition = %partition.id(), %error, "the leader epochs cannot be written");
+        }
+    }
 }
 
 /// The checkpoints of all partitions.

@@ -70,6 +70,7 @@ impl OpenLog {
             segments,
             raft,
             epochs: crate::LeaderEpochs::default(),
+            are_epochs_outdated: false,
             producers: ProducerState::default(),
             snapshots: found.snapshots,
             bytes_since_snapshot: 0,

@@ -106,10 +106,8 @@ impl Log {
         place.disk.sync_dir(&place.directory)?;
         self.reload_producers()?;
         self.rebuild_epochs();
-        match super::write_epochs(&place, &self.epochs) {
-            Err(error) if error.is_refusal() => Ok(()),
-            result => result,
-        }
+        self.are_epochs_outdated = true;
+        Ok(())
     }
 
     /// Removes the oldest segments that exceed `retention.ms` or `retention.bytes`, or lie below
@@ -218,7 +216,7 @@ impl Log {
         self.snapshots = self.snapshots.split_off(&first);
         self.durable.directory_changed();
         if self.epochs.truncate_from_start(log_start) {
-            self.write_epochs()?;
+            self.are_epochs_outdated = true;
         }
         Ok(DeleteTicket {
             place: self.place.clone(),

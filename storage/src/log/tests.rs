@@ -223,6 +223,8 @@ fn the_index_files_are_kafkas() {
         .flatten()
         .collect();
     assert_eq!(world.bytes_of(&format!("{name}.timeindex")), times);
+    world.log.begin_writing_epochs().unwrap().run().unwrap();
+    assert!(world.log.begin_writing_epochs().is_none());
     assert_eq!(world.bytes_of("leader-epoch-checkpoint"), b"0\n1\n1 0\n");
     assert!(
         world

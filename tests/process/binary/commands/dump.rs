@@ -111,7 +111,8 @@ fn damage_is_reported_and_nothing_is_changed() {
         did.out
     );
 
-    let other = directory.join("leader-epoch-checkpoint");
+    let other = directory.join("notes.txt");
+    std::fs::write(&other, "text").expect("it can be written");
     let did = local(&["dump", text(&other)]);
     assert_eq!(did.code, 1);
     assert!(did.out.contains("unknown kind of file"), "{}", did.out);

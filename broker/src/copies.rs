@@ -131,8 +131,11 @@ impl Copies {
         let wanted = self.pull_from(address, partition, size_bytes_max);
         let (sender, receiver) = oneshot::channel();
         let thread = std::thread::Builder::new().name("klamm-copy-in".to_owned());
+        let can_give_way = self.shard.is_planned_move(partition);
         let work = move || {
-            background::lower_priority();
+            if can_give_way {
+                background::lower_priority();
+            }
             // If the process is stopping, nobody may be waiting for the result.
             sender.send(pull(&wanted, source)).ok();
         };

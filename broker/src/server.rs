@@ -327,11 +327,11 @@ impl Threads {
         let archive = archive_runtime()?;
         let handle = archive.handle().clone();
         runtimes.push(archive);
-        let runtime = handshake_runtime("klamm-handshake", background::lower_priority)?;
+        let runtime = handshake_runtime("klamm-handshake")?;
         let handshakes = runtime.handle().clone();
         runtimes.push(runtime);
         // Partitions may wait for a connection to another broker.
-        let runtime = handshake_runtime("klamm-peer-tls", || {})?;
+        let runtime = handshake_runtime("klamm-peer-tls")?;
         let peer_handshakes = runtime.handle().clone();
         runtimes.push(runtime);
         Ok((
@@ -365,12 +365,11 @@ fn archive_runtime() -> io::Result<Runtime> {
 }
 
 /// A runtime for TLS handshakes: one thread, because many clients that connect at the same time must
-/// not slow down the others.
-fn handshake_runtime(name: &str, on_start: fn()) -> io::Result<Runtime> {
+/// not slow down the others. It has normal priority, or nobody could connect to a busy machine.
+fn handshake_runtime(name: &str) -> io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .thread_name(name)
-        .on_thread_start(on_start)
         .enable_all()
         .build()
 }

@@ -1,7 +1,7 @@
 //! The bulk connection, over which a broker copies a log from another broker. It is separate from
 //! their links, so that urgent messages do not wait.
 //!
-//! Each end has its own thread of lower priority ([`serving`], [`pulling`]). The data plane only
+//! Each end has its own thread ([`serving`], [`pulling`]), with a lower priority for planned moves. The data plane only
 //! provides access to the log. The receiver requests one part at a time. Each part has a checksum,
 //! and the whole copy is verified before it is used.
 

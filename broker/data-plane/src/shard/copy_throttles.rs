@@ -75,6 +75,18 @@ impl Shard {
         is_added.then_some((throttle, if is_repair { 2 } else { 1 }))
     }
 
+    /// Whether a copy of this partition's log only moves a replica, so that it can give way to other work.
+    /// Otherwise the partition has too few replicas until the copy is done.
+    pub fn is_planned_move(&self, partition: &Partition) -> bool {
+        let image = self.image();
+        let topic = image.topic_by_id(partition.topic_id());
+        let wanted = topic.and_then(|topic| topic.partition(partition.id().partition));
+        wanted.is_some_and(|wanted| {
+            let mut holders = wanted.broker_ids();
+            !wanted.adding.is_empty() && holders.all(|broker| self.peers.is_alive(broker))
+        })
+    }
+
     fn throttle(
         &self,
         partition: &Partition,

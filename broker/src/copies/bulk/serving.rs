@@ -36,7 +36,11 @@ enum ThreadRequest {
 
 /// A ticket for the thread, or the reply to send instead.
 enum ExportStart {
-    Manifest(ManifestTicket),
+    Manifest {
+        ticket: ManifestTicket,
+        /// Whether the thread lowers its priority. A connection serves one log only.
+        can_give_way: bool,
+    },
     Part(PartTicket, Option<Arc<Throttle>>),
     Reply(Reply),
 }
@@ -51,7 +55,6 @@ pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel) -> LinkError {
     let (ended, end) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("klamm-copy-out".to_owned());
     let work = move || {
-        background::lower_priority();
         // The receiver is dropped if the process is stopping.
         ended.send(serve_requests(channel, &asks)).ok();
     };
@@ -81,7 +84,10 @@ fn begin(shard: &Shard, group: Group, wanted: CopyRequest) -> ExportStart {
     let driver = partition.driver();
     match wanted {
         CopyRequest::Manifest => match driver.log().begin_manifest(driver.copy_end()) {
-            Ok(ticket) => ExportStart::Manifest(ticket),
+            Ok(ticket) => ExportStart::Manifest {
+                ticket,
+                can_give_way: shard.is_planned_move(&partition),
+            },
             Err(error) => ExportStart::Reply(of_manifest(&error)),
         },
         CopyRequest::Part(wanted) => match driver.log().begin_read_part(&wanted) {
@@ -154,10 +160,18 @@ fn serve_one(
     }
     let reply = match receiver.recv() {
         Ok(ExportStart::Reply(reply)) => reply,
-        Ok(ExportStart::Manifest(ticket)) => match ticket.run() {
-            Ok(manifest) => Reply::Manifest(manifest.encode().into()),
-            Err(error) => of_manifest(&error),
-        },
+        Ok(ExportStart::Manifest {
+            ticket,
+            can_give_way,
+        }) => {
+            if can_give_way {
+                background::lower_priority();
+            }
+            match ticket.run() {
+                Ok(manifest) => Reply::Manifest(manifest.encode().into()),
+                Err(error) => of_manifest(&error),
+            }
+        }
         Ok(ExportStart::Part(ticket, throttle)) => {
             let size = ticket.size_bytes();
             let (sender, receiver) = mpsc::channel();

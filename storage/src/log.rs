@@ -10,9 +10,11 @@
 //!   and a later attempt may succeed.
 //! - Any other failed write, and every failed fsync, takes the log offline until it is reopened.
 //! - Damaged bytes are [`ReadError::Corrupt`], and record bytes that the disk fails to read are
-//!   [`ReadError::Unreadable`]. Only the reader that hits them is affected.
+//!   [`ReadError::Unreadable`]. Only the reader that hits them is affected. A [`LogCheck`] finds both
+//!   before readers do, and a [`PatchTicket`] overwrites damaged bytes with intact ones.
 
 mod append;
+mod check;
 mod close;
 mod compact;
 mod copy;
@@ -29,6 +31,7 @@ mod populate;
 mod read;
 mod recover;
 mod removal;
+mod repair;
 mod snapshots;
 mod spare;
 mod swap;
@@ -54,6 +57,7 @@ use crate::segment::mappings::Mappings;
 use crate::segment::{Segment, Spare};
 use crate::{LeaderEpochs, ProducerState};
 
+pub use check::{CheckDone, CheckTicket, LogCheck};
 pub use compact::{CleanableRange, CompactionRule};
 pub use copy::{ManifestTicket, PartRead, PartTicket};
 pub use export::{Export, ExportError, ExportReader, ExportTicket};
@@ -64,6 +68,7 @@ pub(crate) use open::{OpenLog, parse_name};
 pub use populate::{Attempt, PopulateDone, PopulateTicket};
 pub(crate) use read::has_expected_epoch;
 pub use removal::DeleteTicket;
+pub use repair::{PatchDone, PatchError, PatchTicket};
 pub use spare::{PrepareDone, PrepareTicket};
 pub use swap::{SwapDone, SwapTicket};
 pub use sync::{SyncDone, SyncTicket, SyncedEnd};
@@ -145,6 +150,7 @@ pub struct Log {
     open_indexes: indexes::OpenIndexes,
     tail: tail::Tail,
     losses: losses::Losses,
+    known_damage: repair::KnownDamage,
     /// Number of times that the end of the log was truncated.
     truncations: u64,
     offline: Option<OfflineError>,
@@ -289,15 +295,6 @@ impl Log {
     /// Number of segments; at least one.
     pub fn segment_count(&self) -> usize {
         self.segments.len()
-    }
-
-    /// The damage found so far, in order.
-    pub fn damages(&self) -> Vec<Damage> {
-        let of = |segment: &Segment| -> Vec<Damage> {
-            let holes = segment.holes().iter();
-            holes.map(|hole| read::damage(segment, hole)).collect()
-        };
-        self.segments.iter().flat_map(of).collect()
     }
 
     /// Why the log is offline, if it is.

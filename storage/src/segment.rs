@@ -379,6 +379,10 @@ impl Segment {
         self.holes.insert(at, hole);
     }
 
+    pub(crate) fn remove_hole(&mut self, hole: Hole) {
+        self.holes.retain(|other| *other != hole);
+    }
+
     pub(crate) fn forget_holes(&mut self) {
         self.holes.clear();
     }

@@ -88,11 +88,13 @@ impl OpenLog {
             open_indexes: super::indexes::OpenIndexes::default(),
             tail,
             losses: super::losses::Losses::default(),
+            known_damage: super::repair::KnownDamage::default(),
             truncations: 0,
             offline: None,
             closed: false,
         };
         log.recover(self.boot, recovery_point, &found.segments)?;
+        log.note_holes_of_recovery();
         log.expire_producers(self.now);
         Ok(log)
     }

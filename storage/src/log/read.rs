@@ -4,6 +4,8 @@
 //! it is first read. Damaged bytes become a *hole*, whose extent is determined once and remembered.
 //! Readers of offsets in a hole get [`ReadError::Corrupt`]; other readers are not affected.
 
+use std::ops::Range;
+
 use klamm_model::Offset;
 use klamm_model::record_batch::BatchHeader;
 
@@ -434,29 +436,28 @@ impl Log {
         position: u64,
         expected: Offset,
     ) -> Result<Hole, TryLoadError> {
-        let segment = &self.segments[at];
-        let end = segment.end_offset();
+        let end = self.segments[at].end_offset();
         let valid = |header: &BatchHeader| self.has_expected_epoch(header);
-        let (end_position, next_offset) = match written.resync(position, expected, end, valid)? {
-            Some((position, header)) => (position, header.base_offset()),
-            None => (written.length(), end),
-        };
-        let hole = Hole {
-            position,
-            end_position,
-            first_offset: expected,
-            next_offset,
-        };
-        tracing::error!(
-            file = %segment.path().display(),
-            position,
-            first_offset = %expected,
-            %next_offset,
-            "records are damaged"
-        );
-        self.segments[at].add_hole(hole);
+        let hole = find_hole(written, position, expected..end, valid)?;
+        self.note_hole(at, hole);
         Ok(hole)
     }
+}
+
+/// The damaged range that begins at `position`. `offsets` are those from there to the end of the segment.
+pub(super) fn find_hole(
+    written: &WrittenBytes,
+    position: u64,
+    offsets: Range<Offset>,
+    valid: impl Fn(&BatchHeader) -> bool,
+) -> Result<Hole, TryLoadError> {
+    let next = written.resync(position, offsets.start, offsets.end, valid)?;
+    Ok(Hole {
+        position,
+        end_position: next.map_or(written.length(), |(position, _)| position),
+        first_offset: offsets.start,
+        next_offset: next.map_or(offsets.end, |(_, header)| header.base_offset()),
+    })
 }
 
 /// Extra bytes requested with a read: the header of the first batch that is not returned, and a

@@ -225,3 +225,99 @@ fn an_offset_that_no_segment_can_hold_is_damage() {
     assert_eq!(records, [(0, "value".to_owned())]);
     append(&mut world.log, vec![batch(9, &["more"])]).unwrap();
 }
+
+/// Runs a check of the whole log, and returns the damaged offsets.
+fn check_all(log: &mut Log) -> Vec<(i64, i64)> {
+    let mut check = crate::LogCheck::of(Offset::ZERO..log.log_end_offset());
+    while let Some(ticket) = log.begin_check(&check) {
+        log.checked(&mut check, ticket.run()).unwrap();
+    }
+    let damages = log.damages().into_iter();
+    damages
+        .map(|damage| (damage.first_offset.get(), damage.next_offset.get()))
+        .collect()
+}
+
+/// The batches that an intact log has in the place of some damage.
+fn intact_batches(intact: &mut Log, damage: &Damage) -> bytes::Bytes {
+    let read = intact.read(damage.first_offset, damage.next_offset, usize::MAX, true);
+    read.unwrap().records
+}
+
+#[test]
+fn a_check_finds_every_flip_in_verified_batches_and_a_patch_repairs_it() {
+    let mut intact = synced();
+    assert_eq!(check_all(&mut intact.log), []);
+    for (path, length) in log_files(&intact) {
+        for position in (0..length).step_by(7) {
+            let what = format!("{} at {position}", path.display());
+            // This log has written its batches, so its readers do not verify them.
+            let mut world = synced();
+            assert!(world.disk.damage(&path, position, 1 << (position % 8)));
+            let found = check_all(&mut world.log);
+            assert!(
+                matches!(found[..], [(first, next)] if next == first + 2),
+                "{what}: {found:?}"
+            );
+            assert_eq!(
+                check_all(&mut world.log),
+                found,
+                "{what}: it is known already"
+            );
+            check(&mut world, &what);
+
+            let damage = world.log.damages().remove(0);
+            let batches = intact_batches(&mut intact.log, &damage);
+            let ticket = world.log.begin_patch(&damage, batches).unwrap();
+            world.log.patched(ticket.run()).unwrap();
+            assert_eq!(read_all(&mut world.log), expected(), "{what}");
+            let mut world = world.reopen_after(Crash::PowerLoss);
+            assert_eq!(check_all(&mut world.log), [], "{what}");
+        }
+    }
+}
+
+#[test]
+fn a_check_finds_a_segment_that_is_missing_or_short() {
+    for length in [None, Some(0), Some(100)] {
+        let mut world = synced();
+        let (path, _) = log_files(&world).remove(0);
+        let end = world.log.segment_end(Offset::ZERO).get();
+        match length {
+            None => world.disk.remove_file(&path).unwrap(),
+            Some(length) => {
+                let file = world.disk.open(&path, crate::disk::OpenMode::Existing);
+                file.unwrap().truncate(length).unwrap();
+            }
+        }
+        assert_eq!(check_all(&mut world.log), [(0, end)], "{length:?}");
+    }
+}
+
+#[test]
+fn a_patch_with_other_batches_is_refused() {
+    let mut world = synced();
+    let (path, _) = log_files(&world).remove(0);
+    assert!(world.disk.damage(&path, 100, 1));
+    check_all(&mut world.log);
+    let damage = world.log.damages().remove(0);
+    let right = intact_batches(&mut synced().log, &damage);
+    let changed = |position: usize| {
+        let mut bytes = right.to_vec();
+        bytes[position] ^= 1;
+        bytes::Bytes::from(bytes)
+    };
+    const BASE_OFFSET: usize = 7;
+    const LEADER_EPOCH: usize = 15;
+    let wrong = [
+        changed(BASE_OFFSET),
+        changed(LEADER_EPOCH),
+        changed(100),
+        right.slice(..100),
+        bytes::Bytes::new(),
+    ];
+    for batches in wrong {
+        let refused = world.log.begin_patch(&damage, batches);
+        assert!(matches!(refused, Err(crate::PatchError::DoesNotFit)));
+    }
+}

@@ -301,6 +301,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="KlammBrokerWithdrawn", cluster="a"}', value: 1}
 
+  - name: damage pages unless it is repaired
+    interval: 1m
+    input_series:
+      - series: 'klamm_damaged_replicas{job="klamm", cluster="a", instance="b1"}'
+        values: 1 0 1x9
+    promql_expr_test:
+      - eval_time: 6m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 7m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammRecordsDamaged", cluster="a"}', value: 1}
+
   - name: partitions that cannot be opened are a ticket
     interval: 1m
     input_series:

@@ -93,6 +93,14 @@ groups:
           summary: "{{ $labels.instance }} has a hanging disk, a broken link or a wrong clock"
           action: Run `klamm cluster status`, which names the cause.
 
+      - alert: KlammRecordsDamaged
+        expr: klamm_damaged_replicas > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged records that have not been repaired"
+          action: Run `klamm cluster status`, which names the offsets.
+
       - alert: KlammPartitionsOffline
         expr: klamm_partitions{state="offline"} > 0 unless on (cluster, instance) klamm_log_dir_offline > 0
         for: 5m

@@ -137,6 +137,7 @@ Resources:
                     klamm_ingest_refusals_total|\
                     klamm_leaderless_partitions|\
                     klamm_log_dir_offline|\
+                    klamm_damaged_replicas|\
                     klamm_withdrawn|\
                     klamm_log_dir_total_bytes|\
                     klamm_log_dir_usable_bytes|\
@@ -490,6 +491,24 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  RecordsDamaged:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-RecordsDamaged
+      AlarmDescription: >-
+        page: Damaged records have not been repaired. Run `klamm cluster status`, which names the offsets.
+      Namespace: Klamm
+      MetricName: klamm_damaged_replicas
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 5
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   # The agent forwards only the state `offline`.
   PartitionsOffline:
     Type: AWS::CloudWatch::Alarm
@@ -834,6 +853,7 @@ Resources:
               "${RecordsLost.Arn}",
               "${DiskFailed.Arn}",
               "${BrokerWithdrawn.Arn}",
+              "${RecordsDamaged.Arn}",
               "${PartitionsOffline.Arn}",
               "${DiskFillsUp.Arn}",
               "${DiskNearlyFull.Arn}",

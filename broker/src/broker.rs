@@ -38,6 +38,7 @@ use crate::operations::Operations;
 use crate::pushes::Pushes;
 use crate::recovery::Recovery;
 use crate::relay::Relay;
+use crate::repairs::Repairs;
 use crate::replays::Replays;
 use crate::sharing::ShareQueues;
 
@@ -53,6 +54,7 @@ pub(crate) struct Broker {
     pub(crate) recovery: Rc<Recovery>,
     pub(crate) cleaner: Rc<Cleaner>,
     copies: Rc<Copies>,
+    pub(crate) repairs: Rc<Repairs>,
     pub(crate) mover: Rc<Mover>,
     pub(crate) operations: Rc<Operations>,
     pub(crate) replays: Rc<Replays>,
@@ -105,6 +107,7 @@ impl Broker {
             coordinators.clone(),
         );
         let copies = Rc::new(Copies::new(shard.clone()));
+        let repairs = Rc::new(Repairs::new(archiver.clone(), copies.clone()));
         Self {
             quotas: QuotaManager::new(window, shard.image().client_quotas()),
             fetch_sessions: RefCell::new(fetch_sessions),
@@ -119,9 +122,11 @@ impl Broker {
                 controller.clone(),
                 archiver.clone(),
                 copies.clone(),
+                repairs.clone(),
                 health,
             )),
             copies,
+            repairs,
             sharing: Rc::new(ShareQueues::new(
                 controller.clone(),
                 coordinators.clone(),

@@ -312,8 +312,9 @@ fn report(partition: &Partition, ended: Result<CompactionResult, CleanError>) ->
         CleanError::Compaction(Damaged(_) | Unreadable(_)) => {
             // Every further attempt would read the log again up to the damage.
             partition.driver_mut().log_mut().set_uncleanable();
+            partition.suspect_damage(Offset::ZERO..Offset::new(i64::MAX));
             tracing::error!(partition = %id, %error,
-                "log cannot be compacted; the next attempt is after a restart");
+                "log cannot be compacted; the next attempt is after a repair or a restart");
         }
         CleanError::Compaction(Unwritable(cause)) if !cause.is_refusal() => {
             partition.driver_mut().log_mut().set_offline(cause.clone());

@@ -1,5 +1,5 @@
 //! Replaces a replica's log with a copy of another replica's log, when the entries that it lacks no
-//! longer exist.
+//! longer exist, or its own are damaged.
 //!
 //! The copy is received beside the log. Meanwhile the replica continues to vote, and if a new
 //! leader still has the entries, the copy is discarded. The partition is closed only while the
@@ -18,12 +18,12 @@ use klamm_data_plane::background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::wire::Purpose;
-use klamm_data_plane::peer::{Address, Group, socket};
+use klamm_data_plane::peer::{Address, Group, Request, socket};
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
 use klamm_model::TopicPartition;
 use klamm_replication::ReplicaId;
-use klamm_storage::{CopyError, LogCopy};
+use klamm_storage::{CopyError, DiskError, LogCopy};
 use tokio::sync::{Semaphore, oneshot};
 
 use self::bulk::{Pull, PullError, Source, pull};
@@ -45,9 +45,22 @@ pub(crate) struct Copies {
     large_slots: Semaphore,
 }
 
+/// Why a log is copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Need {
+    /// The leader no longer has the entries that the replica lacks.
+    CatchUp,
+    /// The replica's log is damaged.
+    Repair,
+}
+
 /// Why a replica continues without the copy that it needs.
 #[derive(Debug, thiserror::Error)]
-enum CopyingError {
+pub(crate) enum CopyingError {
+    #[error("another copy of the log is in progress")]
+    InProgress,
+    #[error("the log cannot be marked as incomplete: {0}")]
+    Mark(DiskError),
     #[error("it is unknown which broker has the log")]
     NoSource,
     #[error(transparent)]
@@ -71,11 +84,34 @@ impl Copies {
     /// Starts to copy the log of the replica `from` for a partition on this broker, unless a copy
     /// is in progress.
     pub(crate) fn begin(self: &Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
-        let mut in_progress = self.in_progress.borrow_mut();
-        if !in_progress.contains_key(partition.id()) {
-            in_progress.insert(partition.id().clone(), (partition.group(), Arc::default()));
-            tasks::spawn(self.clone().copy(partition, from));
+        if self.reserve(&partition) {
+            tasks::spawn(self.clone().catch_up(partition, from));
         }
+    }
+
+    /// Replaces a damaged log with a copy of the leader's, unless `leader` no longer leads when the copy
+    /// is complete. Returns whether the log was replaced.
+    pub(crate) async fn repair(
+        self: &Rc<Self>,
+        partition: &Rc<Partition>,
+        leader: ReplicaId,
+    ) -> Result<bool, CopyingError> {
+        if !self.reserve(partition) {
+            return Err(CopyingError::InProgress);
+        }
+        let copied = self.copy(partition, leader, Need::Repair).await;
+        self.in_progress.borrow_mut().remove(partition.id());
+        copied
+    }
+
+    /// Returns `false` if a copy of the partition is in progress already.
+    fn reserve(&self, partition: &Partition) -> bool {
+        let mut in_progress = self.in_progress.borrow_mut();
+        let is_free = !in_progress.contains_key(partition.id());
+        if is_free {
+            in_progress.insert(partition.id().clone(), (partition.group(), Arc::default()));
+        }
+        is_free
     }
 
     /// The bytes that have arrived of each copy in progress.
@@ -88,7 +124,7 @@ impl Copies {
         copies.collect()
     }
 
-    async fn copy(self: Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
+    async fn catch_up(self: Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
         if partition.group() == METADATA_GROUP {
             if let Some(controller) = partition.broker_of(from) {
                 snapshots::skip_to_start_of(&self.shard, controller).await;
@@ -96,14 +132,7 @@ impl Copies {
             self.in_progress.borrow_mut().remove(partition.id());
             return;
         }
-        // Only the source knows the size.
-        let slot = self.small_slots.acquire().await;
-        let mut copied = self.take_copy(&partition, from, SMALL_BYTES).await;
-        drop(slot);
-        if matches!(copied, Err(CopyingError::Pull(PullError::TooLarge))) {
-            let _slot = self.large_slots.acquire().await;
-            copied = self.take_copy(&partition, from, u64::MAX).await;
-        }
+        let copied = self.copy(&partition, from, Need::CatchUp).await;
         // A cancelled reassignment is no failure.
         if let Err(error) = copied
             && !partition.is_deleted()
@@ -114,12 +143,37 @@ impl Copies {
         self.in_progress.borrow_mut().remove(partition.id());
     }
 
-    async fn take_copy(
+    /// Returns whether the copy has replaced the log.
+    async fn copy(
+        self: &Rc<Self>,
+        partition: &Rc<Partition>,
+        from: ReplicaId,
+        need: Need,
+    ) -> Result<bool, CopyingError> {
+        // Only the source knows the size.
+        let mut _slot = self.small_slots.acquire().await;
+        let mut received = self.receive(partition, from, SMALL_BYTES).await;
+        if matches!(received, Err(CopyingError::Pull(PullError::TooLarge))) {
+            drop(_slot);
+            _slot = self.large_slots.acquire().await;
+            received = self.receive(partition, from, u64::MAX).await;
+        }
+        // The source sends its files unchecked, so it may not know of the damage.
+        if let Err(CopyingError::Pull(PullError::Copy(CopyError::Unsound { .. }))) = received
+            && let Some(source) = partition.broker_of(from)
+        {
+            let suspicion = Request::SuspectLog(partition.group());
+            self.shard.peers.ask(source, &suspicion).await;
+        }
+        self.replace_log(partition, received?, from, need).await
+    }
+
+    async fn receive(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
         from: ReplicaId,
         size_bytes_max: u64,
-    ) -> Result<(), CopyingError> {
+    ) -> Result<LogCopy, CopyingError> {
         let broker = partition.broker_of(from);
         let peers = &self.shard.peers;
         let connection = broker.and_then(|id| peers.further_connection(id, Purpose::Bulk));
@@ -140,10 +194,7 @@ impl Copies {
             sender.send(pull(&wanted, source)).ok();
         };
         thread.spawn(work).map_err(CopyingError::Thread)?;
-        match receiver.await {
-            Ok(copy) => self.replace_log(partition, copy?).await,
-            Err(_) => Err(PullError::Cancelled.into()),
-        }
+        Ok(receiver.await.unwrap_or(Err(PullError::Cancelled))?)
     }
 
     fn pull_from(&self, source: Address, partition: &Partition, size_bytes_max: u64) -> Pull {
@@ -161,41 +212,65 @@ impl Copies {
         }
     }
 
-    /// Replaces the log with the copy, unless the log has caught up without it.
+    /// Replaces the log with the copy, if that is still right. Returns whether it has.
     async fn replace_log(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
         mut copy: LogCopy,
-    ) -> Result<(), CopyingError> {
-        if !self.retire(partition, &copy).await {
+        from: ReplicaId,
+        need: Need,
+    ) -> Result<bool, CopyingError> {
+        let is_wanted = || match need {
+            Need::CatchUp => partition.driver().wants_copy(copy.manifest().end().index),
+            // The copy lacks the last entries. Only a present leader is sure to have them.
+            Need::Repair => leader_of(&self.shard, partition) == Some(from),
+        };
+        if !self.retire_if(partition, is_wanted).await {
             tracing::info!(partition = %partition.id(), "a copy of the log is no longer needed");
             self.shard.background.run(move || bulk::discard(copy)).await;
-            return Ok(());
+            return Ok(false);
         }
         partition.at_rest().await;
         partition.driver_mut().retire();
         let dir = self.shard.log_dirs.shared_dir_of(partition.id());
+        let group = partition.group();
         let checkpointing = self.shard.log_dirs.checkpointing().await;
-        let install = move || dir.install_copy(&mut copy);
+        let install = move || {
+            // The replica gives up entries that it has acknowledged, so it must not vote until it has
+            // them again, even if the process ends meanwhile.
+            if need == Need::Repair {
+                dir.mark_incomplete(&[group]).map_err(CopyingError::Mark)?;
+            }
+            Ok::<_, CopyingError>(dir.install_copy(&mut copy)?)
+        };
         let installed = self.shard.background.run(install).await;
         drop(checkpointing);
         let placed = installed.map(|old| self.shard.remove_files(Duration::ZERO, vec![old]));
         hosting::reopen(&self.shard, partition.id(), partition.topic_id()).await;
         placed?;
         tracing::info!(partition = %partition.id(), "a copy has replaced the log");
-        Ok(())
+        Ok(true)
     }
 
-    /// Closes the partition so that the copy can replace its log. Returns `false` if the partition
-    /// no longer needs the copy.
-    async fn retire(self: &Rc<Self>, partition: &Rc<Partition>, copy: &LogCopy) -> bool {
+    /// Closes the partition so that the copy can replace its log, if that is still wanted.
+    async fn retire_if(&self, partition: &Rc<Partition>, is_wanted: impl Fn() -> bool) -> bool {
         let _unchanged = self.shard.hosting.lock().await;
-        let end = copy.manifest().end().index;
-        if partition.is_deleted() || !partition.driver().wants_copy(end) {
+        if partition.is_deleted() || !is_wanted() {
             return false;
         }
         self.shard.hosting.begin_replacing(partition.id());
         hosting::retire(&self.shard, partition);
         true
     }
+}
+
+/// The replica on another broker that leads a partition, if the replica here follows it.
+pub(crate) fn leader_of(shard: &Shard, partition: &Partition) -> Option<ReplicaId> {
+    let group = partition.group();
+    let leader = shard.peers.leader(group)?.broker;
+    let is_followed = leader != shard.node_id
+        && shard.peers.is_serving(leader, group)
+        && !shard.peers.has_resigned(group)
+        && partition.driver().knows_leader();
+    partition.replica_on(leader).filter(|_| is_followed)
 }

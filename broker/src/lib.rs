@@ -32,6 +32,7 @@ mod peer_port;
 mod pushes;
 mod recovery;
 mod relay;
+mod repairs;
 mod replays;
 mod sharing;
 mod upkeep;

@@ -32,6 +32,7 @@ pub(crate) use self::certificates::CertificateState;
 use self::lag::GroupLags;
 use crate::controller::Controller;
 use crate::copies::Copies;
+use crate::repairs::Repairs;
 
 /// The supervisor of the cluster, and the reports that it works with.
 pub(crate) struct Operations {
@@ -39,6 +40,7 @@ pub(crate) struct Operations {
     controller: Rc<Controller>,
     archiver: Rc<Archiver>,
     copies: Rc<Copies>,
+    repairs: Rc<Repairs>,
     health: Arc<Health>,
     /// Held while a command or a round is decided and carried out, so that each sees the results of
     /// those before.
@@ -65,6 +67,7 @@ impl Operations {
         controller: Rc<Controller>,
         archiver: Rc<Archiver>,
         copies: Rc<Copies>,
+        repairs: Rc<Repairs>,
         health: Arc<Health>,
     ) -> Self {
         Self {
@@ -72,6 +75,7 @@ impl Operations {
             controller,
             archiver,
             copies,
+            repairs,
             health,
             supervisor: Mutex::default(),
             round_wanted: Notify::new(),

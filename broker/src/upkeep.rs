@@ -22,6 +22,7 @@ use crate::controller::{Controller, change, snapshots};
 use crate::coordinator::transactions::settling;
 use crate::operations::{outages, rounds};
 use crate::recovery::snapshot;
+use crate::repairs::{self, Repairs, checking};
 use crate::replays;
 
 /// Starts to tick the replicas. This comes before all other tasks: without the votes of others
@@ -66,6 +67,8 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         apply_retention,
     ));
     tasks::spawn(open_missing(shard.clone()));
+    every(repairs::INTERVAL, &broker.repairs, Repairs::tend);
+    tasks::spawn(checking::in_background(shard.clone()));
     every(disks::TICK, shard, disks::tick_calls);
     tasks::spawn(withdrawal::watch(shard.clone()));
     cleaner::start(&broker.cleaner);

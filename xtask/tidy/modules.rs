@@ -35,6 +35,7 @@ const BROKER: &[Layer] = &[
     ],
     &[("broker", "the shard and the features built on it")],
     &[("operations", "status, operators' commands, and the planner")],
+    &[("repairs", "finds and repairs damaged records")],
     &[
         ("access", "what clients may do"),
         ("accounts", "what clients log in with"),

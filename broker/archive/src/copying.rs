@@ -70,10 +70,16 @@ pub(super) async fn copy(
                 throttle: archiver.throttle.clone(),
                 runtime: archive.runtime.clone(),
             };
-            let records = archive.export(partition, range).await?;
+            let records = archive.export(partition, range.clone()).await?;
             let made = archive.run_blocking(move || Segment::make(name, records, &open, pace));
-            made.await?
-                .unwrap_or_else(|| Segment::without_records(name, previous.as_ref()))
+            let made = made.await;
+            // An export reads the files by itself, so the log does not know what it has found.
+            if let Err(CopyError::Export(ExportError::Damaged(_) | ExportError::Unreadable(_))) =
+                made
+            {
+                partition.suspect_damage(range);
+            }
+            made?.unwrap_or_else(|| Segment::without_records(name, previous.as_ref()))
         }
     };
     let (store, objects) = (archive.store.clone(), objects.clone());

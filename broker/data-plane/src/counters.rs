@@ -129,6 +129,10 @@ pub struct Counters {
     pub in_sync_left: Count,
     /// Replicas that joined the in-sync sets of leaders on this broker.
     pub in_sync_came: Count,
+    /// Bytes of logs that were checked for damage.
+    pub checked_bytes: Count,
+    /// Damaged ranges and logs that were replaced by intact ones.
+    pub repairs: Count,
     /// Log truncations that removed records below the high watermark.
     pub acknowledged_losses: Count,
 }
@@ -340,6 +344,8 @@ impl Default for Counters {
             in_sync_left: Count::default(),
             in_sync_came: Count::default(),
             unclean_elections: Count::default(),
+            checked_bytes: Count::default(),
+            repairs: Count::default(),
             acknowledged_losses: Count::default(),
         }
     }

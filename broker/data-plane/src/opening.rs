@@ -189,7 +189,7 @@ impl Opener<'_> {
             tracing::error!(partition = %wanted.id, file = %damage.file.display(),
                 position = damage.position, first_offset = %damage.first_offset,
                 next_offset = %damage.next_offset,
-                "records are damaged; the records before and after them are still served");
+                "records are damaged; they are repaired if an intact copy exists");
         }
         if log.is_incomplete() {
             tracing::warn!(partition = %wanted.id, end = %log.log_end_offset(),

@@ -5,6 +5,7 @@
 //! acknowledgement ([`acks`]) and the consumers that wait for records ([`Waiter`]).
 
 pub mod acks;
+mod damage;
 pub mod errors;
 pub mod holders;
 mod in_sync;
@@ -32,6 +33,7 @@ use klamm_storage::{AppendDone, AppendTicket, DiskCalls, LogConfig};
 use tokio::sync::Notify;
 
 use self::acks::{AckPoint, AckTarget, Acks};
+use self::damage::DamageState;
 use self::holders::Holders;
 use self::in_sync::InSyncTracker;
 use self::load::Load;
@@ -67,6 +69,7 @@ pub struct Partition {
     traffic: Arc<TopicTraffic>,
     load: Load,
     acks: Acks,
+    damage: DamageState,
     in_sync: RefCell<InSyncTracker>,
     /// Number of truncations that removed acknowledged records since the last call of
     /// `take_losses`.
@@ -142,6 +145,7 @@ impl Partition {
             traffic,
             load,
             acks: Acks::default(),
+            damage: DamageState::default(),
             in_sync: RefCell::default(),
             losses: Cell::new(0),
             waiters: Waiters::default(),

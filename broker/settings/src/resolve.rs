@@ -278,6 +278,8 @@ impl Resolver<'_> {
             metadata_snapshot_bytes: self.size("klamm.metadata.snapshot.bytes") as u64,
             retention_check_interval: self.millis("log.retention.check.interval.ms"),
             initial_task_delay: self.millis("log.initial.task.delay.ms"),
+            check_bytes_per_second: Some(self.size("klamm.log.check.bytes.per.second") as u64)
+                .filter(|rate| *rate > 0),
             flush_bytes: self.size("klamm.flush.bytes") as u64,
             writer: match self.text("klamm.log.writer").as_str() {
                 "inline" => WriterMode::Inline,

@@ -275,6 +275,8 @@ pub struct LogConfig {
     pub retention_check_interval: Duration,
     /// `log.initial.task.delay.ms`.
     pub initial_task_delay: Duration,
+    /// `klamm.log.check.bytes.per.second`; `None` if logs are not checked in the background.
+    pub check_bytes_per_second: Option<u64>,
     /// `klamm.flush.bytes`.
     pub flush_bytes: u64,
     /// `klamm.log.writer`.

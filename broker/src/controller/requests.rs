@@ -150,6 +150,10 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::Admin(_)
         | Request::Operate(_)
         | Request::ReadClock
+        | Request::ListLinks
+        | Request::ReadBatches { .. }
+        | Request::CheckLogs
+        | Request::SuspectLog(_)
         | Request::FindToken(_)
         | Request::MetadataStart
         | Request::ContinueAlone(_)

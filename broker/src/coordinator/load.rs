@@ -53,12 +53,12 @@ impl<L: Replay> Progress<L> {
         self.next >= self.end
     }
 
-    /// Reads the next piece. Damaged records are logged and skipped: a group that continues from an
+    /// Reads the next piece. Damaged records without an intact copy are logged and skipped: a group that continues from an
     /// older offset reads some records twice, but a group without a coordinator reads none. If a
     /// ticket is returned, nothing was read: run the ticket, then call again.
     ///
     /// # Errors
-    /// The log is offline, or its records cannot be read from disk.
+    /// The log is offline, its records cannot be read from disk, or they are being repaired.
     pub(super) fn advance(
         &mut self,
         partition: &Partition,
@@ -72,7 +72,7 @@ impl<L: Replay> Progress<L> {
                 self.replay(partition, read.records);
                 self.next = read.next_offset;
             }
-            Err(ReadError::Corrupt(damage)) => {
+            Err(ReadError::Corrupt(damage)) if !partition.is_open_damage(&damage) => {
                 tracing::error!(partition = %partition.id(), first_offset = %damage.first_offset,
                     next_offset = %damage.next_offset,
                     "skipped damaged records while loading a coordinator");

@@ -8,7 +8,6 @@ use std::rc::Rc;
 use klamm_archive::lookup as archived;
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::partition::errors;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_metadata::acl::{Operation, Resource};
@@ -312,6 +311,10 @@ fn find(
                 timestamp => ByTime::From(Timestamp(timestamp)),
             };
             let found = driver.look_up(wanted, upper, waits);
+            // The search skips damaged records, and the right one may be among them.
+            if partition.has_open_damage(driver.log()) {
+                return Err(ErrorCode::KafkaStorageError.into());
+            }
             record(&partition, found)
         }
     }
@@ -366,7 +369,7 @@ fn record(
         Err(LookupError::NotKnownYet) => Err(ErrorCode::OffsetNotAvailable.into()),
         Err(LookupError::Read(error)) => {
             tracing::error!(partition = %partition.id(), %error, "offsets cannot be looked up");
-            Err(errors::of_read(&error).into())
+            Err(partition.code_of_read(&error).into())
         }
     }
 }

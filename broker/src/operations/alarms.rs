@@ -20,6 +20,9 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         withheld(shard),
         archive(operations),
         clock(shard),
+        damage(shard, Code::Repair),
+        damage(shard, Code::Damage),
+        log_check(operations),
         kept_records(shard),
     ];
     let certificates = operations.certificates.borrow();
@@ -107,6 +110,43 @@ fn archive(operations: &Operations) -> Option<Alarm> {
         failing.first()?.1,
     );
     Some(problem(Code::Archive, text))
+}
+
+/// The damage that is being repaired, for [`Code::Repair`]; otherwise that which cannot be.
+fn damage(shard: &Shard, code: Code) -> Option<Alarm> {
+    let is_repair = code == Code::Repair;
+    let mut ranges = Vec::new();
+    for partition in shard.all_partitions() {
+        let mut damages = partition.driver().log().damages();
+        damages.retain(|damage| partition.is_open_damage(damage) == is_repair);
+        ranges.extend(damages.iter().map(|damage| {
+            let last_offset = damage.next_offset.get() - 1;
+            format!(
+                "{} offsets {} to {last_offset}",
+                partition.id(),
+                damage.first_offset
+            )
+        }));
+    }
+    let advice = match is_repair {
+        true => {
+            "they are being repaired; if that lasts, start the brokers that are away, or read this broker's log"
+        }
+        false => {
+            "no intact copy was found, and consumers stop there: move their offsets past the damage, or delete the records up to it"
+        }
+    };
+    let text = format!("records are damaged ({}): {advice}", words::list(&ranges));
+    (!ranges.is_empty()).then(|| problem(code, text))
+}
+
+fn log_check(operations: &Operations) -> Option<Alarm> {
+    let unchecked = operations.repairs.unchecked_logs()?;
+    let text = format!(
+        "checking for damage, {} left",
+        words::count(unchecked, "log")
+    );
+    Some(note(Code::LogCheck, text))
 }
 
 /// A note, because clients are served, and waiting brings nothing back.

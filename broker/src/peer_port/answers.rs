@@ -11,6 +11,7 @@ use crate::broker::Broker;
 use crate::controller;
 use crate::operations::{commands, reports};
 use crate::recovery::old_replicas;
+use crate::repairs::{checking, sources};
 use crate::sharing;
 
 /// Answers a request. This can take a while, since some wait for the cluster.
@@ -40,6 +41,19 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if request == Request::ListLinks {
         return links::answer(shard);
+    }
+    if let Request::ReadBatches { group, offsets } = request {
+        return sources::answer(shard, group, offsets).await;
+    }
+    if request == Request::CheckLogs {
+        broker.repairs.check_all();
+        return Answer::Done;
+    }
+    if let Request::SuspectLog(group) = request {
+        if let Some(partition) = shard.hosted(group) {
+            partition.suspect_damage(checking::WHOLE_LOG);
+        }
+        return Answer::Done;
     }
     if let Request::FindToken(token) = request {
         return location::find_token(&broker.archiver, token).await;

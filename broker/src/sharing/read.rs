@@ -8,7 +8,6 @@ use klamm_archive::lookup;
 use klamm_archive::reading::{self, ArchiveFetch};
 use klamm_coordinator::delivery::BatchSpan;
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
-use klamm_data_plane::partition::errors;
 use klamm_metadata::group_config::OffsetReset;
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Offset, Timestamp};
@@ -163,7 +162,7 @@ async fn populate(queue: &Queue, ticket: PopulateTicket) -> Result<(), ErrorCode
 }
 
 fn failed(queue: &Queue, error: &ReadError) -> ErrorCode {
-    match errors::of_read(error) {
+    match queue.partition.code_of_read(error) {
         // Retention has just passed the offset. Share consumers do not know that error, but retry this one.
         ErrorCode::OffsetOutOfRange => ErrorCode::OffsetNotAvailable,
         code => {

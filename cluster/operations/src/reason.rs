@@ -90,6 +90,12 @@ codes! {
     Archive = "archive",
     /// Clients wait for `klamm recover`.
     Recovery = "recovery",
+    /// A replica has damaged records, and is being repaired.
+    Repair = "repair",
+    /// A replica has damaged records of which no intact copy was found.
+    Damage = "damage",
+    /// A broker is checking its logs on an operator's order.
+    LogCheck = "log_check",
     /// A replica had acknowledged records that its leader lacked, and has kept them in a file.
     RecordsCut = "records_cut",
     /// A broker's clock differs from the others.

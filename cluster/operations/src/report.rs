@@ -51,7 +51,11 @@ pub struct Alarm {
 impl Alarm {
     /// Whether the broker lets others lead because of this fault.
     pub fn is_withdrawal(&self) -> bool {
-        self.is_problem && matches!(self.code, Code::DiskHangs | Code::Network | Code::Clock)
+        self.is_problem
+            && matches!(
+                self.code,
+                Code::DiskHangs | Code::Network | Code::Clock | Code::Repair
+            )
     }
 }
 

@@ -113,6 +113,8 @@ pub struct PartitionDriver {
     /// Wall-clock time of the last turn.
     wall: Timestamp,
     offline: Option<OfflineReason>,
+    /// See [`needs_copy`](Self::needs_copy).
+    needs_copy: bool,
     effects: Vec<Effect>,
 }
 

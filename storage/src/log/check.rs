@@ -108,16 +108,15 @@ impl Log {
         })
     }
 
-    /// Records the damage that a step has found, and advances the check.
-    ///
-    /// # Errors
-    /// No file descriptor was left. The step can be repeated.
-    pub fn checked(&mut self, check: &mut LogCheck, done: CheckDone) -> Result<(), DiskError> {
+    /// Records the damage that a step has found, and advances the check. Returns `false` if the step has to be
+    /// repeated: the segment has changed, or no file descriptor was left.
+    #[must_use = "a step that is repeated at once may fail again at once"]
+    pub fn checked(&mut self, check: &mut LogCheck, done: CheckDone) -> bool {
         let CheckDone { ticket, result, .. } = done;
         let Some(at) = self.unchanged_segment(ticket.segment.start, ticket.generation) else {
             // The ticket may have opened another file of the same name.
             check.resume_at = None;
-            return Ok(());
+            return false;
         };
         let mut position = ticket.position;
         let mut next = ticket.expected;
@@ -130,7 +129,7 @@ impl Log {
                     self.note_hole(at, hole);
                 }
             }
-            Err(error) if error.is_refusal() => return Err(error),
+            Err(error) if error.is_refusal() => return false,
             Err(error) => {
                 let unreadable = damage(&self.segments[at], &ticket.rest_of_segment());
                 self.note_unreadable(unreadable, &error);
@@ -143,7 +142,7 @@ impl Log {
             generation,
             position,
         });
-        Ok(())
+        true
     }
 
     /// The place of a segment in the list, unless it has been deleted, truncated or compacted, or is

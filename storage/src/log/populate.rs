@@ -105,7 +105,10 @@ impl Log {
             // The log was truncated meanwhile, so the bytes may no longer exist. The repeated read
             // decides.
             Err(_) if populated.truncations != self.truncations => Ok(()),
-            result => result.map_err(ReadError::Unreadable),
+            result => result.map_err(|error| {
+                self.known_damage.has_failed_read = true;
+                ReadError::Unreadable(error)
+            }),
         }
     }
 

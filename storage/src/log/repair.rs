@@ -23,6 +23,8 @@ pub(super) struct KnownDamage {
     has_had_holes: bool,
     /// Ranges that the disk failed to read in a check. Readers may still try them.
     unreadable: Vec<Damage>,
+    /// Whether the disk has failed a reader, whose offsets are unknown.
+    pub(super) has_failed_read: bool,
 }
 
 /// Why batches cannot overwrite a hole.
@@ -95,6 +97,11 @@ impl Log {
         let unreadable = &mut self.known_damage.unreadable;
         unreadable.retain(|known| known.file != damage.file);
         unreadable.push(damage);
+    }
+
+    /// Whether the disk has failed a reader since the last call. Only a check can tell where.
+    pub fn take_failed_read(&mut self) -> bool {
+        std::mem::take(&mut self.known_damage.has_failed_read)
     }
 
     /// Forgets the ranges that the disk did not return, because a check is about to try them again.

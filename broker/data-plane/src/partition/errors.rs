@@ -38,8 +38,8 @@ pub fn of_offline(reason: &OfflineReason) -> ErrorCode {
     }
 }
 
-/// The code for a failed read.
-pub fn of_read(error: &ReadError) -> ErrorCode {
+/// The code for a failed read, if nothing can be repaired.
+pub(super) fn of_read(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         ReadError::Corrupt(_) => ErrorCode::CorruptMessage,

@@ -1,5 +1,7 @@
 //! The requests between brokers, other than Raft's messages, and the answers to them.
 
+use std::ops::Range;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use klamm_metadata::{MetadataRecord, NewTopic};
 use klamm_model::{BrokerId, ByteReader, LogIndex, Offset, Term, TopicId};
@@ -109,6 +111,17 @@ pub enum Request {
     Mirror(Bytes),
     /// Asks which brokers the other one is connected to.
     ListLinks,
+    /// Asks for the first batches of these offsets from the other broker's replica, to repair damage.
+    ReadBatches {
+        /// The partition.
+        group: Group,
+        /// The damaged offsets.
+        offsets: Range<Offset>,
+    },
+    /// Orders the other broker to check its logs for damage now.
+    CheckLogs,
+    /// Tells the other broker that a copy of its replica's log had damage.
+    SuspectLog(Group),
 }
 
 /// The answer to a [`Request`].
@@ -181,6 +194,9 @@ mod kind {
     pub(super) const CREATE_TOPIC: u8 = 26;
     pub(super) const MIRROR: u8 = 27;
     pub(super) const LIST_LINKS: u8 = 28;
+    pub(super) const READ_BATCHES: u8 = 29;
+    pub(super) const CHECK_LOGS: u8 = 30;
+    pub(super) const SUSPECT_LOG: u8 = 31;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -208,7 +224,9 @@ impl Request {
             | Self::SkipToArchiveEnd(_) => Levels::CROSS_CHECKS,
             Self::ShareState(_) | Self::Append(..) | Self::CreateTopic(_) => Levels::MODERN_GROUPS,
             Self::Mirror(_) => Levels::MIRRORS,
-            Self::ListLinks => Levels::HALF_FAILURES,
+            Self::ListLinks | Self::ReadBatches { .. } | Self::CheckLogs | Self::SuspectLog(_) => {
+                Levels::HALF_FAILURES
+            }
             _ => Levels::FIRST,
         }
     }
@@ -304,6 +322,17 @@ impl Request {
                 request.put(&mut out);
             }
             Self::ListLinks => out.put_u8(kind::LIST_LINKS),
+            Self::ReadBatches { group, offsets } => {
+                out.put_u8(kind::READ_BATCHES);
+                put_group(&mut out, *group);
+                out.put_i64(offsets.start.get());
+                out.put_i64(offsets.end.get());
+            }
+            Self::CheckLogs => out.put_u8(kind::CHECK_LOGS),
+            Self::SuspectLog(group) => {
+                out.put_u8(kind::SUSPECT_LOG);
+                put_group(&mut out, *group);
+            }
             Self::ReadClock => out.put_u8(kind::READ_CLOCK),
             Self::FindToken(token) => {
                 out.put_u8(kind::FIND_TOKEN);
@@ -350,10 +379,7 @@ impl Request {
             },
             kind::SET_LOG_START => Self::SetLogStart {
                 group: take_group(bytes)?,
-                offset: {
-                    let offset = bytes.try_get_i64()?;
-                    Offset::checked(offset).ok_or(WireError::Number("offset"))?
-                },
+                offset: take_offset(bytes)?,
             },
             kind::REASSIGNED => {
                 let group = take_group(bytes)?;
@@ -380,6 +406,12 @@ impl Request {
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
             kind::LIST_LINKS => Self::ListLinks,
+            kind::READ_BATCHES => Self::ReadBatches {
+                group: take_group(bytes)?,
+                offsets: take_offset(bytes)?..take_offset(bytes)?,
+            },
+            kind::CHECK_LOGS => Self::CheckLogs,
+            kind::SUSPECT_LOG => Self::SuspectLog(take_group(bytes)?),
             kind::READ_CLOCK => Self::ReadClock,
             kind::FIND_TOKEN => Self::FindToken(take_id(bytes)?),
             kind::METADATA_START => Self::MetadataStart,
@@ -401,6 +433,10 @@ impl Request {
         };
         end(bytes).map(|()| request)
     }
+}
+
+fn take_offset(bytes: &mut Bytes) -> Result<Offset, WireError> {
+    Offset::checked(bytes.try_get_i64()?).ok_or(WireError::Number("offset"))
 }
 
 impl Answer {
@@ -596,6 +632,12 @@ mod tests {
             Request::Report,
             Request::ReadClock,
             Request::ListLinks,
+            Request::ReadBatches {
+                group,
+                offsets: Offset::new(3)..Offset::new(9),
+            },
+            Request::CheckLogs,
+            Request::SuspectLog(group),
             Request::FindToken(TopicId::from_bytes([5; 16])),
             Request::MetadataStart,
             Request::ShareState(ShareState {

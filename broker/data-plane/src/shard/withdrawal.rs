@@ -156,11 +156,15 @@ fn hand_over(
         .then_some(Unfitness::StepsDown);
     let unfit = partitions.iter().filter_map(|(directory, partition)| {
         let of_disk = shard.disks.unfitness(*directory);
-        let worst = match partition.driver().offline() {
+        let driver = partition.driver();
+        let of_log = partition
+            .has_open_damage(driver.log())
+            .then_some(Unfitness::StepsDown);
+        let worst = match driver.offline() {
             // It is about to be opened again.
             Some(OfflineReason::Replaced) => None,
             Some(_) => Some(Unfitness::Offline),
-            None => of_disk.max(of_broker),
+            None => of_log.max(of_disk).max(of_broker),
         };
         Some((partition.group(), worst?))
     });

@@ -40,6 +40,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::peer_port",
     "klamm_broker::pushes",
     "klamm_broker::recovery",
+    "klamm_broker::repairs",
     "klamm_broker::replays",
     "klamm_broker::server",
     "klamm_broker::shard",

@@ -16,6 +16,9 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.log.writer", "auto")
         .valid(ValidValues::OneOf(&["auto", "inline", "offload"]))
         .says("Which thread writes to logs. `inline`: the data plane, which is fastest. `offload`: one thread for each log directory, so that a slow write delays nothing else. `auto`: the data plane, or for ten seconds the directory's thread after the file system has repeatedly blocked writes."),
+    long("klamm.log.check.bytes.per.second", "4194304")
+        .valid(ValidValues::AtLeast(0))
+        .says("How fast the broker reads all its logs in the background, at most once a day, to find and repair damage. 0 turns that off."),
     int("log.flush.offset.checkpoint.interval.ms", "60000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))

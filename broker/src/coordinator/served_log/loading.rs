@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use klamm_data_plane::partition::{News, Waiter};
 use klamm_data_plane::shard::Shard;
@@ -10,6 +11,9 @@ use klamm_storage::ReadError;
 use tokio::sync::Notify;
 
 use super::{Acks, ActiveCoordinator, Machine, Progress, ServedLog, State};
+
+/// How long to wait for a repair before damaged records are read again.
+const REPAIR_PAUSE: Duration = Duration::from_millis(200);
 
 /// Wakes the task that reads the log.
 #[derive(Default)]
@@ -128,7 +132,13 @@ impl<M: Machine> ServedLog<M> {
     }
 
     async fn read_piece(&self, progress: &mut Progress<M::Loader>) -> Result<(), ReadError> {
-        let ticket = progress.advance(&self.partition)?;
+        let ticket = match progress.advance(&self.partition) {
+            Err(ReadError::Corrupt(_)) => {
+                tokio::time::sleep(REPAIR_PAUSE).await;
+                return Ok(());
+            }
+            advanced => advanced?,
+        };
         let (Some(ticket), Some(shard)) = (ticket, self.shard.upgrade()) else {
             return Ok(());
         };

@@ -8,7 +8,6 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use klamm_archive::reading::ArchiveFetch;
-use klamm_data_plane::partition::errors;
 use klamm_model::Offset;
 use klamm_model::record_batch::without_empty_batches;
 use klamm_partition::PartitionDriver;
@@ -158,11 +157,13 @@ fn read_archived(
 
 /// The error code for a failed read. Faults of the disk are logged.
 pub(super) fn of_read(planned: &PlannedPartition, error: &ReadError) -> ErrorCode {
-    if let (ReadError::Corrupt(_) | ReadError::Unreadable(_), Ok(partition)) =
-        (error, &planned.partition)
-    {
+    let partition = match &planned.partition {
+        Ok(partition) => partition,
+        Err(code) => return *code,
+    };
+    if let ReadError::Corrupt(_) | ReadError::Unreadable(_) = error {
         tracing::error!(partition = %partition.id(), %error,
             "a consumer requested records that cannot be read");
     }
-    errors::of_read(error)
+    partition.code_of_read(error)
 }

@@ -29,6 +29,8 @@ pub(crate) struct ClusterSurvey {
     /// Metadata records that are committed but not applied here.
     pub(crate) metadata_lag: u64,
     pub(crate) has_metadata_majority: bool,
+    /// Replicas here with damaged records, whether they lead or not.
+    pub(crate) damaged: u64,
     pub(crate) has_withdrawn: bool,
     pub(crate) duty: Duty,
     /// The level of `klamm.version` in force.
@@ -84,6 +86,7 @@ impl ClusterSurvey {
 
     pub(super) fn add(&mut self, shard: &Shard, partition: &Partition) {
         let driver = partition.driver();
+        self.damaged += u64::from(!driver.log().damages().is_empty());
         if !driver.is_leader() || partition.group() == METADATA_GROUP {
             return;
         }

@@ -56,6 +56,19 @@ pub(super) const ROWS: &[Metric] = &[
         to.add(&[], u64::from(from.survey.cluster.has_withdrawn));
     })
     .says("1 while a disk of this broker hangs, it is isolated or has a broken link, or its clock is wrong."),
+    gauge("klamm_damaged_replicas", |from, to| {
+        to.add(&[], from.survey.cluster.damaged);
+    })
+    .says("Replicas on this broker with damaged records that are not repaired yet, or cannot be."),
+    counter("klamm_repairs_total", |from, to| {
+        to.add(&[], from.counters.repairs.get());
+    })
+    .says("Times that damaged records on this broker were repaired from another replica or the archive. A disk that needs repairs again and again is about to fail."),
+    counter("klamm_checked_bytes_total", |from, to| {
+        to.add(&[], from.counters.checked_bytes.get());
+    })
+    .unit(Unit::Bytes)
+    .says("Bytes of logs that were read to find damage."),
     gauge("klamm_controller", |from, to| {
         to.add(&[], u64::from(from.survey.cluster.is_controller));
     })

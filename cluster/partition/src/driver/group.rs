@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_model::raft::LogEntry;
 use klamm_model::{Instant, LogIndex, Offset};
-use klamm_replication::{EntryId, Envelope, Event, Members, Replica, ReplicaId};
+use klamm_replication::{EntryId, Envelope, Event, Members, PeerMessage, Replica, ReplicaId};
 
 use super::{HoldingReport, Outcome, OutgoingMessage, PartitionDriver};
 
@@ -21,7 +21,23 @@ impl PartitionDriver {
         entries: Vec<LogEntry>,
         outcomes: &mut Vec<Outcome>,
     ) {
+        if self.needs_copy && matches!(envelope.message, PeerMessage::Append { .. }) {
+            return;
+        }
         self.step(now, Event::Received(envelope, entries), outcomes);
+    }
+
+    /// Whether the log was already damaged when it was opened. Its producers and the indexes of its last
+    /// entries were then derived from incomplete records, so only a copy of another log repairs it. The
+    /// replica takes no entries meanwhile, because they might not continue its log.
+    pub fn needs_copy(&self) -> bool {
+        self.needs_copy
+    }
+
+    /// Lets a replica that [needs a copy](Self::needs_copy) continue with its log, because there is no
+    /// better one.
+    pub fn continue_without_copy(&mut self) {
+        self.needs_copy = false;
     }
 
     /// Reports that another replica was restarted, or that messages to it were lost.

@@ -74,11 +74,12 @@ impl PartitionDriver {
             log.sync()?;
         }
         let restored = restored(&mut log, params.members)?;
+        let is_damaged = !log.damages().is_empty();
         let settings = ReplicaSettings {
             id: params.replica,
             seed: params.seed,
             life: params.life,
-            recovering: params.recovering || log.is_incomplete(),
+            recovering: params.recovering || log.is_incomplete() || is_damaged,
             preferred: params.preferred,
             visible_when: visible_when(log.config()),
         };
@@ -105,6 +106,7 @@ impl PartitionDriver {
             led: LeaderEpoch::UNKNOWN,
             wall: Timestamp::NONE,
             offline: None,
+            needs_copy: is_damaged,
             effects: Vec::new(),
             replica: GuardedReplica::new(replica),
             log,

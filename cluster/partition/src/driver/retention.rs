@@ -79,6 +79,30 @@ impl PartitionDriver {
         self.drop_closed_segments(self.removable_before())
     }
 
+    /// Drops the segments up to and including the one with `offset`, if all their records are archived. A
+    /// leader ends its active segment for that.
+    ///
+    /// # Errors
+    /// As for [`apply_retention`](Self::apply_retention).
+    pub fn leave_to_archive_through(
+        &mut self,
+        offset: Offset,
+        wall: Timestamp,
+    ) -> Result<Option<DeleteTicket>, AppendError> {
+        if !self.log.config().keeps_until_archived {
+            return Ok(None);
+        }
+        // While the segment grows, the archive may never reach its end.
+        if self.is_leader() && self.log.segment_end(offset) == self.log.log_end_offset() {
+            self.end_segment(wall)?;
+        }
+        let end = self.log.segment_end(offset);
+        match end <= self.removable_before() {
+            true => self.drop_closed_segments(end),
+            false => Ok(None),
+        }
+    }
+
     /// Drops the closed segments that end at or before `bound`, which must be committed.
     ///
     /// # Errors

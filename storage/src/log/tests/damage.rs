@@ -229,8 +229,8 @@ fn an_offset_that_no_segment_can_hold_is_damage() {
 /// Runs a check of the whole log, and returns the damaged offsets.
 fn check_all(log: &mut Log) -> Vec<(i64, i64)> {
     let mut check = crate::LogCheck::of(Offset::ZERO..log.log_end_offset());
-    while let Some(ticket) = log.begin_check(&check) {
-        log.checked(&mut check, ticket.run()).unwrap();
+    while let Some(ticket) = log.next_check(&check) {
+        assert!(log.checked(&mut check, ticket.run()));
     }
     let damages = log.damages().into_iter();
     damages

@@ -1,0 +1,278 @@
+//! Repairs damaged replicas, without an operator.
+//!
+//! Readers and [`checking`] find damage. Its replica [withdraws](klamm_data_plane::shard::withdrawal), and
+//! the repair looks for an intact copy of the records ([`sources`]):
+//!
+//! | intact copy | repair |
+//! |---|---|
+//! | fills the damaged bytes exactly | they are overwritten |
+//! | on another replica, but does not | the leader's whole log is copied |
+//! | only in the archive, but does not | the local segments up to the damage are deleted; consumers read the archive |
+//! | none | readers get an error or skip the damage, and the status names it |
+//!
+//! While a possible source is unreachable, the repair waits for it.
+
+pub(crate) mod checking;
+pub(crate) mod sources;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_archive::Archiver;
+use klamm_data_plane::log_limit::LogLimit;
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::partition::holders::METADATA_GROUP;
+use klamm_data_plane::peer::Group;
+use klamm_data_plane::shard::Shard;
+use klamm_data_plane::tasks;
+use klamm_storage::{AppendError, Damage, PatchError};
+
+use self::sources::{Finding, Source};
+use crate::copies::bulk::PullError;
+use crate::copies::{self, Copies, CopyingError};
+
+/// How often to look for new damage, and to repeat a repair that has to wait.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a repair has failed.
+const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+/// How often to look again for damaged records that no source had. An operator may have restored one.
+const WITHOUT_COPY_PAUSE: Duration = Duration::from_secs(60);
+
+/// The repairs and checks of this broker's logs.
+pub(crate) struct Repairs {
+    shard: Rc<Shard>,
+    archiver: Rc<Archiver>,
+    copies: Rc<Copies>,
+    /// The partitions for which a repair, or the check of a suspicion, is running.
+    busy: RefCell<BTreeSet<Group>>,
+    /// The number of logs that the check on an operator's order has not finished; `None` without one.
+    unchecked: Cell<Option<usize>>,
+}
+
+/// The result of one attempt.
+enum Attempt {
+    Repaired,
+    /// Something else has to happen first: an election, a commit, or the return of a broker.
+    Postponed,
+    NoIntactCopy,
+}
+
+/// Why an attempt has failed.
+#[derive(Debug, thiserror::Error)]
+enum RepairError {
+    #[error(transparent)]
+    Log(#[from] AppendError),
+    #[error(transparent)]
+    Copying(#[from] CopyingError),
+    #[error("the archive has the records, but they cannot replace the damaged ones yet")]
+    OnlyInArchive,
+    #[error("the metadata log can only be repaired by deleting it while the broker is stopped")]
+    Metadata,
+}
+
+impl Repairs {
+    pub(crate) fn new(archiver: Rc<Archiver>, copies: Rc<Copies>) -> Self {
+        Self {
+            shard: archiver.shard.clone(),
+            archiver,
+            copies,
+            busy: RefCell::default(),
+            unchecked: Cell::default(),
+        }
+    }
+
+    /// Starts a task for each partition that has damage, or may have.
+    pub(crate) fn tend(self: &Rc<Self>) {
+        for partition in self.shard.all_partitions() {
+            if self.busy.borrow().contains(&partition.group())
+                || partition.driver().offline().is_some()
+            {
+                continue;
+            }
+            let is_damaged = !partition.driver().log().damages().is_empty();
+            let suspected = checking::take_suspicion(&partition);
+            if !is_damaged && suspected.is_none() {
+                continue;
+            }
+            self.busy.borrow_mut().insert(partition.group());
+            let repairs = self.clone();
+            tasks::spawn(async move {
+                if let Some(offsets) = suspected {
+                    checking::check(&repairs.shard, &partition, offsets, checking::Pace::Full)
+                        .await;
+                }
+                repairs.repair(&partition).await;
+                repairs.busy.borrow_mut().remove(&partition.group());
+            });
+        }
+    }
+
+    /// Repairs a partition until its log has no damage, or is no longer in use.
+    async fn repair(&self, partition: &Rc<Partition>) {
+        let failures = LogLimit::once_per(Duration::from_secs(60));
+        let mut next_search = self.shard.clock.now();
+        while !partition.is_deleted() && partition.driver().offline().is_none() {
+            let mut damages = partition.driver().log().damages();
+            if damages.is_empty() {
+                break;
+            }
+            let now = self.shard.clock.now();
+            match now < next_search {
+                true => damages.retain(|damage| partition.is_open_damage(damage)),
+                false => next_search = now + WITHOUT_COPY_PAUSE,
+            }
+            let mut pause = INTERVAL;
+            for damage in damages {
+                if let Err(error) = self.repair_damage(partition, &damage).await {
+                    pause = FAILURE_PAUSE;
+                    if failures.count(now).is_some() && !partition.is_deleted() {
+                        tracing::warn!(partition = %partition.id(), %error, "damaged records could not be repaired");
+                    }
+                    break;
+                }
+            }
+            partition.linger(pause).await;
+        }
+        // The damaged records may have been deleted by retention.
+        partition.driver_mut().continue_without_copy();
+    }
+
+    async fn repair_damage(
+        &self,
+        partition: &Rc<Partition>,
+        damage: &Damage,
+    ) -> Result<(), RepairError> {
+        // A copy of the log has repaired everything.
+        if partition.is_deleted() {
+            return Ok(());
+        }
+        let was_open = partition.is_open_damage(damage);
+        let found = sources::find(&self.archiver, partition, damage).await;
+        let attempt = match found {
+            Finding::Unknown => Attempt::Postponed,
+            Finding::Nothing => Attempt::NoIntactCopy,
+            Finding::Intact { source, batches } => {
+                partition.set_without_copy(damage, false);
+                self.repair_from(partition, damage, source, batches).await?
+            }
+        };
+        let Damage {
+            first_offset,
+            next_offset,
+            ..
+        } = damage;
+        match attempt {
+            Attempt::Postponed => {}
+            Attempt::Repaired => {
+                self.shard.counters().repairs.add(1);
+                tracing::info!(partition = %partition.id(), %first_offset, %next_offset, "damaged records were repaired");
+            }
+            Attempt::NoIntactCopy => {
+                partition.set_without_copy(damage, true);
+                if !partition.has_open_damage(partition.driver().log()) {
+                    partition.driver_mut().continue_without_copy();
+                }
+                if was_open {
+                    tracing::error!(partition = %partition.id(), %first_offset, %next_offset,
+                        "damaged records cannot be repaired: neither another replica nor the archive has them intact");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn repair_from(
+        &self,
+        partition: &Rc<Partition>,
+        damage: &Damage,
+        source: Source,
+        batches: Option<Bytes>,
+    ) -> Result<Attempt, RepairError> {
+        let is_metadata = partition.group() == METADATA_GROUP;
+        let can_copy = source == Source::Replica && !is_metadata;
+        if !can_copy {
+            partition.driver_mut().continue_without_copy();
+        }
+        if !partition.driver().needs_copy() {
+            // A truncation could put other batches where the patch is about to write.
+            let is_committed = damage.next_offset <= partition.driver().committed_offset();
+            if !is_committed {
+                return Ok(Attempt::Postponed);
+            }
+            if let Some(batches) = batches
+                && self.patch(partition, damage, batches).await?
+            {
+                return Ok(Attempt::Repaired);
+            }
+        }
+        match source {
+            _ if is_metadata => Err(RepairError::Metadata),
+            Source::Replica => self.copy_from_leader(partition).await,
+            Source::Archive => self.leave_to_archive(partition, damage).await,
+        }
+    }
+
+    /// Overwrites the damage. Returns `false` if the batches do not fit.
+    async fn patch(
+        &self,
+        partition: &Rc<Partition>,
+        damage: &Damage,
+        batches: Bytes,
+    ) -> Result<bool, AppendError> {
+        if partition.is_deleted() {
+            return Ok(false);
+        }
+        let ticket = match partition.driver().log().begin_patch(damage, batches) {
+            Ok(ticket) => ticket,
+            Err(PatchError::Disk(error)) if error.is_refusal() => {
+                return Err(AppendError::NoSpace(error));
+            }
+            Err(PatchError::DoesNotFit | PatchError::Disk(_)) => return Ok(false),
+        };
+        let _work = partition.begin_work();
+        let done = self.shard.background.run(move || ticket.run()).await;
+        let patched = partition.driver_mut().log_mut().patched(done);
+        // The log may have gone offline.
+        self.shard.handle_pending(partition);
+        patched.map(|()| true)
+    }
+
+    async fn copy_from_leader(&self, partition: &Rc<Partition>) -> Result<Attempt, RepairError> {
+        // If this replica leads, it is about to hand over.
+        let Some(leader) = copies::leader_of(&self.shard, partition) else {
+            return Ok(Attempt::Postponed);
+        };
+        match self.copies.repair(partition, leader).await {
+            Ok(true) => Ok(Attempt::Repaired),
+            Ok(false) | Err(CopyingError::InProgress) => Ok(Attempt::Postponed),
+            Err(error @ CopyingError::Pull(PullError::Refused(_))) => {
+                // The leader's log is damaged, too. The partition must not stop because of that.
+                partition.driver_mut().continue_without_copy();
+                Err(error.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Deletes the local segments up to and including the damaged one, if all their records are archived.
+    async fn leave_to_archive(
+        &self,
+        partition: &Rc<Partition>,
+        damage: &Damage,
+    ) -> Result<Attempt, RepairError> {
+        let may_delete = self.archiver.may_delete_locally(partition) && !partition.keeps_records();
+        if !may_delete || partition.is_deleted() {
+            return Err(RepairError::OnlyInArchive);
+        }
+        let wall = self.shard.clock.wall();
+        let dropped = partition
+            .driver_mut()
+            .leave_to_archive_through(damage.first_offset, wall)?;
+        let ticket = dropped.ok_or(RepairError::OnlyInArchive)?;
+        self.shard.drop_segments(partition, ticket).await?;
+        Ok(Attempt::Repaired)
+    }
+}

@@ -10,6 +10,7 @@ mod certificates;
 pub(crate) mod commands;
 pub(crate) mod forcing;
 pub(crate) mod lag;
+pub(crate) mod log_check;
 pub(crate) mod outages;
 pub(crate) mod reports;
 pub(crate) mod rounds;

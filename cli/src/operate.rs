@@ -3,6 +3,7 @@
 //! The brokers do the work. These commands only say what is wanted and watch the progress, so they
 //! can be interrupted and repeated at any time.
 
+mod check_logs;
 mod keep;
 mod latency;
 mod show;
@@ -83,6 +84,14 @@ enum Action {
     Balance(Balance),
     /// Checks whether the cluster is healthy, or whether a broker may stop now.
     Health(Health),
+    /// Has all brokers check their logs for damage now, and waits until it is repaired.
+    ///
+    /// Each broker reads everything that it stores, as fast as its disks allow. Exits with 1 if damaged
+    /// records have no intact copy.
+    CheckLogs {
+        #[command(flatten)]
+        wait: Wait,
+    },
     /// Shows the versions of the brokers, and the level of the cluster's features.
     Version {
         /// Enable the features of the installed version. This rules out a downgrade
@@ -230,6 +239,7 @@ impl Operate {
             }
             Action::Balance(balance) => balance.run(admin, printer),
             Action::Health(health) => health.run(admin, printer),
+            Action::CheckLogs { wait } => check_logs::run(admin, printer, &wait),
             Action::Version { finalize } => {
                 let method = if finalize { Method::POST } else { Method::GET };
                 show::version(printer, &admin.operate(method, "/cluster/version", "")?)

@@ -9,7 +9,7 @@ use klamm_operations::{Code, Query, Reason, Rejection, Response, Verdict};
 use serde_json::{Map, Value};
 
 use super::call::{Call, Outcome};
-use crate::operations::{commands, forcing, stopping};
+use crate::operations::{commands, forcing, log_check, stopping};
 
 /// The largest body of a request: a reassignment of about 50,000 partitions.
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -33,6 +33,7 @@ pub(super) enum ClusterRoute {
     Cancel,
     ForceElection,
     ReserveStop,
+    CheckLogs,
 }
 
 /// Responds to a request that its client may send.
@@ -96,6 +97,7 @@ async fn respond(mut call: Call<'_>, route: ClusterRoute) -> Result<Response, Re
                 }
                 response
             }
+            Request::CheckLogs => log_check::start(&broker.operations).await,
             Request::ReserveStop { accepts_pause } => {
                 stopping::reserve(&broker.operations, accepts_pause).await
             }
@@ -140,6 +142,7 @@ enum Request {
     ForceElection {
         accepts_loss: bool,
     },
+    CheckLogs,
     ReserveStop {
         accepts_pause: bool,
     },
@@ -189,7 +192,7 @@ impl Request {
             ClusterRoute::StopBalancing => Self::command("stop_balancing", [], body)?,
             ClusterRoute::Finalize => Self::command("finalize", [], body)?,
             ClusterRoute::Reassign => Self::command("reassign", [], body)?,
-            ClusterRoute::ForceElection | ClusterRoute::ReserveStop
+            ClusterRoute::ForceElection | ClusterRoute::ReserveStop | ClusterRoute::CheckLogs
                 if !body.trim_ascii().is_empty() =>
             {
                 return Err(malformed("this request has no body"));
@@ -200,6 +203,7 @@ impl Request {
             ClusterRoute::ReserveStop => Self::ReserveStop {
                 accepts_pause: parameters.flag("accept_pause").map_err(refuse)?,
             },
+            ClusterRoute::CheckLogs => Self::CheckLogs,
             ClusterRoute::Cancel => {
                 let topic = parameters.text("topic");
                 Self::command("cancel", topic.map(|name| ("topic", name.into())), body)?

@@ -65,6 +65,7 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("PUT /cluster/brokers/{ID}/duty", Alter, Cluster(ClusterRoute::SetDuty)),
     ("GET /cluster/health", Describe, Cluster(ClusterRoute::Health)),
     ("POST /cluster/stop-reservation", Alter, Cluster(ClusterRoute::ReserveStop)),
+    ("POST /cluster/log-check", Alter, Cluster(ClusterRoute::CheckLogs)),
     ("GET /cluster/balance", Describe, Cluster(ClusterRoute::BalancePlan)),
     ("POST /cluster/balance", Alter, Cluster(ClusterRoute::Balance)),
     ("DELETE /cluster/balance", Alter, Cluster(ClusterRoute::StopBalancing)),

@@ -41,6 +41,11 @@ pub(crate) enum Step {
     Done,
     /// The work has ended with another result, which this sentence names.
     Ended(String),
+    /// The work continues, and its size is unknown.
+    Running {
+        /// Why partitions wait.
+        causes: Vec<String>,
+    },
     Left {
         partitions: u64,
         bytes: u64,
@@ -84,7 +89,7 @@ impl Wait {
             let result = match &step {
                 Step::Done => Some(&work.done),
                 Step::Ended(sentence) => Some(sentence),
-                Step::Left { .. } => None,
+                Step::Running { .. } | Step::Left { .. } => None,
             };
             if let Some(sentence) = result {
                 progress.bar.finish_and_clear();
@@ -144,14 +149,21 @@ impl Progress {
     }
 
     fn show(&mut self, step: Step) {
-        let Step::Left {
-            partitions,
-            bytes,
-            causes,
-        } = step
-        else {
-            return;
-        };
+        match step {
+            Step::Done | Step::Ended(_) => {}
+            Step::Running { causes } => self.show_causes(causes),
+            Step::Left {
+                partitions,
+                bytes,
+                causes,
+            } => {
+                self.show_left(partitions, bytes);
+                self.show_causes(causes);
+            }
+        }
+    }
+
+    fn show_left(&self, partitions: u64, bytes: u64) {
         // Empty partitions take a moment, too.
         let left = bytes + (partitions << 20);
         let all = self.bar.length().unwrap_or(0).max(left);
@@ -159,6 +171,9 @@ impl Progress {
         self.bar.set_position(all - left);
         let message = format!("left: {partitions} partitions, {}", DecimalBytes(bytes));
         self.bar.set_message(message);
+    }
+
+    fn show_causes(&mut self, causes: Vec<String>) {
         self.causes.retain(|cause, _| causes.contains(cause));
         for cause in causes {
             let due = self.causes.entry(cause.clone());

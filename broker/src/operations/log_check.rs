@@ -1,0 +1,40 @@
+//! Has all brokers check their logs for damage now.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_data_plane::peer::{Answer, Request};
+use klamm_operations::{Code, Query, Rejection, Response};
+
+use super::Operations;
+
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Starts the check on every reachable broker, and answers with the status, which shows its progress.
+pub(crate) async fn start(operations: &Rc<Operations>) -> Response {
+    let shard = &operations.shard;
+    operations.repairs.check_all();
+    let mut rejection = None;
+    let mut others = shard.peers.alive();
+    others.remove(&shard.node_id);
+    for broker in others {
+        let asked = tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &Request::CheckLogs));
+        match asked.await.ok().flatten() {
+            Some(Answer::Done) => {}
+            Some(Answer::Refused { reason, .. }) => {
+                rejection = Some(Rejection::new(Code::BrokerOutdated, reason));
+            }
+            _ => {
+                let text = format!(
+                    "broker {} does not answer, so its logs may not be checked",
+                    broker.0
+                );
+                rejection = Some(Rejection::new(Code::NotReported, text));
+            }
+        }
+    }
+    match rejection {
+        Some(rejection) => rejection.into(),
+        None => operations.answer(Query::Status).await,
+    }
+}

@@ -129,6 +129,11 @@ impl Cli {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
                 eprintln!("klamm: {error}");
+                if let CliError::Serve(error) = &error
+                    && let Some(remedy) = error.remedy_for_damage()
+                {
+                    eprintln!("klamm: {remedy}");
+                }
                 match error {
                     CliError::Serve(error) if error.is_permanent() => ExitCode::from(REJECTED),
                     _ => ExitCode::FAILURE,

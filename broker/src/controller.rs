@@ -15,6 +15,7 @@ mod duties;
 pub(crate) mod forced;
 pub(crate) mod internal_topics;
 pub(crate) mod load;
+pub(crate) mod older_copy;
 mod producer_ids;
 pub(crate) mod removal;
 pub(crate) mod requests;

@@ -42,7 +42,7 @@ use klamm_data_plane::tasks;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, InitialUsersError};
 pub use klamm_source::{TokenIssuer, TokenRequest};
-use klamm_storage::{Disk, FileDisk, LogDirError};
+use klamm_storage::{Disk, FileDisk, JournalError, LogDirError};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet};
@@ -183,6 +183,12 @@ pub enum ServeError {
     /// The partition that holds the cluster's metadata cannot be opened.
     #[error("the cluster's metadata cannot be opened, see the lines above")]
     MetadataPartition,
+    /// A single broker's metadata has lost entries, so topics would be missing.
+    #[error(
+        "the cluster's metadata is incomplete, because __cluster_metadata-0 or klamm.journal was \
+         shortened or replaced; to continue with the topics that are left, delete klamm.incomplete"
+    )]
+    IncompleteMetadata,
     /// The cluster's metadata cannot be read.
     #[error(transparent)]
     Load(#[from] LoadError),
@@ -201,6 +207,27 @@ impl ServeError {
         matches!(
             self,
             Self::NotAdmitted(_) | Self::Registration(_) | Self::Removed(_)
+        )
+    }
+
+    /// What to do if files are damaged that the broker cannot start without, and cannot repair.
+    pub fn remedy_for_damage(&self) -> Option<&'static str> {
+        let may_be_damage = match self {
+            Self::LogDir(error) => matches!(
+                error,
+                LogDirError::Damaged { .. }
+                    | LogDirError::ForeignDirectory { .. }
+                    | LogDirError::Journal(
+                        JournalError::Corrupt { .. } | JournalError::Foreign { .. }
+                    )
+            ),
+            Self::Load(_) | Self::MetadataPartition | Self::IncompleteMetadata => true,
+            _ => false,
+        };
+        may_be_damage.then_some(
+            "if this broker's files are damaged or missing: in a cluster, start it with empty log.dirs and \
+             without node.id, then run `klamm cluster remove OLD_ID --dead`; a single broker needs a backup, \
+             or `klamm recover` with empty log.dirs",
         )
     }
 }

@@ -186,7 +186,7 @@ impl Peers {
     }
 
     /// The other brokers with a connection in each direction.
-    pub(crate) fn connected(&self) -> BTreeSet<BrokerId> {
+    pub fn connected(&self) -> BTreeSet<BrokerId> {
         let incoming = self.incoming.borrow();
         let senders = incoming.keys().copied();
         senders.filter(|broker| self.is_alive(*broker)).collect()

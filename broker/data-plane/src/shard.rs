@@ -129,6 +129,8 @@ pub struct Shard {
     /// Why this broker lets others lead, as last reviewed.
     withdrawal_causes: RefCell<Vec<withdrawal::Cause>>,
     links: Links,
+    /// The only brokers with which this one elects a controller; `None` if there is no restriction.
+    pub electors: RefCell<Option<BTreeSet<BrokerId>>>,
     clocks: Clocks,
     events: Events,
     listeners: Vec<ListenerAddress>,
@@ -194,6 +196,7 @@ impl Shard {
             health: parts.health,
             withdrawal_causes: RefCell::default(),
             links: Links::default(),
+            electors: RefCell::default(),
             clocks: Clocks::default(),
             events: Events::default(),
             listeners: parts.listeners,

@@ -39,6 +39,14 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     if request == Request::ReadClock {
         return clocks::answer(shard);
     }
+    if let Request::FindEarlierStart {
+        broker,
+        incarnation,
+        from,
+    } = request
+    {
+        return controller::older_copy::answer(shard, broker, incarnation, from);
+    }
     if request == Request::ListLinks {
         return links::answer(shard);
     }

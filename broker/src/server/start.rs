@@ -34,7 +34,7 @@ use klamm_identity::cluster::ClusterSecrets;
 use klamm_metadata::controller::{METADATA_PARTITION, METADATA_TOPIC, METADATA_TOPIC_ID};
 use klamm_metadata::record::ListenerAddress;
 use klamm_metadata::{MetadataRecord, PeerAddress};
-use klamm_model::{BrokerId, Offset, TopicName, TopicPartition};
+use klamm_model::{BrokerId, TopicName, TopicPartition};
 use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, PeerSecurity};
@@ -48,6 +48,7 @@ use super::{ServeError, Threads, identity, limits, listeners, open_files, seekin
 use crate::accounts::Accounts;
 use crate::broker::{Broker, events};
 use crate::cleaner::Cleaner;
+use crate::controller::older_copy::OlderCopy;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
@@ -134,9 +135,12 @@ pub(super) async fn start(
         counters: &counters,
     };
     let metadata = open_metadata(&opener, owner.node_id, is_founder).await?;
-    let metadata_on_disk = metadata.driver().log_end_offset();
     if peers.is_none() {
         check_votes_alone(&metadata, owner.node_id)?;
+        // In a cluster, the other brokers supply what is missing.
+        if metadata.driver().log().is_incomplete() {
+            return Err(ServeError::IncompleteMetadata);
+        }
     }
     let (listeners, advertised) = bound
         .into_iter()
@@ -189,6 +193,7 @@ pub(super) async fn start(
         health.clone(),
         log,
     ));
+    let older_copy = OlderCopy::seek(&shard);
     tasks::spawn(events::run_turns(broker.clone()));
     tasks::spawn(expire_delayed(shard.clone()));
     upkeep::start_ticking(&shard);
@@ -212,7 +217,7 @@ pub(super) async fn start(
         handler,
         listeners,
         known_peers,
-        metadata_on_disk,
+        older_copy,
     })
 }
 
@@ -223,15 +228,14 @@ pub(super) struct StartedBroker {
     pub(super) listeners: Vec<Listener>,
     /// The last known addresses of the other brokers.
     known_peers: Vec<Address>,
-    /// The end of the metadata's log when it was opened.
-    metadata_on_disk: Offset,
+    older_copy: Rc<OlderCopy>,
 }
 
 impl StartedBroker {
     /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
-        registering::join_cluster(broker, &self.known_peers, self.metadata_on_disk).await?;
+        registering::join_cluster(broker, &self.known_peers, &self.older_copy).await?;
         health.enter(Phase::Starting);
         clocks::compare(broker.shard.clone()).await;
         open_partitions(&broker.shard).await;

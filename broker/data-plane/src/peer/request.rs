@@ -122,6 +122,15 @@ pub enum Request {
     CheckLogs,
     /// Tells the other broker that a copy of its replica's log had damage.
     SuspectLog(Group),
+    /// Asks whether the committed metadata has the registration of an earlier process of a broker.
+    FindEarlierStart {
+        /// The broker that asks.
+        broker: BrokerId,
+        /// Its present process.
+        incarnation: TopicId,
+        /// The offset from which to search.
+        from: Offset,
+    },
 }
 
 /// The answer to a [`Request`].
@@ -197,6 +206,7 @@ mod kind {
     pub(super) const READ_BATCHES: u8 = 29;
     pub(super) const CHECK_LOGS: u8 = 30;
     pub(super) const SUSPECT_LOG: u8 = 31;
+    pub(super) const FIND_EARLIER_START: u8 = 32;
 
     pub(super) const DONE: u8 = 1;
     pub(super) const NOT_CONTROLLER: u8 = 2;
@@ -224,9 +234,11 @@ impl Request {
             | Self::SkipToArchiveEnd(_) => Levels::CROSS_CHECKS,
             Self::ShareState(_) | Self::Append(..) | Self::CreateTopic(_) => Levels::MODERN_GROUPS,
             Self::Mirror(_) => Levels::MIRRORS,
-            Self::ListLinks | Self::ReadBatches { .. } | Self::CheckLogs | Self::SuspectLog(_) => {
-                Levels::HALF_FAILURES
-            }
+            Self::ListLinks
+            | Self::ReadBatches { .. }
+            | Self::CheckLogs
+            | Self::SuspectLog(_)
+            | Self::FindEarlierStart { .. } => Levels::HALF_FAILURES,
             _ => Levels::FIRST,
         }
     }
@@ -333,6 +345,16 @@ impl Request {
                 out.put_u8(kind::SUSPECT_LOG);
                 put_group(&mut out, *group);
             }
+            Self::FindEarlierStart {
+                broker,
+                incarnation,
+                from,
+            } => {
+                out.put_u8(kind::FIND_EARLIER_START);
+                out.put_i32(broker.0);
+                out.put_slice(incarnation.as_bytes());
+                out.put_i64(from.get());
+            }
             Self::ReadClock => out.put_u8(kind::READ_CLOCK),
             Self::FindToken(token) => {
                 out.put_u8(kind::FIND_TOKEN);
@@ -412,6 +434,11 @@ impl Request {
             },
             kind::CHECK_LOGS => Self::CheckLogs,
             kind::SUSPECT_LOG => Self::SuspectLog(take_group(bytes)?),
+            kind::FIND_EARLIER_START => Self::FindEarlierStart {
+                broker: BrokerId(bytes.try_get_i32()?),
+                incarnation: take_id(bytes)?,
+                from: take_offset(bytes)?,
+            },
             kind::READ_CLOCK => Self::ReadClock,
             kind::FIND_TOKEN => Self::FindToken(take_id(bytes)?),
             kind::METADATA_START => Self::MetadataStart,
@@ -638,6 +665,11 @@ mod tests {
             },
             Request::CheckLogs,
             Request::SuspectLog(group),
+            Request::FindEarlierStart {
+                broker: BrokerId(2),
+                incarnation: TopicId::from_bytes([6; 16]),
+                from: Offset::new(3),
+            },
             Request::FindToken(TopicId::from_bytes([5; 16])),
             Request::MetadataStart,
             Request::ShareState(ShareState {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::BrokerId;
-use klamm_replication::{ReplicaId, frame};
+use klamm_replication::{PeerMessage, ReplicaId, frame};
 use klamm_storage::GroupId as Group;
 
 use super::events::PartitionEvent;
@@ -197,12 +197,26 @@ impl Shard {
         // again.
         let is_known = partition.broker_of(envelope.from) == Some(from)
             && partition.replica_on(self.node_id) == Some(envelope.to);
-        if !is_known {
+        if !is_known || group == METADATA_GROUP && self.is_excluded_vote(from, &envelope.message) {
             return;
         }
         let now = self.clock.now();
         partition.drive(|driver, outcomes| driver.received(now, envelope, entries, outcomes));
         self.handle_pending(&partition);
+    }
+
+    /// Whether a message belongs to an election with a broker that is not one of the
+    /// [electors](Self::electors).
+    fn is_excluded_vote(&self, from: BrokerId, message: &PeerMessage) -> bool {
+        let is_vote = matches!(
+            message,
+            PeerMessage::VoteRequest { .. } | PeerMessage::VoteResponse { .. }
+        );
+        let electors = self.electors.borrow();
+        is_vote
+            && electors
+                .as_ref()
+                .is_some_and(|electors| !electors.contains(&from))
     }
 
     /// Replaces the list of a broker's replicas that should not lead, as that broker has reported

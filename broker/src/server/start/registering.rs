@@ -1,6 +1,5 @@
 //! Registers a starting broker with its cluster, and initializes a new cluster.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use klamm_data_plane::entropy;
@@ -10,31 +9,24 @@ use klamm_data_plane::shard::{Shard, hosting, incomplete};
 use klamm_identity::scram::credential;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{KLAMM_VERSION_LEVEL, MetadataRecord, PeerAddress};
-use klamm_model::Offset;
 use klamm_protocol::ErrorCode;
 use klamm_settings::InitialUsersError;
 use klamm_storage::LogDirError;
 
 use crate::broker::{Broker, follow};
-use crate::controller::{self, load::Changes};
+use crate::controller::{self, load::Changes, older_copy::OlderCopy};
 use crate::recovery::users;
 use crate::server::{ServeError, seeking};
 
 /// Registers this broker with its cluster, gives a new cluster its id, and waits until this broker
-/// knows all earlier decisions. `metadata_on_disk` is where the metadata's log ended at the start.
+/// knows all earlier decisions.
 pub(super) async fn join_cluster(
     broker: &Broker,
     known_peers: &[Address],
-    metadata_on_disk: Offset,
+    older_copy: &OlderCopy,
 ) -> Result<(), ServeError> {
     let shard = &broker.shard;
-    let are_disks_outdated = Cell::new(false);
-    let inspect = |changes: &Changes| {
-        let mut missed = changes.records_from(metadata_on_disk);
-        if missed.any(|record| is_earlier_start(shard, record)) {
-            are_disks_outdated.set(true);
-        }
-    };
+    let inspect = |changes: &Changes| older_copy.inspect(changes);
     let joining = async {
         if let Some(refusal) = seeking::refusing_broker(shard, known_peers).await {
             return Err(refusal);
@@ -56,7 +48,7 @@ pub(super) async fn join_cluster(
     for other in shard.image().brokers() {
         follow::connect_to(shard, other.id);
     }
-    if are_disks_outdated.get() {
+    if older_copy.is_found() {
         tracing::warn!(
             "the log directories do not know this broker's previous start, so they may be a backup or a \
              copy: its replicas do not vote until they have caught up"
@@ -65,18 +57,6 @@ pub(super) async fn join_cluster(
         marked.map_err(LogDirError::from)?;
     }
     Ok(())
-}
-
-/// Whether a record is the registration of an earlier process of this broker. A broker opens its
-/// partitions only after its own log has its registration. If that is missing, the disks are from before
-/// that start, or the process ended before it could acknowledge anything.
-fn is_earlier_start(shard: &Shard, record: &MetadataRecord) -> bool {
-    let own = shard.peers.own();
-    matches!(
-        record,
-        MetadataRecord::RegisterBroker { id, incarnation: Some(incarnation), .. }
-            if *id == own.broker && *incarnation != own.incarnation
-    )
 }
 
 /// How long a broker waits for a majority of the voters before it serves without a controller. Brokers

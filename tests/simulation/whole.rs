@@ -27,6 +27,7 @@ mod clients;
 mod faults;
 mod forwarding;
 mod full_disk;
+mod half_failures;
 mod host;
 mod lost_voters;
 mod mirroring;
@@ -50,6 +51,7 @@ mod wrong_archive;
 use std::rc::Rc;
 
 use faults::Pace;
+use half_failures::HalfFailure;
 use klamm_simulation::{Random, Seeds, Tally, Trace, any_fails, run_twice};
 use operator::transitions::{Transition, Transitions};
 use rules::{Rules, Sabotage};
@@ -94,6 +96,20 @@ fn a_broker_with_a_full_disk_lets_others_lead_and_votes() {
     let results =
         SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_full_disk));
     assert!(results.iter().all(|result| result.acknowledged > 20));
+}
+
+#[test]
+fn a_half_broken_broker_withdraws_and_the_cluster_is_not_healthy() {
+    const SEEDS: Seeds = Seeds {
+        one: "KLAMM_HALF_FAILURE_SEED",
+        many: "KLAMM_HALF_FAILURE_SEEDS",
+        ordinary: HalfFailure::ALL.len() as u64,
+    };
+    SEEDS.run(|seed, trace| {
+        let failure = HalfFailure::ALL[seed as usize % HalfFailure::ALL.len()];
+        let run = async |world: Rc<World>| world.run_with_a_half_failure(failure).await;
+        World::run(draw(seed, None), trace, run)
+    });
 }
 
 #[test]

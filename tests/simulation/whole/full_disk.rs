@@ -54,9 +54,4 @@ impl World {
             .await;
         assert!(!leads, "a broker with a full disk leads again");
     }
-
-    fn leads_most(&self) -> usize {
-        let most = (0..self.hosts.len()).max_by_key(|place| self.led_by(*place).len());
-        most.expect("there are brokers")
-    }
 }

@@ -45,6 +45,12 @@ impl World {
         led.map(|(_, one)| one.group()).collect()
     }
 
+    /// The broker with the most leaderships.
+    pub(super) fn leads_most(&self) -> usize {
+        let most = (0..self.hosts.len()).max_by_key(|place| self.led_by(*place).len());
+        most.expect("there are brokers")
+    }
+
     pub(super) fn groups(&self) -> Vec<Group> {
         let image = self.operator.image();
         let groups = image.topics().flat_map(|topic| {

@@ -4,6 +4,7 @@
 //! Each test starts its own broker on a free port, with its data in its own directory. No test
 //! looks inside the process.
 
+mod accidents;
 mod admin_port;
 mod archive;
 mod cluster;

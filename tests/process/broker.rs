@@ -57,7 +57,11 @@ impl Broker {
 
     /// Starts a broker and waits until it reports that it is ready.
     pub(crate) fn run(command: Command) -> Self {
-        let process = Process::start(command);
+        Self::that_is_ready(Process::start(command))
+    }
+
+    /// Waits until a process reports that it is ready.
+    pub(crate) fn that_is_ready(process: Process) -> Self {
         let listening = process.says("listening: ");
         process.says("is ready");
         let port = bound_port(&listening);

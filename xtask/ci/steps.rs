@@ -145,6 +145,9 @@ pub(crate) const STEPS: &[Step] = &[
     step("process-s3", Full, Main, Target("process", "s3_bucket"))
         .what("the binary with an S3 server that fails")
         .after(BUILD_AND_S3),
+    step("accidents", Full, Main, Function(all_accidents))
+        .what("every accident to every file of a stopped broker, while another broker is behind")
+        .after(BUILD),
     step("engines", Full, Main, Target("engines", "--test-threads 4"))
         .what("query engines read tables as the crate writes them")
         .after(BUILD)
@@ -320,16 +323,23 @@ fn install(job: &Job, groups: &str) -> Outcome {
 fn long_simulation(job: &Job) -> Outcome {
     // The other tests of whole clusters have fixed seeds, and run in `simulation`.
     let tests = "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join \
-                 whole::no_record_is whole::a_forced";
+                 whole::no_record_is whole::a_forced whole::a_half_broken";
     let mut command = executables::target("simulation", tests);
     command.envs([
         ("KLAMM_WHOLE_SEEDS", "200"),
         ("KLAMM_POWER_SEEDS", "100"),
         ("KLAMM_FULL_DISK_SEEDS", "50"),
+        ("KLAMM_HALF_FAILURE_SEEDS", "50"),
         ("KLAMM_OPERATED_SEEDS", "60"),
         ("KLAMM_ARCHIVE_SEEDS", "30"),
         ("KLAMM_FORCED_SEEDS", "60"),
     ]);
+    job.tests(command, "debug")
+}
+
+fn all_accidents(job: &Job) -> Outcome {
+    let mut command = executables::target("process", "binary::cluster::accidents");
+    command.env("KLAMM_ACCIDENTS", "all");
     job.tests(command, "debug")
 }
 

@@ -1,6 +1,7 @@
 //! Clusters: three brokers with the real binary on one machine, which find each other.
 
 mod absent;
+mod accidents;
 mod all_replicas;
 mod archive;
 mod asleep;
@@ -24,6 +25,7 @@ mod operating;
 mod pairs;
 mod refusals;
 mod removal;
+mod repairs;
 mod replays;
 mod restarts;
 mod scaling;
@@ -33,6 +35,7 @@ mod succession;
 mod transactions;
 mod unclean;
 mod voters;
+mod withdrawal;
 
 use std::collections::BTreeSet;
 use std::process::Command;

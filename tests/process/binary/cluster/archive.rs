@@ -31,7 +31,7 @@ const ARCHIVED: &[(&str, &str)] = &[
 ];
 
 /// Starts three brokers that archive to one directory.
-fn with_archive(directory: &TempDir) -> Cluster {
+pub(super) fn with_archive(directory: &TempDir) -> Cluster {
     let url = format!("dir:{}", directory.path().display());
     let mut settings = SOON.to_vec();
     // Settings are `&'static`, so this leaks one.

@@ -1,0 +1,188 @@
+//! [Every accident to every file](crate::binary::accidents) of one of three brokers, at the worst moment:
+//! one of the others lacks the last records, and the third is away.
+//!
+//! No acknowledged record may be lost. `KLAMM_ACCIDENTS=all` runs all cases instead of a few.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::Cluster;
+use crate::binary::accidents::{
+    Accident, Case, OLD_RECORDS, RECORDS, SMALL_SEGMENTS, append, starts, value,
+};
+use crate::binary::disagreement::copy;
+use crate::broker::Broker;
+use crate::process::Process;
+use crate::requests::texts;
+use crate::support::eventually;
+
+const VICTIM: usize = 0;
+const BEHIND: usize = 1;
+const INTACT: usize = 2;
+
+/// How long the intact broker is away: longer than the other two need for an election.
+const AWAY: Duration = Duration::from_secs(3);
+
+/// Appends records, and waits until all running brokers have them.
+pub(super) fn fill(cluster: &Cluster, producer: i64, offsets: Range<i32>) {
+    for offset in offsets {
+        eventually("the leader takes a record", || {
+            append(
+                &mut cluster.client(cluster.leader("t", 0)),
+                producer,
+                offset,
+            )
+            .ok()
+        });
+    }
+    cluster.assert_replicas_equal("t", 0);
+}
+
+/// A stopped cluster, with copies of each broker's files.
+struct StoppedCluster(Cluster);
+
+impl StoppedCluster {
+    fn new() -> Self {
+        let mut cluster = Cluster::start_with(&[("klamm.leader.restore.delay.ms", "0")]);
+        cluster.create_topic_with("t", 1, SMALL_SEGMENTS);
+        let producer = cluster.any_client().producer_id();
+        fill(&cluster, producer, 0..OLD_RECORDS);
+        cluster.stop(VICTIM);
+        let dir = &cluster.slots[VICTIM].dir;
+        copy(&dir.data(), &dir.join("old"));
+        cluster.start_one(VICTIM);
+        cluster.await_health(VICTIM);
+        cluster.assert_replicas_equal("__cluster_metadata", 0);
+        cluster.stop(BEHIND);
+        fill(&cluster, producer, OLD_RECORDS..RECORDS);
+        // The broker that is behind also lacks metadata.
+        cluster.create_topic_on("late", &[INTACT]);
+        cluster.stop(INTACT);
+        cluster.stop(VICTIM);
+        for slot in &cluster.slots {
+            copy(&slot.dir.data(), &slot.dir.join("current"));
+        }
+        Self(cluster)
+    }
+
+    fn all_cases(&self) -> Vec<Case> {
+        let dir = &self.0.slots[VICTIM].dir;
+        Case::all(&dir.join("current"), &dir.join("old"))
+    }
+
+    fn check(&mut self, case: &Case) {
+        println!("{case:?}");
+        let cluster = &mut self.0;
+        for slot in &cluster.slots {
+            copy(&slot.dir.join("current"), &slot.dir.data());
+        }
+        let dir = &cluster.slots[VICTIM].dir;
+        case.happen(&dir.data(), &dir.join("old"));
+        let victim = Process::start(cluster.command(VICTIM, &[]));
+        let behind = Process::start(cluster.command(BEHIND, &[]));
+        std::thread::sleep(AWAY);
+        cluster.start_one(INTACT);
+        cluster.slots[BEHIND].broker = Some(Broker::that_is_ready(behind));
+        let has_started = starts(&victim, case);
+        if has_started {
+            cluster.slots[VICTIM].broker = Some(Broker::that_is_ready(victim));
+            cluster.await_health(INTACT);
+            cluster.out(INTACT, "cluster check-logs --wait 30s");
+        }
+        let values = eventually("the records are read", || {
+            cluster
+                .client(cluster.leader("t", 0))
+                .try_read_all("t", 0)
+                .ok()
+        });
+        assert_eq!(
+            texts(values),
+            Vec::from_iter((0..RECORDS).map(value)),
+            "{case:?}"
+        );
+        cluster.assert_replicas_equal("t", 0);
+        let topics = cluster.out(BEHIND, "topic list");
+        assert!(topics.contains("late"), "{case:?}: {topics}");
+        for at in Vec::from_iter(cluster.running()) {
+            let said = cluster.broker(at).process.lines().join("\n");
+            assert!(
+                !said.contains("panicked") && !said.contains("records are lost"),
+                "{case:?}: {said}"
+            );
+            cluster.kill(at);
+        }
+    }
+}
+
+#[test]
+fn no_accident_to_the_files_of_one_broker_loses_a_record() {
+    let mut prepared = StoppedCluster::new();
+    let mut cases = prepared.all_cases();
+    if std::env::var_os("KLAMM_ACCIDENTS").is_none() {
+        let is_log = |case: &&Case| {
+            case.path.starts_with("t-0") && case.path.extension() == Some("log".as_ref())
+        };
+        let shortened = cases
+            .iter()
+            .filter(is_log)
+            .rfind(|case| case.accident == Accident::Shortened);
+        let shortened = shortened.expect("the partition has a segment").clone();
+        cases = vec![
+            Case::of("t-0", Accident::Deleted),
+            Case::of("", Accident::Older),
+            shortened,
+        ];
+    }
+    for case in cases {
+        prepared.check(&case);
+    }
+}
+
+/// A backup that was taken after the victim's last start has no sign of its age.
+#[test]
+fn a_replica_keeps_acknowledged_records_that_a_majority_has_lost() {
+    let mut cluster = Cluster::start();
+    cluster.create_topic_with("t", 1, SMALL_SEGMENTS);
+    let producer = cluster.any_client().producer_id();
+    fill(&cluster, producer, 0..OLD_RECORDS);
+    cluster.stop(BEHIND);
+    let data = cluster.slots[VICTIM].dir.data();
+    let backup = cluster.slots[VICTIM].dir.join("backup");
+    cluster.broker(VICTIM).process.signal(Signal::STOP);
+    copy(&data, &backup);
+    cluster.broker(VICTIM).process.signal(Signal::CONT);
+    fill(&cluster, producer, OLD_RECORDS..RECORDS);
+    let checkpoint = cluster.slots[INTACT]
+        .dir
+        .data()
+        .join("replication-offset-checkpoint");
+    eventually("the high watermark is checkpointed", || {
+        let text = std::fs::read_to_string(&checkpoint).ok()?;
+        text.contains(&format!("t 0 {RECORDS}")).then_some(())
+    });
+    cluster.kill(INTACT);
+    cluster.kill(VICTIM);
+    copy(&backup, &data);
+    let started = [VICTIM, BEHIND].map(|at| (at, Process::start(cluster.command(at, &[]))));
+    for (at, process) in started {
+        cluster.slots[at].broker = Some(Broker::that_is_ready(process));
+    }
+    cluster.leader("t", 0);
+
+    cluster.start_one(INTACT);
+    let line = cluster.broker(INTACT).says("they are kept in a file");
+    let (_, file) = line.split_once("file=").expect("it names the file");
+    let dump = cluster.out(INTACT, &format!("dump --print-data-log {}", file.trim()));
+    assert!(
+        (OLD_RECORDS..RECORDS).all(|offset| dump.contains(&value(offset))),
+        "{dump}"
+    );
+    let status = cluster.out(BEHIND, "cluster status");
+    assert!(status.contains(file.trim()), "{status}");
+    assert_eq!(
+        super::metrics::of_one(&cluster, INTACT, "klamm_acknowledged_losses_total"),
+        1
+    );
+}

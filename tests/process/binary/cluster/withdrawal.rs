@@ -1,0 +1,193 @@
+//! Brokers that run but cannot do their job let others lead, send clients there, and say why.
+//!
+//! The simulation checks the time limits, and has cut links and wrong clocks.
+
+use std::process::Child;
+
+use rustix::process::Signal;
+
+use super::metrics::of_one;
+use super::{Cluster, Follower, leader_as_told, metadata, numbers};
+use crate::binary::small_disk::SmallDisk;
+use crate::binary::strace;
+use crate::client::Client;
+use crate::http::ask;
+use crate::requests::{ALL, NOT_LEADER_OR_FOLLOWER, batch, produce_request};
+use crate::support::eventually;
+
+const SOON: (&str, &str) = ("klamm.leader.restore.delay.ms", "0");
+
+/// Makes writes to the first segment of `t` hang, until this is dropped.
+struct HangingWrites(Child);
+
+impl HangingWrites {
+    fn of(cluster: &Cluster, at: usize) -> Self {
+        let segment = cluster.slots[at]
+            .dir
+            .data()
+            .join("t-0/00000000000000000000.log");
+        let segment = segment.to_str().expect("it is text");
+        let arguments = [
+            "-o",
+            "/dev/null",
+            "-P",
+            segment,
+            "-e",
+            "trace=pwritev",
+            "-e",
+            "inject=pwritev:delay_enter=600s",
+        ];
+        Self(strace::attach(cluster.broker(at).process.id(), &arguments))
+    }
+}
+
+impl Drop for HangingWrites {
+    fn drop(&mut self) {
+        self.0.kill().ok();
+        self.0.wait().ok();
+    }
+}
+
+/// Waits until a broker's readiness has this status, and returns the reason.
+fn await_readiness(cluster: &Cluster, at: usize, status: u16) -> String {
+    eventually(&format!("readiness is {status}"), || {
+        let answer = ask(cluster.admin_port(at), "GET", "/health/ready", "")?;
+        (answer.status == status).then_some(answer.body)
+    })
+}
+
+#[test]
+fn a_leader_whose_write_hangs_withdraws_and_returns() {
+    let cluster = Cluster::start_with(&[SOON, ("klamm.log.writer", "offload")]);
+    cluster.create_topic("t", 1);
+    let mut producer = Follower::new(&cluster, "t");
+    producer.produce();
+    cluster.await_health(0);
+    let victim = cluster.leader("t", 0);
+    let other = (victim + 1) % 3;
+    let hanging = HangingWrites::of(&cluster, victim);
+    // strace attaches to one thread after the other.
+    eventually("another broker leads", || {
+        producer.produce();
+        (cluster.leader("t", 0) != victim).then_some(())
+    });
+    let reason = await_readiness(&cluster, victim, 503);
+    assert!(reason.contains("hangs"), "{reason}");
+    for at in [victim, other] {
+        cluster.run(at, "cluster health").refused(1, &["hangs"]);
+    }
+    cluster.await_field(other, cluster.id_of(victim), "state", "withdrawn");
+    cluster
+        .run(other, "cluster health --before-stop self")
+        .refused(1, &["hangs"]);
+    cluster.out(victim, "cluster health --self");
+    assert_eq!(of_one(&cluster, victim, "klamm_withdrawn"), 1);
+
+    drop(hanging);
+    await_readiness(&cluster, victim, 200);
+    eventually("it leads again", || {
+        (cluster.leader("t", 0) == victim).then_some(())
+    });
+    assert_eq!(cluster.values("t", 0), numbers(producer.sent));
+}
+
+#[test]
+fn clients_are_disconnected_while_the_data_plane_is_stuck() {
+    let cluster = Cluster::start_with(&[SOON, ("klamm.log.writer", "inline")]);
+    cluster.create_topic("t", 1);
+    cluster.await_health(0);
+    let victim = cluster.leader("t", 0);
+    let port = cluster.slots[victim].client_port;
+    let mut client = cluster.client(victim);
+    let hanging = HangingWrites::of(&cluster, victim);
+    let is_closed = |client: &mut Client| {
+        let request = produce_request("t", 0, ALL, &batch(&[b"a"]));
+        client.send_produce(&request).is_err() || client.is_closed_by_broker()
+    };
+    assert!(is_closed(&mut client), "the client waits for its response");
+    assert!(is_closed(&mut Client::connect(port)), "a new client waits");
+    let successor = leader_as_told(&mut cluster.client((victim + 1) % 3), "t", 0);
+    assert!(successor.is_some_and(|successor| successor != i32::from(port)));
+
+    drop(hanging);
+    cluster
+        .broker(victim)
+        .says("its clients were sent to other brokers");
+    cluster.await_health(victim);
+}
+
+#[test]
+fn an_isolated_broker_sends_clients_to_the_others() {
+    let cluster = Cluster::start_with(&[SOON]);
+    cluster.create_topic("t", 1);
+    cluster.await_health(0);
+    let victim = cluster.leader("t", 0);
+    let port = i32::from(cluster.slots[victim].client_port);
+    let signal_others = |signal| {
+        let others = (0..3).filter(|at| *at != victim);
+        others.for_each(|at| cluster.broker(at).process.signal(signal));
+    };
+    signal_others(Signal::STOP);
+    let reason = await_readiness(&cluster, victim, 503);
+    assert!(reason.contains("cannot reach most"), "{reason}");
+    let mut client = cluster.client(victim);
+    assert_eq!(
+        client.produce("t", &batch(&[b"a"])),
+        Err(NOT_LEADER_OR_FOLLOWER)
+    );
+    assert_eq!(metadata(&mut client, "t").brokers.len(), 3);
+    assert!(leader_as_told(&mut client, "t", 0).is_some_and(|leader| leader != port));
+
+    signal_others(Signal::CONT);
+    await_readiness(&cluster, victim, 200);
+}
+
+#[test]
+fn a_leader_is_elected_again_if_one_follower_is_down_and_the_other_has_lost_power() {
+    let mut cluster = Cluster::start();
+    cluster.create_topic("t", 1);
+    let leader = cluster.leader("t", 0);
+    let rebooted = (leader + 1) % 3;
+    cluster.stop((leader + 2) % 3);
+    Follower::new(&cluster, "t").produce();
+    cluster.kill(rebooted);
+    let boot_file = cluster.slots[rebooted].dir.data().join("klamm.boot");
+    let text = std::fs::read_to_string(&boot_file).expect("it exists");
+    std::fs::write(&boot_file, text.replace("boot.id=", "boot.id=another"))
+        .expect("it can be written");
+    eventually("the leader steps down", || {
+        leader_as_told(&mut cluster.client(leader), "t", 0)
+            .is_none()
+            .then_some(())
+    });
+    cluster.start_one(rebooted);
+    assert_eq!(cluster.values("t", 0), numbers(1));
+}
+
+#[test]
+fn a_leader_is_elected_although_the_longer_log_is_on_a_full_disk() {
+    const FULL: usize = 0;
+    let mut cluster = Cluster::of(3);
+    cluster.slots[FULL].disk = Some(SmallDisk::mount(64));
+    cluster.start_all();
+    cluster.create_topic("t", 1);
+    cluster.stop(2);
+    Follower::new(&cluster, "t").produce();
+    let disk = cluster.slots[FULL].disk.as_ref().expect("it has one");
+    // Without the ballast, the entries have to be forgotten.
+    std::fs::remove_file(disk.path("klamm.ballast")).expect("it exists");
+    disk.fill();
+    eventually("the other broker leads", || {
+        (cluster.leader("t", 0) == 1).then_some(())
+    });
+    let mut client = cluster.client(1);
+    const LEADER: i16 = 1;
+    let large = produce_request("t", 0, LEADER, &batch(&[&vec![b'x'; 900_000]]));
+    eventually("entries wait for room", || {
+        client.call(9, &large);
+        (of_one(&cluster, 1, "klamm_follower_lag_entries") > 20).then_some(())
+    });
+    cluster.kill(1);
+    cluster.start_one(2);
+    assert_eq!(cluster.values("t", 0)[0], "0");
+}

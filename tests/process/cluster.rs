@@ -10,6 +10,7 @@ mod disks;
 mod drains;
 mod faults;
 mod full_disk;
+mod half_failures;
 mod isolation;
 mod network;
 mod operator;

@@ -32,9 +32,6 @@ const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// Time limit for an orderly stop.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
 
-/// System calls that wait for a disk.
-const SYNCS: &str = "fsync,fdatasync,sync_file_range";
-
 /// Runs only one cluster test at a time: its brokers and clients already need the whole machine.
 static TURN: Mutex<()> = Mutex::new(());
 
@@ -57,7 +54,7 @@ struct Host {
     is_member: bool,
     binary: PathBuf,
     process: Option<Process>,
-    /// strace, which delays the broker's syncs.
+    /// strace, which delays the broker's calls to its disk.
     delayer: Option<Process>,
     // Declared before `dir`, because the disk is mounted in this directory.
     disk: Option<Disk>,
@@ -244,12 +241,16 @@ impl Bed {
         self.disk(at).fill();
     }
 
-    /// Delays each sync of a broker by this time.
-    pub(crate) fn slow_disk(&mut self, at: usize, by: Duration) {
+    /// Delays these system calls of a broker, unless some are delayed already.
+    pub(crate) fn delay_calls(&mut self, at: usize, calls: &str, by: Duration) {
+        // A process can have only one tracer.
+        if self.hosts[at].delayer.is_some() {
+            return;
+        }
         let id = self.process(at).id().to_string();
-        let delay = format!("inject={SYNCS}:delay_enter={}", by.as_micros());
+        let delay = format!("inject={calls}:delay_enter={}", by.as_micros());
         let mut strace = command("strace");
-        strace.args(["-f", "-o", "/dev/null", "-e", &format!("trace={SYNCS}")]);
+        strace.args(["-f", "-o", "/dev/null", "-e", &format!("trace={calls}")]);
         strace.args(["-e", &delay, "-p", &id]);
         let delayer = Process::start(strace);
         delayer.says("attached");

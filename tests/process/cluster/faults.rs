@@ -38,6 +38,10 @@ pub(crate) enum Fault {
     FillDisk(usize),
     /// Delays each sync of the broker by 0.3 s.
     SlowDisk(usize),
+    /// Lets no sync of the broker return.
+    HangSyncs(usize),
+    /// Lets no sync of the broker return, and no write to a log.
+    HangDisk(usize),
 }
 
 /// Creates a fault for a broker.
@@ -64,10 +68,17 @@ pub(crate) const DISK_KINDS: &[Kind] = &[
     Fault::FailDisk,
     Fault::FillDisk,
     Fault::SlowDisk,
+    Fault::HangDisk,
     Fault::Kill,
 ];
 
 const SLOWER_BY: Duration = Duration::from_millis(300);
+/// Longer than any fault lasts.
+const FOREVER: Duration = Duration::from_secs(600);
+
+/// System calls that wait for a disk.
+const SYNCS: &str = "fsync,fdatasync,sync_file_range";
+const SYNCS_AND_WRITES: &str = "fsync,fdatasync,sync_file_range,pwritev";
 
 impl Fault {
     /// Injects the fault. Does nothing to a broker that is already down or paused.
@@ -90,13 +101,19 @@ impl Fault {
             Self::CutAllPower => (0..bed.size()).for_each(|at| cut_power(bed, at)),
             Self::FailDisk(at) if bed.is_active(at) => bed.fail_disk(at),
             Self::FillDisk(at) if bed.is_active(at) => bed.fill_disk(at),
-            Self::SlowDisk(at) if bed.is_active(at) => bed.slow_disk(at, SLOWER_BY),
+            Self::SlowDisk(at) if bed.is_active(at) => bed.delay_calls(at, SYNCS, SLOWER_BY),
+            Self::HangSyncs(at) if bed.is_active(at) => bed.delay_calls(at, SYNCS, FOREVER),
+            Self::HangDisk(at) if bed.is_active(at) => {
+                bed.delay_calls(at, SYNCS_AND_WRITES, FOREVER);
+            }
             // The broker is already down or paused.
             Self::Pause(_)
             | Self::Stop(_)
             | Self::FailDisk(_)
             | Self::FillDisk(_)
-            | Self::SlowDisk(_) => {}
+            | Self::SlowDisk(_)
+            | Self::HangSyncs(_)
+            | Self::HangDisk(_) => {}
         }
     }
 }

@@ -109,6 +109,12 @@ impl Operation {
         let (code, said) = self.end();
         assert_eq!(code, Some(0), "{said}\n{:#}", status(bed));
     }
+
+    /// Waits for the end, and panics if the command has succeeded.
+    pub(crate) fn fails(self) {
+        let (code, said) = self.end();
+        assert_ne!(code, Some(0), "{said}");
+    }
 }
 
 /// The option that makes a command wait for its work, within the time limit.

@@ -323,4 +323,4 @@ fn throttle(pace: &mut dyn Pace, bytes: u64) -> Result<(), CompactionError> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -13,6 +13,7 @@
 //!   [`ReadError::Unreadable`]. Only the reader that hits them is affected. A [`LogCheck`] finds both
 //!   before readers do, and a [`PatchTicket`] overwrites damaged bytes with intact ones.
 
+mod aborted;
 mod append;
 mod check;
 mod close;

@@ -24,7 +24,7 @@ pub use check::{MarkerCheck, MarkerEpoch, ProducerCheck, ProducerRefusal};
 use ended::EndedTransactions;
 pub use entry::{BatchRange, ProducerEntry};
 use refused::RefusedBatches;
-pub(crate) use snapshot::{decode, encode};
+pub(crate) use snapshot::{HEADER_BYTES as SNAPSHOT_HEADER_BYTES, decode, encode, stated_checksum};
 pub use staged::StagedProducers;
 
 /// Number of batches remembered per producer, and so the most that one may have in flight.

@@ -7,11 +7,12 @@
 //! | `.timeindex` | timestamp i64, relative offset u32 | the largest timestamp so far, and the end of its batch |
 //! | `.txnindex` | version i16, producer id, first, last, last stable offset i64 | an aborted transaction |
 //! | `.raftindex` | relative index u32, position u32 | the batch at this position is this Raft entry |
+//! | `.checksums` | see [`checksums`] | shows whether the other files have changed |
 //!
-//! All but `.raftindex` are Kafka's formats (`LogSegment`, `OffsetIndex`, `TimeIndex`,
-//! `AbortedTxn`). `.raftindex` is Klamm's own and has an entry for each entry of `.index`. Numbers
-//! are big-endian.
+//! The first four are Kafka's formats (`LogSegment`, `OffsetIndex`, `TimeIndex`, `AbortedTxn`).
+//! `.raftindex` is Klamm's own and has an entry for each entry of `.index`. Numbers are big-endian.
 
+pub(crate) mod checksums;
 mod entry;
 pub(crate) mod index_file;
 pub(crate) mod mappings;
@@ -29,10 +30,11 @@ use klamm_model::{LogIndex, Offset, Timestamp};
 
 use crate::compaction::Source;
 use crate::disk::{Disk, DiskError, DiskFile, Mapping, OpenMode};
+use checksums::{CHECKSUMS, Checksums, SnapshotChecksum};
 pub(crate) use entry::{parse_pair, parse_time};
 use index_file::IndexFile;
 use mappings::{MappingKey, Mappings};
-pub(crate) use read::active_mapping_bytes;
+pub(crate) use read::{IndexedBatch, active_mapping_bytes};
 pub(crate) use roll::FillLevel;
 use transaction_index::TransactionIndex;
 use walk::VerifiedRanges;
@@ -77,6 +79,10 @@ pub(crate) struct Segment {
     time_index: IndexFile<12>,
     raft_index: IndexFile<8>,
     transactions: TransactionIndex,
+    /// Only during recovery: the offset from which on `.txnindex` has to be rebuilt.
+    unverified_aborts: Option<Offset>,
+    /// The producer snapshot that the `.checksums` file names.
+    snapshot: Option<SnapshotChecksum>,
     bytes_since_index: u64,
     /// Kept in memory, because a lookup by time needs it from every segment.
     max_time: TimeMark,
@@ -105,7 +111,7 @@ pub(crate) struct FoundFiles {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CleanedCopy {
     pub(crate) files: FoundFiles,
-    pub(crate) max_time: TimeMark,
+    pub(crate) checksums: Checksums,
 }
 
 /// A file name in Kafka's form: the offset with 20 digits, and a suffix.
@@ -161,6 +167,8 @@ impl Segment {
             time_index: IndexFile::new(path("timeindex"), found.time_index.unwrap_or(0)),
             raft_index: IndexFile::new(path("raftindex"), found.raft_index.unwrap_or(0)),
             transactions: TransactionIndex::new(path("txnindex"), found.transaction_index),
+            unverified_aborts: None,
+            snapshot: None,
             bytes_since_index: 0,
             max_time: TimeMark {
                 timestamp: Timestamp::NONE,
@@ -218,7 +226,7 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Describes a compacted copy whose files are all written.
+    /// Saves the checksums of a compacted copy whose other files are all written, and describes it.
     pub(crate) fn cleaned_copy(&mut self, disk: &dyn Disk) -> Result<CleanedCopy, DiskError> {
         let transactions = match self.transactions.exists() {
             true => Some(self.transactions.length(disk)?),
@@ -233,7 +241,7 @@ impl Segment {
         };
         Ok(CleanedCopy {
             files,
-            max_time: self.max_time,
+            checksums: self.save_checksums(disk, None)?,
         })
     }
 
@@ -244,7 +252,14 @@ impl Segment {
         directory: &Path,
         base_offset: Offset,
     ) -> Result<(), DiskError> {
-        for suffix in ["index", "timeindex", "txnindex", "raftindex", "log"] {
+        for suffix in [
+            CHECKSUMS,
+            "index",
+            "timeindex",
+            "txnindex",
+            "raftindex",
+            "log",
+        ] {
             match disk.remove_file(&directory.join(file_name(base_offset, suffix))) {
                 Ok(()) | Err(DiskError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
@@ -352,8 +367,13 @@ impl Segment {
         self.max_time
     }
 
-    pub(crate) fn set_max_time(&mut self, time: TimeMark) {
-        self.max_time = time;
+    /// Notes that the aborted transactions from `offset` on have to be found in the batches.
+    pub(crate) fn set_unverified_aborts(&mut self, offset: Offset) {
+        self.unverified_aborts = Some(offset);
+    }
+
+    pub(crate) fn take_unverified_aborts(&mut self) -> Option<Offset> {
+        self.unverified_aborts.take()
     }
 
     pub(crate) fn set_first_timestamp(&mut self, timestamp: Timestamp) {

@@ -56,7 +56,7 @@ fn close_segment(log: &mut Log) {
 }
 
 /// Compacts whatever is due. Returns the number of installed copies.
-fn compact(log: &mut Log, rule: &CompactionRule, now: Timestamp) -> usize {
+pub(crate) fn compact(log: &mut Log, rule: &CompactionRule, now: Timestamp) -> usize {
     compact_with(log, rule, now, &CONFIG).unwrap()
 }
 
@@ -220,9 +220,10 @@ fn small_segments_become_one() {
     assert_eq!(offsets(&mut world.log), [118, 119, 120]);
     let files = world.names().into_iter();
     let files: Vec<_> = files.filter(|name| name.starts_with("0000")).collect();
-    let at_start = ["index", "log", "timeindex"].map(|kind| format!("{:020}.{kind}", 0));
-    assert_eq!(files[..3], at_start, "there is no Raft index");
-    assert_eq!(files.len(), 3 + 4, "{files:?}");
+    let at_start =
+        ["checksums", "index", "log", "timeindex"].map(|kind| format!("{:020}.{kind}", 0));
+    assert_eq!(files[..4], at_start, "there is no Raft index");
+    assert_eq!(files.len(), 4 + 4, "{files:?}");
 }
 
 #[test]

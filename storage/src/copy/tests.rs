@@ -215,7 +215,7 @@ fn all_files(disk: &MemDisk, whole_from: Offset) -> Vec<(String, Vec<u8>)> {
         let of = crate::log::parse_name(name);
         // These files have no meaning for compacted segments, whose aborted records and entries are
         // gone.
-        !matches!(of, Some((_, "snapshot")))
+        !matches!(of, Some((_, "snapshot" | "checksums")))
             && !matches!(of, Some((base, "txnindex" | "raftindex")) if base < whole_from)
     });
     let read = |name: String| {

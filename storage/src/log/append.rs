@@ -317,6 +317,7 @@ impl Log {
         self.segments.push(segment);
         self.spare_wanted = true;
         self.durable.directory_changed();
-        self.take_snapshot()
+        self.take_snapshot()?;
+        self.save_checksums(self.segments.len() - 2)
     }
 }

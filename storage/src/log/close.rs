@@ -26,6 +26,7 @@ impl Log {
         let disk = self.disk();
         self.active_mut().seal(&*disk)?;
         self.take_snapshot()?;
+        self.save_checksums(self.segments.len() - 1)?;
         if let Some(spare) = self.spare.take() {
             disk.remove_file(&spare.path)?;
         }

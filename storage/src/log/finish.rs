@@ -8,6 +8,7 @@ use super::{Log, OpenLogError, next_data_index};
 use crate::LeaderEpochs;
 use crate::disk::DiskError;
 use crate::log_dir::BootKind;
+use crate::segment::Segment;
 use crate::segment::residency::WaitPolicy;
 
 impl Log {
@@ -40,10 +41,13 @@ impl Log {
         for snapshot in beyond.into_iter().filter(|snapshot| *snapshot > end) {
             self.remove_snapshot(snapshot)?;
         }
-        if boot == BootKind::Lossy {
-            self.restore_aborted(recovery_point)?;
+        self.reload_producers_and_aborts()?;
+        for at in 0..self.segments.len() {
+            // Recovery marks every segment as unsynced whose indexes it has changed.
+            if self.segments[at].is_unsynced() {
+                self.save_checksums(at)?;
+            }
         }
-        self.reload_producers()?;
         match super::write_epochs(&self.place, &self.epochs) {
             Ok(()) => {}
             Err(error) if error.is_refusal() => {}
@@ -96,24 +100,29 @@ impl Log {
     /// Syncs the log, because Raft considers everything that it finds on startup as durable.
     fn make_durable(&mut self, boot: BootKind, recovery_point: Offset) -> Result<(), OpenLogError> {
         let end = self.end();
-        if boot == BootKind::Clean && recovery_point == end.offset {
+        let last = self.segments.len() - 1;
+        // Later syncs do not look at old segments, so rebuilt ones are synced now.
+        let has_rebuilt = self.segments[..last].iter().any(Segment::is_unsynced);
+        if boot == BootKind::Clean && recovery_point == end.offset && !has_rebuilt {
             self.durable = SyncState::new(end);
             return Ok(());
         }
         let disk = self.disk();
-        let last = self.segments.len() - 1;
-        let mut files = Vec::new();
-        for (at, segment) in self.segments.iter_mut().enumerate() {
-            if segment.is_unsynced() {
-                segment.flush_indexes(&*disk)?;
-                segment.take_unsynced(&*disk, true, &mut files)?;
-                if at < last {
-                    segment.close_files();
-                }
+        for at in 0..=last {
+            if !self.segments[at].is_unsynced() {
+                continue;
             }
-        }
-        for file in files {
-            file.sync_data()?;
+            let flushed = self.segments[at].flush_indexes(&*disk);
+            self.allow_refusal_if_active(at, flushed)?;
+            let mut files = Vec::new();
+            self.segments[at].take_unsynced(&*disk, false, &mut files)?;
+            // This creates index files that do not exist yet.
+            let with_indexes = self.segments[at].take_unsynced(&*disk, true, &mut files);
+            self.allow_refusal_if_active(at, with_indexes)?;
+            files.iter().try_for_each(|file| file.sync_data())?;
+            if at < last {
+                self.segments[at].close_files();
+            }
         }
         disk.sync_dir(&self.place.directory)?;
         self.place.journal.sync()?;
@@ -167,7 +176,7 @@ impl Log {
                 segment.skip_to(length, end);
             }
         }
-        Ok(())
+        self.save_checksums(at)
     }
 }
 

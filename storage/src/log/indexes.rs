@@ -1,9 +1,11 @@
-//! Limits how many closed segments have open index files. Every reader of old records opens those
-//! of the segment that it reads, and a broker has far more segments than file descriptors.
+//! Saves the checksums of index files, and limits how many closed segments have them open. Every
+//! reader of old records opens those of the segment that it reads, and a broker has far more
+//! segments than file descriptors.
 
 use klamm_model::Offset;
 
 use super::Log;
+use crate::disk::DiskError;
 use crate::segment::Segment;
 
 /// The closed segments whose index files were opened last.
@@ -31,6 +33,35 @@ impl OpenIndexes {
 }
 
 impl Log {
+    /// Saves the checksums of a segment's files. If the disk refuses that, the next start may have
+    /// to read the segment.
+    pub(super) fn save_checksums(&mut self, at: usize) -> Result<(), DiskError> {
+        if self.segments[at].is_empty() {
+            return Ok(());
+        }
+        let disk = self.disk();
+        let saved = self
+            .newest_snapshot_of(at)
+            .and_then(|snapshot| self.segments[at].save_checksums(&*disk, snapshot));
+        match saved {
+            Err(error) if !error.is_refusal() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Passes on the result of writing a segment's indexes. On a full disk, those of the active
+    /// segment stay in memory, so that the log can still be opened and read.
+    pub(super) fn allow_refusal_if_active(
+        &self,
+        at: usize,
+        written: Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        match written {
+            Err(error) if error.is_refusal() && at + 1 == self.segments.len() => Ok(()),
+            result => result,
+        }
+    }
+
     /// A segment, to read its indexes. May close those of another one.
     pub(super) fn indexed(&mut self, at: usize) -> &mut Segment {
         let is_closed = at + 1 < self.segments.len();

@@ -11,6 +11,7 @@ use super::{Log, LogConfig, LogLocation, OpenLogError};
 use crate::ProducerState;
 use crate::disk::DiskError;
 use crate::log_dir::BootKind;
+use crate::segment::checksums::CHECKSUMS;
 use crate::segment::{FoundFiles, Segment};
 
 /// Arguments for opening a log.
@@ -172,7 +173,14 @@ impl DirectoryFiles {
             self.snapshots.insert(base);
             return;
         }
-        let known = ["log", "index", "timeindex", "raftindex", "txnindex"];
+        let known = [
+            "log",
+            "index",
+            "timeindex",
+            "raftindex",
+            "txnindex",
+            CHECKSUMS,
+        ];
         if !known.contains(&suffix) {
             return;
         }
@@ -182,7 +190,9 @@ impl DirectoryFiles {
             "index" => &mut files.offset_index,
             "timeindex" => &mut files.time_index,
             "raftindex" => &mut files.raft_index,
-            _ => &mut files.transaction_index,
+            "txnindex" => &mut files.transaction_index,
+            // The entry is enough to remove the file if its segment is gone.
+            _ => return,
         };
         *place = Some(length);
     }

@@ -192,7 +192,8 @@ impl Log {
         if !known || !segment.holes().is_empty() {
             return Ok(None);
         }
-        let Some(header) = written.any_header(position)? else {
+        let header = written.any_header(position)?;
+        let Some(header) = header.filter(|header| Some(header.last_offset()) == ends_with) else {
             return Ok(None);
         };
         let base = header.base_offset();

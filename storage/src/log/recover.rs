@@ -1,7 +1,7 @@
 //! Recovery: turns the files found after a start into a consistent log.
 //!
 //! Everything below the recovery point was synced and is trusted; closed segments there are not
-//! even read. From the recovery point on, every batch is checked. The recovered log is the longest
+//! even read, unless their files differ from their [checksums](crate::segment::checksums). From the recovery point on, every batch is checked. The recovered log is the longest
 //! prefix in which
 //!
 //! - every batch is complete and has a valid checksum,
@@ -18,6 +18,7 @@
 //!    bad batch followed by a good one is damage.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{LogIndex, Offset};
@@ -28,9 +29,10 @@ use super::sync::SyncState;
 use super::{Log, OpenLogError, next_data_index};
 use crate::disk::DiskError;
 use crate::log_dir::BootKind;
+use crate::segment::checksums::Comparison;
 use crate::segment::residency::WaitPolicy;
 use crate::segment::walk::WrittenBytes;
-use crate::segment::{FoundFiles, Hole, Segment};
+use crate::segment::{FoundFiles, Hole, IndexedBatch, Segment};
 
 /// The rules for checking a segment.
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +43,26 @@ struct SegmentCheck {
     lossy: bool,
     /// Whether the next segment begins where this one should end.
     has_next_segment: bool,
+}
+
+/// Where the check of a segment begins.
+#[derive(Debug)]
+struct CheckStart {
+    /// The log index of the first batch that is checked.
+    index: Option<LogIndex>,
+    /// The offset before which `.txnindex` is right.
+    aborts_verified_to: Offset,
+    /// The entries that `.raftindex` had before.
+    old_entries: Vec<IndexedBatch>,
+}
+
+impl CheckStart {
+    /// The log index that the batch at `position` had according to the old `.raftindex`.
+    fn old_index_at(&self, position: u64) -> Option<LogIndex> {
+        let entries = &self.old_entries;
+        let at = entries.binary_search_by_key(&position, |entry| entry.position);
+        Some(entries[at.ok()?].index)
+    }
 }
 
 /// The result of checking a segment.
@@ -182,8 +204,8 @@ impl Log {
         }
     }
 
-    /// Accepts a completely synced segment without reading its records, unless its indexes look
-    /// wrong.
+    /// Accepts a completely synced segment without reading its records, unless one of its indexes
+    /// is missing or has changed.
     fn accept_synced(
         &mut self,
         at: usize,
@@ -192,16 +214,28 @@ impl Log {
         let disk = self.disk();
         let base = self.segments[at].base_offset();
         let files = found.get(&base).copied().unwrap_or_default();
-        if !self.segments[at].indexes_look_right(&*disk, files)? {
-            let path = self.segments[at].path();
-            tracing::warn!(file = %path.display(), "rebuilding the indexes of a segment");
-            self.reindex(at)?;
+        let segment = &mut self.segments[at];
+        match segment.compare_closed(&*disk, files)? {
+            Comparison::Matches => {}
+            Comparison::Differs(file) => self.reindex(at, &file)?,
+            // Rebuilding would make the first start after an upgrade read the whole disk.
+            Comparison::NoChecksums if segment.indexes_look_right(&*disk, files)? => {
+                segment.adopt_indexes(&*disk)?;
+                self.save_checksums(at)?;
+            }
+            Comparison::NoChecksums => {
+                segment.require_rebuild(&*disk)?;
+                let file = segment.path();
+                self.reindex(at, &file)?;
+            }
         }
+        self.segments[at].close_files();
         Ok(())
     }
 
-    /// Rebuilds the indexes of a closed segment from its batches.
-    fn reindex(&mut self, at: usize) -> Result<(), OpenLogError> {
+    /// Rebuilds the indexes of a closed segment from its batches. `file` is the reason.
+    fn reindex(&mut self, at: usize, file: &Path) -> Result<(), OpenLogError> {
+        tracing::warn!(file = %file.display(), "rebuilding the indexes of a segment");
         let check = SegmentCheck {
             recovery_point: self.segments[at].end_offset(),
             lossy: true,
@@ -228,7 +262,9 @@ impl Log {
         self.segments[at].set_end_offset(end);
         let written = self.written(at, WaitPolicy::Here);
         let written = written.map_err(|offline| offline.cause)?;
-        let mut index = self.begin_check(at, check, &written)?;
+        let start = self.begin_check(at, check, &written)?;
+        let mut index = start.index;
+        let mut has_markers = false;
         let mut position = self.segments[at].length();
         let mut expected = self.segments[at].end_offset();
         let outcome = loop {
@@ -236,6 +272,11 @@ impl Log {
                 break Outcome::Valid;
             }
             if let Some(header) = self.valid_batch(at, &written, position, expected, check)? {
+                // A hole hides how many entries it had, but the old index may know it.
+                if !self.segments[at].holes().is_empty() && expected < check.recovery_point {
+                    index = index.max(start.old_index_at(position));
+                }
+                has_markers |= header.is_control();
                 let next = index.unwrap_or(self.raft.first_index());
                 let interval_bytes = self.config.index_interval_bytes;
                 self.segments[at].register_batch(&*disk, &header, next, interval_bytes)?;
@@ -259,18 +300,21 @@ impl Log {
             (position, expected) = (hole.end_position, hole.next_offset);
             index = index.map(|index| next_data_index(&self.raft.metas, index));
         };
+        if has_markers || self.segments[at].transactions().exists() {
+            self.segments[at].set_unverified_aborts(start.aborts_verified_to);
+        }
         self.finish_check(at, length, must_reach, next_base, outcome)?;
         Ok(outcome)
     }
 
-    /// Rewinds the segment to the position where the check begins, and returns the log index of the
-    /// batch there.
+    /// Rewinds the segment to the position where the check begins: before the recovery point, and
+    /// before the first index entry that has no checksum.
     fn begin_check(
         &mut self,
         at: usize,
         check: &SegmentCheck,
         written: &WrittenBytes,
-    ) -> Result<Option<LogIndex>, DiskError> {
+    ) -> Result<CheckStart, DiskError> {
         let disk = self.disk();
         let segment = &mut self.segments[at];
         segment.forget_holes();
@@ -279,21 +323,32 @@ impl Log {
         if let Some(first) = written.any_header(0)? {
             segment.set_first_timestamp(first.max_timestamp());
         }
+        let old_entries = segment.indexed_batches(&*disk)?;
+        let verified_to = segment.verify_beginning(&*disk, !check.lossy)?;
+        let trusted_to = verified_to.min(check.recovery_point.max(base));
+        let mut start = CheckStart {
+            index: base_index,
+            // A power loss can bring back checksums from before a truncation.
+            aborts_verified_to: if check.lossy { trusted_to } else { verified_to },
+            old_entries,
+        };
         // After a power loss, index entries can be missing even though later ones exist.
         if !check.lossy
-            && let Some(resume) = segment.find_resume_point(&*disk, check.recovery_point)?
+            && trusted_to > base
+            && let Some(resume) = segment.find_resume_point(&*disk, trusted_to)?
             && let Some(header) = written.any_header(resume.position)?
             && header.last_offset() == resume.ends_with
             && has_expected_epoch(&self.epochs, self.log_start, &header)
         {
             let segment = &mut self.segments[at];
             segment.rewind(resume.position, header.base_offset(), resume.max_time);
-            return Ok(Some(resume.index));
+            start.index = Some(resume.index);
+            return Ok(start);
         }
         let segment = &mut self.segments[at];
         segment.reset_indexes(&*disk)?;
         segment.rewind(0, base, None);
-        Ok(base_index)
+        Ok(start)
     }
 
     /// The batch at `position`; `None` if it is not the batch that the log should have there.
@@ -311,12 +366,14 @@ impl Log {
         if !has_expected_epoch(&self.epochs, self.log_start, &header) {
             return Ok(None);
         }
-        // Batches below the recovery point may be many. They are verified when they are first read.
-        if header.last_offset() >= check.recovery_point {
+        // Batches below the recovery point may be many. They are verified when they are first read,
+        // unless no batch follows: a damaged length would then hide the next one.
+        let end = position + header.size_bytes() as u64;
+        let next_offset = header.last_offset().plus(1);
+        if next_offset > check.recovery_point || written.header(end, next_offset)?.is_none() {
             if written.batch(position, &header)?.is_none() {
                 return Ok(None);
             }
-            let end = position + header.size_bytes() as u64;
             self.segments[at].verified().add(position, end);
         }
         Ok(Some(header))
@@ -403,8 +460,8 @@ impl Log {
         if next_base.is_some() && outcome == Outcome::Valid {
             segment.index_max_time(&*disk)?;
         }
-        segment.flush_indexes(&*disk)?;
-        Ok(())
+        let flushed = segment.flush_indexes(&*disk);
+        Ok(self.allow_refusal_if_active(at, flushed)?)
     }
 
     /// Removes segments that begin before this one ends. They were deleted when the log was

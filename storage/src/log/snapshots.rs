@@ -3,6 +3,7 @@
 //! after many appended bytes.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use klamm_model::Offset;
@@ -10,7 +11,8 @@ use klamm_model::Offset;
 use super::read::Content;
 use super::{Log, LogLocation, ReadError};
 use crate::disk::{self, DiskError, OpenMode};
-use crate::producer_state::{self, ProducerState};
+use crate::producer_state::{self, AbortedTransaction, ProducerState};
+use crate::segment::checksums::SnapshotChecksum;
 use crate::segment::file_name;
 use crate::segment::residency::WaitPolicy;
 
@@ -27,6 +29,15 @@ const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 /// How many bytes before a snapshot are read in addition. A snapshot contains only the last batch
 /// of each producer, but a producer with several batches in flight can send any of them again.
 const LOOK_BACK_BYTES: u64 = 1 << 20;
+
+/// The result of replaying batches.
+#[derive(Debug)]
+pub(super) struct Replay {
+    /// The first replayed offset.
+    pub(super) from: Offset,
+    /// The transactions that these batches abort, in the order of their markers.
+    pub(super) aborted: Vec<AbortedTransaction>,
+}
 
 fn path_of(place: &LogLocation, offset: Offset) -> PathBuf {
     place.directory.join(file_name(offset, "snapshot"))
@@ -48,8 +59,9 @@ pub(super) fn read_whole(
 
 impl Log {
     pub(super) fn snapshot_if_due(&mut self) -> Result<(), DiskError> {
-        if self.bytes_since_snapshot >= SNAPSHOT_EVERY_BYTES && !self.producers.is_empty() {
+        if self.bytes_since_snapshot >= SNAPSHOT_EVERY_BYTES {
             self.take_snapshot()?;
+            self.save_checksums(self.segments.len() - 1)?;
         }
         Ok(())
     }
@@ -125,9 +137,32 @@ impl Log {
         }
     }
 
+    /// The newest snapshot that was taken after a record of a segment, and no later record.
+    pub(super) fn newest_snapshot_of(
+        &self,
+        at: usize,
+    ) -> Result<Option<SnapshotChecksum>, DiskError> {
+        let segment = &self.segments[at];
+        let newest = self.snapshots.range(..=segment.end_offset()).next_back();
+        let Some(&offset) = newest.filter(|offset| **offset > segment.base_offset()) else {
+            return Ok(None);
+        };
+        let opened = self
+            .place
+            .disk
+            .open(&path_of(&self.place, offset), OpenMode::Existing);
+        let Some(file) = disk::if_exists(opened)? else {
+            return Ok(None);
+        };
+        let mut header = [0; producer_state::SNAPSHOT_HEADER_BYTES];
+        file.read_at(&mut header, 0)?;
+        let crc = producer_state::stated_checksum(&header);
+        Ok(Some(SnapshotChecksum { offset, crc }))
+    }
+
     /// Restores the state of the producers from the latest valid snapshot that is not beyond the
     /// end of the log, and the batches after it.
-    pub(super) fn reload_producers(&mut self) -> Result<(), DiskError> {
+    pub(super) fn reload_producers(&mut self) -> Result<Replay, DiskError> {
         self.producers = ProducerState::default();
         let mut from = self.segments[0].base_offset();
         while let Some(offset) = self.snapshots.last().copied() {
@@ -140,35 +175,57 @@ impl Log {
         if !self.producers.is_empty() {
             self.prefill_producers(from)?;
         }
-        self.replay_producers(from)
+        self.replay_producers(from..self.log_end_offset())
     }
 
-    /// Restores the aborted transactions that a power loss has removed from the indexes. A snapshot
-    /// from the recovery point on can have reached the disk without them, so the batches are read
-    /// from an older one on.
-    pub(super) fn restore_aborted(&mut self, recovery_point: Offset) -> Result<(), DiskError> {
-        let mut from = self.segments[0].base_offset();
-        let doubtful = recovery_point.max(from.plus(1));
-        if self.snapshots.range(doubtful..).next().is_none() {
-            return Ok(());
-        }
-        let older: Vec<_> = self.snapshots.range(from..doubtful).copied().collect();
-        for offset in older.into_iter().rev() {
-            if self.load_snapshot(offset)? {
-                from = offset;
-                break;
+    /// Sets the state of the producers to that at the latest possible offset up to `offset`, and
+    /// returns that offset. `current` is the offset of the state that the log has now.
+    pub(super) fn load_producers_before(
+        &mut self,
+        offset: Offset,
+        current: Option<Offset>,
+    ) -> Result<Offset, DiskError> {
+        let first = self.segments[0].base_offset();
+        let oldest = current.unwrap_or(first);
+        let candidates: Vec<Offset> = self.snapshots.range(oldest..=offset).copied().collect();
+        for candidate in candidates.into_iter().rev() {
+            if self.load_snapshot(candidate)? {
+                return Ok(candidate);
             }
         }
-        self.replay_producers(from)
+        if current.is_none() {
+            self.producers = ProducerState::default();
+        }
+        Ok(oldest)
     }
 
-    /// Takes the state of the producers from a snapshot. Returns `false` if the snapshot is torn.
+    /// Takes the state of the producers from a snapshot. Returns `false` if it cannot be used.
     fn load_snapshot(&mut self, offset: Offset) -> Result<bool, DiskError> {
-        let Some(state) = producer_state::decode(&read(&self.place, offset)?) else {
+        let bytes = read(&self.place, offset)?;
+        let state = producer_state::decode(&bytes);
+        let Some(state) = state.filter(|_| !self.is_other_snapshot_expected(offset, &bytes)) else {
+            let file = path_of(&self.place, offset);
+            tracing::warn!(file = %file.display(),
+                "a producer snapshot is damaged or outdated: reading the batches instead");
             return Ok(false);
         };
+        // Compaction may have removed the marker of a transaction since, which would then stay open
+        // forever. It keeps the batches from which a replay gets the state.
+        if offset < self.whole_from() && state.open_transactions().next().is_some() {
+            return Ok(false);
+        }
         self.producers = state;
         Ok(true)
+    }
+
+    /// Whether the checksums of a segment name another snapshot at this offset.
+    fn is_other_snapshot_expected(&self, offset: Offset, bytes: &[u8]) -> bool {
+        let Some(before) = Offset::checked(offset.get() - 1) else {
+            return false;
+        };
+        let expected = self.segments[self.segment_of(before)].snapshot_checksum();
+        let found = bytes.first_chunk().map(producer_state::stated_checksum);
+        expected.is_some_and(|expected| expected.offset == offset && Some(expected.crc) != found)
     }
 
     /// Reads the last batches before a snapshot, if necessary from older segments, because a
@@ -222,10 +279,14 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the state of the producers with all batches from offset `from` on.
-    fn replay_producers(&mut self, from: Offset) -> Result<(), DiskError> {
-        let mut expected = from;
-        for at in self.segment_of(from)..self.segments.len() {
+    /// Updates the state of the producers with the batches in a range of offsets.
+    pub(super) fn replay_producers(&mut self, offsets: Range<Offset>) -> Result<Replay, DiskError> {
+        let mut aborted = Vec::new();
+        let mut expected = offsets.start;
+        for at in self.segment_of(offsets.start)..self.segments.len() {
+            if self.segments[at].base_offset() >= offsets.end {
+                break;
+            }
             let written = self.written(at, WaitPolicy::Here);
             let written = written.map_err(|offline| offline.cause)?;
             let start = match self.seek(at, &written, expected).map_err(ReadError::from) {
@@ -243,11 +304,13 @@ impl Log {
             let Some((mut position, mut next)) = start else {
                 continue;
             };
-            loop {
+            while next < offsets.end {
                 match self.content_at(at, &written, position, next)? {
+                    // After compaction, the next batch may begin far beyond the expected offset.
+                    Content::Batch(found) if found.header.base_offset() >= offsets.end => break,
                     Content::Batch(found) => {
                         if found.header.producer_id().0 >= 0 {
-                            self.replay(at, &written, &found)?;
+                            aborted.extend(self.replay(&written, &found)?);
                         }
                         (position, next) = (found.end_position(), found.next_offset());
                     }
@@ -257,24 +320,21 @@ impl Log {
             }
             expected = next;
         }
-        Ok(())
+        Ok(Replay {
+            from: offsets.start,
+            aborted,
+        })
     }
 
     fn replay(
         &mut self,
-        at: usize,
         written: &crate::segment::walk::WrittenBytes,
         found: &super::read::LocatedBatch,
-    ) -> Result<(), DiskError> {
+    ) -> Result<Option<AbortedTransaction>, DiskError> {
         let mut bytes = written.slice(found.position, found.end_position())?;
         let Ok(batch) = klamm_model::RecordBatch::parse_trusted(&mut bytes) else {
-            return Ok(());
+            return Ok(None);
         };
-        let Some(aborted) = self.producers.record(&batch) else {
-            return Ok(());
-        };
-        // The `.txnindex` may have lost rows whose batches still exist.
-        let disk = self.disk();
-        self.segments[at].transactions().restore(&*disk, aborted)
+        Ok(self.producers.record(&batch))
     }
 }

@@ -21,12 +21,13 @@ use super::open::parse_name;
 use super::{AppendError, Log, LogLocation};
 use crate::compaction::{CleanedGroup, Source};
 use crate::disk::{Disk, DiskError};
+use crate::segment::checksums::CHECKSUMS;
 use crate::segment::{CLEANED, CleanedCopy, Segment, file_name};
 
 const SWAP: &str = ".swap";
 
 /// The file types of a segment, except `.log`.
-const INDEXES: [&str; 3] = ["index", "timeindex", "txnindex"];
+const INDEXES: [&str; 4] = ["index", "timeindex", "txnindex", CHECKSUMS];
 
 impl LogLocation {
     /// Removes a copy that is not needed. If that fails, the next start removes it.
@@ -141,8 +142,8 @@ impl Log {
             created,
         );
         copy.set_end_offset(range.end);
-        copy.set_max_time(swapped.copy.max_time);
         copy.set_sparse();
+        copy.expect(&swapped.copy.checksums);
         let replaced = self.segments.splice(first..behind, [copy]);
         for mut segment in replaced {
             segment.unmap(&place.mappings);

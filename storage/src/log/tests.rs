@@ -8,6 +8,7 @@ use crate::testing::*;
 use crate::{Crash, Fault, MemDisk, StagedProducers};
 
 mod aborted;
+mod accidents;
 mod cold;
 mod crashes;
 mod cuts;

@@ -17,7 +17,7 @@ use super::{BatchRange, ProducerEntry, ProducerState};
 
 const VERSION: i16 = 1;
 const SUMMED_FROM: usize = 6;
-const HEADER_BYTES: usize = 10;
+pub(crate) const HEADER_BYTES: usize = 10;
 const ENTRY_BYTES: usize = 46;
 
 /// The binary form of a snapshot file.
@@ -40,6 +40,11 @@ pub(crate) fn encode(state: &ProducerState) -> Vec<u8> {
     let checksum = crc32c::crc32c(&bytes[SUMMED_FROM..]);
     bytes[2..SUMMED_FROM].copy_from_slice(&checksum.to_be_bytes());
     bytes
+}
+
+/// The checksum in the header of a snapshot file.
+pub(crate) fn stated_checksum(header: &[u8; HEADER_BYTES]) -> u32 {
+    (&header[2..SUMMED_FROM]).get_u32()
 }
 
 /// Parses a snapshot file; `None` if it is damaged. An older snapshot or the log itself can replace

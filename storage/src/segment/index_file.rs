@@ -8,6 +8,7 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::checksums::FileChecksum;
 use super::residency::{ColdRange, TryLoadError, WaitPolicy};
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 
@@ -22,6 +23,27 @@ pub(crate) struct IndexFile<const N: usize> {
     pending: Vec<[u8; N]>,
     /// Whether the file has unsynced bytes.
     unsynced: bool,
+    /// The checksum that the stored entries should have.
+    checksum: FileChecksum,
+    integrity: Integrity,
+}
+
+/// Whether the stored entries have their checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Integrity {
+    /// This process has written or verified them.
+    Intact,
+    /// An earlier process wrote them, and they were not read yet.
+    Unverified,
+    Damaged,
+}
+
+/// The result of [`IndexFile::verify`].
+#[derive(Debug)]
+pub(super) struct Verdict {
+    pub(super) is_intact: bool,
+    /// The file, if this call has found it to be damaged.
+    pub(super) newly_damaged: Option<PathBuf>,
 }
 
 impl<const N: usize> IndexFile<N> {
@@ -33,12 +55,16 @@ impl<const N: usize> IndexFile<N> {
             stored: length as usize / N,
             pending: Vec::new(),
             unsynced: false,
+            checksum: FileChecksum::default(),
+            integrity: Integrity::Intact,
         }
     }
 
     /// Creates the file, or empties it.
     pub(crate) fn create(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
         self.stored = 0;
+        self.checksum = FileChecksum::default();
+        self.integrity = Integrity::Intact;
         self.pending.clear();
         self.unsynced = true;
         self.file = Some(disk.open(&self.path, OpenMode::Truncate)?);
@@ -104,18 +130,117 @@ impl<const N: usize> IndexFile<N> {
             return Ok(self.pending[pending]);
         }
         let mut entry = [0; N];
-        let position = (at * N) as u64;
+        self.try_read(disk, &mut entry, (at * N) as u64, waiting)?;
+        Ok(entry)
+    }
+
+    /// Reads stored bytes, and returns their number.
+    fn try_read(
+        &mut self,
+        disk: &dyn Disk,
+        buffer: &mut [u8],
+        position: u64,
+        waiting: WaitPolicy,
+    ) -> Result<usize, TryLoadError> {
         let file = Self::open(&mut self.file, disk, &self.path).map_err(TryLoadError::Failed)?;
         let read = match waiting {
-            WaitPolicy::Here => file.read_at(&mut entry, position).map(Some),
-            WaitPolicy::Elsewhere => file.read_at_once(&mut entry, position),
+            WaitPolicy::Here => file.read_at(buffer, position).map(Some),
+            WaitPolicy::Elsewhere => file.read_at_once(buffer, position),
         };
-        if read.map_err(TryLoadError::Failed)?.is_none() {
+        read.map_err(TryLoadError::Failed)?.ok_or_else(|| {
             let length = (self.stored * N) as u64;
             let cold = ColdRange::of_file(self.path.clone(), Arc::clone(file), length);
-            return Err(TryLoadError::Cold(cold));
+            TryLoadError::Cold(cold)
+        })
+    }
+
+    /// All stored entries.
+    pub(super) fn read_stored(&mut self, disk: &dyn Disk) -> Result<Vec<[u8; N]>, DiskError> {
+        let mut entries = vec![[0; N]; self.stored];
+        if !entries.is_empty() {
+            self.try_read(disk, entries.as_flattened_mut(), 0, WaitPolicy::Here)?;
         }
-        Ok(entry)
+        Ok(entries)
+    }
+
+    /// The checksum of the file's first `length` bytes, or of all if it has fewer.
+    fn read_checksum(
+        &mut self,
+        disk: &dyn Disk,
+        length: u64,
+        waiting: WaitPolicy,
+    ) -> Result<FileChecksum, TryLoadError> {
+        let mut checksum = FileChecksum::default();
+        let mut buffer = vec![0; length.min(READ_BYTES) as usize];
+        while checksum.length < length {
+            let wanted = (length - checksum.length).min(READ_BYTES) as usize;
+            let read = self.try_read(disk, &mut buffer[..wanted], checksum.length, waiting)?;
+            if read == 0 {
+                break;
+            }
+            checksum.extend(&buffer[..read]);
+        }
+        Ok(checksum)
+    }
+
+    /// The checksum that the stored entries should have.
+    pub(super) fn checksum(&self) -> FileChecksum {
+        self.checksum
+    }
+
+    /// Sets the checksum with which [`verify`](Self::verify) compares the file.
+    pub(super) fn expect(&mut self, checksum: FileChecksum) {
+        assert_eq!(checksum.length, self.length(), "the lengths were compared");
+        self.checksum = checksum;
+        self.integrity = Integrity::Unverified;
+    }
+
+    /// Takes the stored entries as they are.
+    pub(super) fn adopt(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
+        let length = (self.stored * N) as u64;
+        self.checksum = self.read_checksum(disk, length, WaitPolicy::Here)?;
+        Ok(())
+    }
+
+    /// Compares the file with its checksum, unless that was done before.
+    pub(super) fn verify(
+        &mut self,
+        disk: &dyn Disk,
+        waiting: WaitPolicy,
+    ) -> Result<Verdict, TryLoadError> {
+        let mut newly_damaged = None;
+        if self.integrity == Integrity::Unverified {
+            if self.read_checksum(disk, self.checksum.length, waiting)? == self.checksum {
+                self.integrity = Integrity::Intact;
+            } else {
+                self.integrity = Integrity::Damaged;
+                newly_damaged = Some(self.path.clone());
+            }
+        }
+        Ok(Verdict {
+            is_intact: self.integrity == Integrity::Intact,
+            newly_damaged,
+        })
+    }
+
+    /// If the file begins with entries that have this checksum, drops everything after them and
+    /// returns `true`.
+    pub(super) fn keep(
+        &mut self,
+        disk: &dyn Disk,
+        checksum: FileChecksum,
+    ) -> Result<bool, DiskError> {
+        if self.read_checksum(disk, checksum.length, WaitPolicy::Here)? != checksum {
+            return Ok(false);
+        }
+        let file = Self::open(&mut self.file, disk, &self.path)?;
+        if file.length()? > checksum.length {
+            file.truncate(checksum.length)?;
+            self.unsynced = true;
+        }
+        self.stored = checksum.length as usize / N;
+        self.checksum = checksum;
+        Ok(true)
     }
 
     /// The last entry.
@@ -164,6 +289,7 @@ impl<const N: usize> IndexFile<N> {
         let bytes = self.pending.as_flattened();
         let file = Self::open(&mut self.file, disk, &self.path)?;
         file.write_at(&mut [IoSlice::new(bytes)], position)?;
+        self.checksum.extend(bytes);
         self.stored += self.pending.len();
         self.pending.clear();
         self.pending.shrink_to(PENDING_KEPT);
@@ -171,7 +297,7 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Keeps the first `count` entries.
+    /// Keeps the first `count` entries. The caller has [verified](Self::verify) the file.
     pub(crate) fn truncate(&mut self, disk: &dyn Disk, count: usize) -> Result<(), DiskError> {
         if let Some(pending) = count.checked_sub(self.stored) {
             self.pending.truncate(pending);
@@ -182,7 +308,7 @@ impl<const N: usize> IndexFile<N> {
         Self::open(&mut self.file, disk, &self.path)?.truncate(length)?;
         self.stored = count;
         self.unsynced = true;
-        Ok(())
+        self.adopt(disk)
     }
 
     /// Marks the file as unsynced, because an earlier process wrote it.
@@ -224,6 +350,9 @@ impl<const N: usize> IndexFile<N> {
         }
     }
 }
+
+/// Number of bytes that are read at a time to compute a checksum.
+const READ_BYTES: u64 = 64 << 10;
 
 /// Number of entries for which an index keeps memory between flushes.
 const PENDING_KEPT: usize = 32;

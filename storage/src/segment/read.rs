@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use klamm_model::{LogIndex, Offset, Timestamp};
 
+use super::checksums::IndexKind;
 use super::entry::{parse_pair, parse_time};
 use super::mappings::Mappings;
 use super::residency::{TryLoadError, WaitPolicy};
@@ -94,6 +95,8 @@ impl Segment {
         if offset <= base {
             return Ok((0, None));
         }
+        // A damaged index is reported, but still used: readers compare its entries with the batches.
+        self.is_intact(disk, IndexKind::Offset, waiting)?;
         let count = self
             .offset_index
             .try_partition_point(disk, waiting, |entry| {
@@ -142,6 +145,9 @@ impl Segment {
         let Some(base) = self.base_index else {
             return Ok(None);
         };
+        if !self.is_intact(disk, IndexKind::Raft, WaitPolicy::Here)? {
+            return Ok(Some((0, base, None)));
+        }
         let count = self.raft_index.partition_point(disk, |entry| {
             base.0 + u64::from(parse_pair(entry).0) <= index.0
         })?;
@@ -171,6 +177,23 @@ impl Segment {
         Ok((u64::from(position), index, ends_with))
     }
 
+    /// The log index of each batch in `.raftindex`, by position.
+    pub(crate) fn indexed_batches(
+        &mut self,
+        disk: &dyn Disk,
+    ) -> Result<Vec<IndexedBatch>, DiskError> {
+        let Some(base) = self.base_index else {
+            return Ok(Vec::new());
+        };
+        let entries = self.raft_index.read_stored(disk)?;
+        let batches = entries.iter().map(parse_pair);
+        let batches = batches.map(|(relative, position)| IndexedBatch {
+            position: u64::from(position),
+            index: LogIndex(base.0 + u64::from(relative)),
+        });
+        Ok(batches.collect())
+    }
+
     /// The last indexed batch that ends before `offset`. The indexes can be rebuilt from there on.
     /// Later entries are dropped.
     pub(crate) fn find_resume_point(
@@ -182,6 +205,9 @@ impl Segment {
         else {
             return Ok(None);
         };
+        if !self.are_indexes_intact(disk)? {
+            return Ok(None);
+        }
         let base = self.base_offset;
         let count = self.offset_index.partition_point(disk, |entry| {
             base.plus(i64::from(parse_pair(entry).0)) <= before
@@ -215,9 +241,10 @@ impl Segment {
         if let Some(first) = self.first_timestamp {
             return Ok(first);
         }
-        let first = match self.time_index.len() {
-            0 => self.created,
-            _ => parse_time(&self.time_index.entry(disk, 0)?).0,
+        let is_intact = self.is_intact(disk, IndexKind::Time, WaitPolicy::Here)?;
+        let first = match is_intact && self.time_index.len() > 0 {
+            true => parse_time(&self.time_index.entry(disk, 0)?).0,
+            false => self.created,
         };
         self.first_timestamp = Some(first);
         Ok(first)
@@ -238,6 +265,9 @@ impl Segment {
         offset: Offset,
         waiting: WaitPolicy,
     ) -> Result<TimeMark, TryLoadError> {
+        if !self.is_intact(disk, IndexKind::Time, waiting)? {
+            return Ok(self.no_time());
+        }
         let relative = offset.since(self.base_offset);
         let count = self
             .time_index
@@ -261,6 +291,9 @@ impl Segment {
         timestamp: Timestamp,
         waiting: WaitPolicy,
     ) -> Result<Offset, TryLoadError> {
+        if !self.is_intact(disk, IndexKind::Time, waiting)? {
+            return Ok(self.base_offset);
+        }
         // Strictly earlier, because records with the same timestamp may lie before the entry's
         // batch.
         let count = self
@@ -279,8 +312,8 @@ impl Segment {
         &mut self.transactions
     }
 
-    /// Whether the index files have valid sizes and their last entries point into the segment. Also
-    /// remembers the largest timestamp.
+    /// For a segment without checksums: whether the index files have valid sizes and their last
+    /// entries point into the segment. Also remembers the largest timestamp.
     pub(crate) fn indexes_look_right(
         &mut self,
         disk: &dyn Disk,
@@ -308,10 +341,15 @@ impl Segment {
             // When a segment is closed, its largest timestamp gets an entry.
             None => self.length == 0 || self.sparse,
         };
-        self.offset_index.close();
-        self.time_index.close();
-        Ok(offset_ok && time_ok)
+        Ok(offset_ok && time_ok && self.transactions.is_well_formed(disk)?)
     }
+}
+
+/// An entry of `.raftindex`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IndexedBatch {
+    pub(crate) position: u64,
+    pub(crate) index: LogIndex,
 }
 
 /// A position from which the indexes can be rebuilt.

@@ -6,13 +6,14 @@
 //! Source: Kafka's `AbortedTxn` and `TransactionIndex`. The file exists only if the segment
 //! contains a marker of an aborted transaction.
 
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
 use klamm_model::{Offset, ProducerId};
 
+use super::checksums::FileChecksum;
 use crate::disk::{self, Disk, DiskError, DiskFile, OpenMode};
 use crate::producer_state::AbortedTransaction;
 
@@ -30,6 +31,8 @@ pub(crate) struct TransactionIndex {
     entries: Option<Vec<AbortedTransaction>>,
     /// Number of entries that are in the file, once they are known.
     stored: usize,
+    /// The checksum of these entries, if it is known. The file must have it when it is read.
+    checksum: Option<FileChecksum>,
     exists: bool,
     file: Option<Arc<dyn DiskFile>>,
     unsynced: bool,
@@ -42,6 +45,7 @@ impl TransactionIndex {
             path,
             entries: None,
             stored: 0,
+            checksum: None,
             exists: length.is_some(),
             file: None,
             unsynced: false,
@@ -54,10 +58,15 @@ impl TransactionIndex {
     /// These would hide the records of producer 0.
     pub(crate) fn entries(&mut self, disk: &dyn Disk) -> Result<&[AbortedTransaction], DiskError> {
         if self.entries.is_none() {
-            let bytes = match self.exists {
-                true => disk::read_small(disk, &self.path, INDEX_BYTES_MAX)?,
-                false => Vec::new(),
-            };
+            let bytes = self.read(disk)?;
+            if self
+                .checksum
+                .is_some_and(|expected| expected != FileChecksum::of(&bytes))
+            {
+                let reason = "the file has changed since the start: a restart rebuilds it";
+                let source = io::Error::new(io::ErrorKind::InvalidData, reason);
+                return Err(DiskError::new("read", &self.path, source));
+            }
             let entries = bytes.chunks_exact(ENTRY_BYTES).map_while(decode);
             let mut entries: Vec<_> = entries.collect();
             // A marker always comes after a record.
@@ -65,9 +74,52 @@ impl TransactionIndex {
             // The next flush replaces everything after the first gap.
             self.stored = entries.iter().take_while(|entry| is_written(entry)).count();
             entries.retain(is_written);
+            self.checksum = Some(checksum_of(&entries[..self.stored]));
             self.entries = Some(entries);
         }
         Ok(self.entries.as_deref().unwrap_or_default())
+    }
+
+    fn read(&self, disk: &dyn Disk) -> Result<Vec<u8>, DiskError> {
+        match self.exists {
+            true => disk::read_small(disk, &self.path, INDEX_BYTES_MAX),
+            false => Ok(Vec::new()),
+        }
+    }
+
+    /// The checksum of the entries that are in the file.
+    pub(super) fn checksum(&mut self, disk: &dyn Disk) -> Result<FileChecksum, DiskError> {
+        if self.checksum.is_none() {
+            self.entries(disk)?;
+        }
+        Ok(self.checksum.expect("reading the entries sets it"))
+    }
+
+    /// The checksum of the whole file as it is now. Keeps no entries in memory.
+    pub(super) fn checksum_of_file(&self, disk: &dyn Disk) -> Result<FileChecksum, DiskError> {
+        Ok(FileChecksum::of(&self.read(disk)?))
+    }
+
+    /// The checksum of the entries whose markers are before `offset`.
+    pub(super) fn checksum_before(
+        &mut self,
+        disk: &dyn Disk,
+        offset: Offset,
+    ) -> Result<FileChecksum, DiskError> {
+        let entries = self.entries(disk)?.iter();
+        Ok(checksum_of(
+            entries.filter(|entry| entry.last_offset < offset),
+        ))
+    }
+
+    /// Sets the checksum that the file must have when it is read.
+    pub(super) fn expect(&mut self, checksum: FileChecksum) {
+        self.checksum = Some(checksum);
+    }
+
+    /// Whether the file consists of complete, valid entries.
+    pub(super) fn is_well_formed(&self, disk: &dyn Disk) -> Result<bool, DiskError> {
+        Ok(decode_all(&self.read(disk)?).is_some())
     }
 
     /// Whether the file exists.
@@ -86,6 +138,7 @@ impl TransactionIndex {
         self.exists = true;
         self.entries = Some(Vec::new());
         self.stored = 0;
+        self.checksum = Some(FileChecksum::default());
         self.unsynced = true;
         Ok(())
     }
@@ -113,26 +166,28 @@ impl TransactionIndex {
         Ok(())
     }
 
-    /// Adds an entry to the file, unless it is there. A power failure can have emptied any sector,
-    /// and with it the beginning of an entry.
-    pub(crate) fn restore(
+    /// Makes these the only entries. Writes only what differs, so that it usually needs no space.
+    pub(crate) fn replace(
         &mut self,
         disk: &dyn Disk,
-        entry: AbortedTransaction,
+        entries: Vec<AbortedTransaction>,
     ) -> Result<(), DiskError> {
-        let entries = self.entries(disk)?;
-        let at = entries.partition_point(|known| known.last_offset < entry.last_offset);
-        let known = entries.get(at);
-        let replaced = match known.filter(|known| known.last_offset == entry.last_offset) {
-            Some(known) if known.producer_id == entry.producer_id => return Ok(()),
-            Some(_) => at..at + 1,
-            None => at..at,
-        };
-        if let Some(entries) = &mut self.entries {
-            entries.splice(replaced, [entry]);
+        let pairs = self.entries(disk)?.iter().zip(&entries);
+        let same = pairs.take_while(|(old, new)| old == new).count();
+        self.stored = self.stored.min(same);
+        self.checksum = Some(checksum_of(&entries[..self.stored]));
+        self.entries = Some(entries);
+        self.flush(disk)?;
+        if self.exists {
+            let length = (self.stored * ENTRY_BYTES) as u64;
+            let file = disk.open(&self.path, OpenMode::Existing)?;
+            if file.length()? > length {
+                file.truncate(length)?;
+                self.unsynced = true;
+            }
         }
-        self.stored = self.stored.min(at);
-        self.flush(disk)
+        self.close();
+        Ok(())
     }
 
     /// Writes the entries that are only in memory.
@@ -152,6 +207,7 @@ impl TransactionIndex {
             (self.stored * ENTRY_BYTES) as u64,
         )?;
         self.stored = entries.len();
+        self.checksum.get_or_insert_default().extend(&bytes);
         self.unsynced = true;
         Ok(())
     }
@@ -171,6 +227,7 @@ impl TransactionIndex {
         }
         if let Some(entries) = &mut self.entries {
             entries.truncate(kept);
+            self.checksum = Some(checksum_of(&entries[..self.stored]));
         }
         Ok(())
     }
@@ -212,6 +269,14 @@ pub(crate) fn decode_all(bytes: &[u8]) -> Option<Vec<AbortedTransaction>> {
                 .and_then(decode)
         })
         .collect()
+}
+
+fn checksum_of<'a>(entries: impl IntoIterator<Item = &'a AbortedTransaction>) -> FileChecksum {
+    let mut checksum = FileChecksum::default();
+    for entry in entries {
+        checksum.extend(&encode(entry));
+    }
+    checksum
 }
 
 fn encode(entry: &AbortedTransaction) -> Vec<u8> {

@@ -221,6 +221,10 @@ impl Segment {
         position: u64,
         offset: Offset,
     ) -> Result<(), DiskError> {
+        // Truncating an index gives it a new checksum, which would hide its damage. A damaged one
+        // is rebuilt afterwards, because it has no resume point.
+        self.are_indexes_intact(disk)?;
+        self.remove_checksums(disk)?;
         self.truncate_indexes(disk, position, offset)?;
         self.transactions.truncate(disk, offset)?;
         let file = self.file(disk)?;

@@ -135,6 +135,31 @@ fn go_on(world: &mut World) {
     world.log.sync().unwrap();
 }
 
+#[test]
+fn a_snapshot_with_an_open_transaction_is_used_if_no_later_batch_was_compacted_away() {
+    use Operation::{Append, Begin, Compact, End, Roll};
+    let operations = [
+        Append(vec![0]),
+        Append(vec![0]),
+        Begin(4),
+        Begin(5),
+        Append(vec![0, 0, 0]),
+        End(4, true),
+        Append(vec![0, 0]),
+        End(5, false),
+        Append(vec![0]),
+        Roll,
+        Begin(4),
+        Compact,
+    ];
+    let mut world = build(0, &operations);
+    let last = through(&mut world.log, 0);
+    world.log.truncate_from(last.next()).unwrap();
+    world.log.sync().unwrap();
+    let world = world.reopen_after(Crash::Kill);
+    assert_eq!(sequence(&world.log, 4), 1);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         failure_persistence: None,

@@ -57,6 +57,21 @@ fn a_full_disk_does_not_refuse_the_end_of_a_transaction() {
 }
 
 #[test]
+fn a_log_whose_indexes_found_no_room_opens_on_the_full_disk() {
+    let mut world = aborted_on_a_full_disk();
+    append_many(&mut world.log, 2);
+    world.disk.restart(Crash::Kill);
+    world.disk.set_capacity(None);
+    let dir = open_dir(&world.disk).unwrap();
+    world.disk.set_capacity(Some(world.disk.used_bytes()));
+    let mut log = dir
+        .open_log(&partition(), TOPIC_ID, small_config(), NOW)
+        .unwrap();
+    assert_eq!(aborted(&mut log), [1]);
+    assert_eq!(log.log_end_offset(), Offset::new(5));
+}
+
+#[test]
 fn closed_segments_with_aborted_transactions_keep_no_file_open() {
     let mut world = begun();
     let mut open_files = Vec::new();

@@ -28,7 +28,7 @@ const PIECE_BYTES: u64 = 1 << 20;
 const SYNC_BYTES: u64 = 8 << 20;
 
 /// Extensions of a segment's files, except the `.log`.
-const INDEXES: [&str; 4] = ["index", "timeindex", "txnindex", "raftindex"];
+const INDEXES: [&str; 5] = ["index", "timeindex", "txnindex", "raftindex", "checksums"];
 
 /// Why a log cannot be moved. It stays in its log directory.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -13,7 +13,7 @@ mod served_log;
 mod served_topic;
 pub(crate) mod transactions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use klamm_coordinator::delivery::DeliveryState;
@@ -168,6 +168,15 @@ impl Coordinators {
             }
         }
         Ok(found)
+    }
+
+    /// The partitions of the offsets topic whose groups [`read_all`](Self::read_all) covers.
+    pub(crate) fn active_partitions(&self) -> BTreeSet<TopicPartition> {
+        let all = self.groups.all().into_iter();
+        let active = all.filter(|partition| partition.read(|_| ()).is_ok());
+        active
+            .map(|partition| partition.partition().id().clone())
+            .collect()
     }
 
     /// The committed offsets of the groups that have their active coordinator here, and the progress of

@@ -194,6 +194,10 @@ impl<M: Machine> ServedLog<M> {
         Some(shard.purgatory.insert(deadline, Rc::new(late)))
     }
 
+    pub(super) fn partition(&self) -> &Rc<Partition> {
+        &self.partition
+    }
+
     /// Calls `read` with the coordinator.
     pub(super) fn read<T>(&self, read: impl FnOnce(&M) -> T) -> Result<T, Unavailability> {
         self.load_if_away();

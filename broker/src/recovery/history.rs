@@ -9,12 +9,24 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 /// A group that this broker no longer coordinates is kept for this long, in ms. Its new coordinator has
-/// no earlier offsets.
+/// no earlier offsets, and may not have saved any yet.
 const KEPT_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// The offsets of groups at some times, the oldest first. Offsets are lists of topic, partition and offset.
+/// The offsets of groups at some times. Offsets are lists of topic, partition and offset.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct History(BTreeMap<String, Vec<(i64, Value)>>);
+pub(super) struct History {
+    /// By group, the oldest first. An empty list of offsets means that they were deleted.
+    samples: BTreeMap<String, Vec<(i64, Value)>>,
+    /// Since when this broker has had no offsets of a group.
+    absent_since: BTreeMap<String, i64>,
+}
+
+/// The offsets of a group at one time.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Sample<'a> {
+    pub(super) at: i64,
+    pub(super) offsets: &'a Value,
+}
 
 /// The offsets with which a group continues.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,48 +50,67 @@ impl History {
                 .filter_map(sample)
                 .collect()
         };
-        let mut history = Self(
-            groups
+        let absent = object["absent_since"].as_object().into_iter().flatten();
+        let mut history = Self {
+            samples: groups
                 .map(|(group, all)| (group.clone(), samples(all)))
                 .collect(),
-        );
+            absent_since: absent
+                .filter_map(|(group, since)| Some((group.clone(), since.as_i64()?)))
+                .collect(),
+        };
         if let (Some(groups), Some(at)) = (object["groups"].as_object(), object["written"].as_i64())
-            && history.0.is_empty()
+            && history.samples.is_empty()
         {
-            history.note(groups, at);
+            history.note(groups, |_| false, at);
         }
         history
     }
 
-    pub(super) fn json(&self) -> Value {
-        json!(self.0)
+    /// The content of an object with a broker's current groups and this history.
+    pub(super) fn object_with(&self, groups: &Map<String, Value>) -> Value {
+        json!({ "groups": groups, "history": self.samples, "absent_since": self.absent_since })
     }
 
-    /// Adds the current offsets. Of earlier ones, about two are kept for each doubling of the age.
-    pub(super) fn note(&mut self, groups: &Map<String, Value>, now: i64) {
-        self.0.retain(|group, samples| {
-            groups.contains_key(group) || samples.last().is_some_and(|(at, _)| now - at < KEPT_MS)
-        });
+    /// Adds the current offsets. `is_coordinated` tells whether this broker would know the offsets of a
+    /// group: if it is not in `groups` then, it was deleted or has expired, and otherwise it has moved.
+    pub(super) fn note(
+        &mut self,
+        groups: &Map<String, Value>,
+        is_coordinated: impl Fn(&str) -> bool,
+        now: i64,
+    ) {
         for (group, offsets) in groups {
-            let samples = self.0.entry(group.clone()).or_default();
-            if samples.last().is_some_and(|(_, last)| last == offsets) {
-                continue;
+            self.absent_since.remove(group);
+            add_sample(self.samples.entry(group.clone()).or_default(), offsets, now);
+        }
+        self.samples.retain(|group, samples| {
+            if groups.contains_key(group) {
+                return true;
             }
-            samples.push((now, offsets.clone()));
-            for at in (1..samples.len() - 1).rev() {
-                let (earlier, later) = (samples[at - 1].0, samples[at + 1].0);
-                if later - earlier <= now - later {
-                    samples.remove(at);
-                }
+            if is_coordinated(group) {
+                add_sample(samples, &json!([]), now);
             }
+            // Not the age of the last sample: an idle group has had the same offsets for long.
+            now - *self.absent_since.entry(group.clone()).or_insert(now) < KEPT_MS
+        });
+        self.absent_since
+            .retain(|group, _| self.samples.contains_key(group));
+    }
+
+    /// Adds the samples of another broker.
+    pub(super) fn merge(&mut self, other: Self) {
+        for (group, samples) in other.samples {
+            self.samples.entry(group).or_default().extend(samples);
         }
     }
 
-    /// Adds the history of another broker.
-    pub(super) fn merge(&mut self, other: Self) {
-        for (group, samples) in other.0 {
-            self.0.entry(group).or_default().extend(samples);
-        }
+    /// The newest sample of each group.
+    pub(super) fn newest(&self) -> impl Iterator<Item = (&str, Sample<'_>)> {
+        self.samples.iter().filter_map(|(group, samples)| {
+            let (at, offsets) = samples.iter().max_by_key(|(at, _)| *at)?;
+            Some((group.as_str(), Sample { at: *at, offsets }))
+        })
     }
 
     /// The last offsets that a group had at `safe_until`. `start` gives the first offset of a partition,
@@ -91,7 +122,7 @@ impl History {
         safe_until: i64,
         start: impl Fn(&str, u64) -> i64,
     ) -> Position {
-        let samples = self.0.get(group).into_iter().flatten();
+        let samples = self.samples.get(group).into_iter().flatten();
         let safe = samples
             .filter(|(at, _)| *at <= safe_until)
             .max_by_key(|(at, _)| *at);
@@ -113,6 +144,21 @@ impl History {
     }
 }
 
+/// Adds offsets unless they are unchanged. Of earlier ones, about two are kept for each doubling of the age.
+fn add_sample(samples: &mut Vec<(i64, Value)>, offsets: &Value, now: i64) {
+    if samples.last().is_some_and(|(_, last)| last == offsets) {
+        return;
+    }
+    samples.push((now, offsets.clone()));
+    for at in (1..samples.len() - 1).rev() {
+        let earlier = samples[at - 1].0;
+        let later = samples[at + 1].0;
+        if later - earlier <= now - later {
+            samples.remove(at);
+        }
+    }
+}
+
 fn entries(offsets: &Value) -> impl Iterator<Item = ((&str, u64), i64)> {
     let all = offsets.as_array().into_iter().flatten();
     all.filter_map(|one| Some(((one[0].as_str()?, one[1].as_u64()?), one[2].as_i64()?)))
@@ -129,7 +175,8 @@ mod tests {
     }
 
     fn note(history: &mut History, offset: i64, now: i64) {
-        history.note(&Map::from_iter([("app".to_owned(), offsets(offset))]), now);
+        let groups = Map::from_iter([("app".to_owned(), offsets(offset))]);
+        history.note(&groups, |_| true, now);
     }
 
     #[test]
@@ -138,7 +185,7 @@ mod tests {
         for (offset, at) in [(100, 10), (200, 20), (200, 30), (300, 40)] {
             note(&mut history, offset, at);
         }
-        let history = History::read(&json!({ "history": history.json() }));
+        let history = History::read(&history.object_with(&Map::new()));
         let check = |latest, safe_until, expected: (i64, Option<i64>, i64)| {
             let found = history.position("app", &offsets(latest), safe_until, |_, _| 7);
             let expected = (offsets(expected.0), expected.1, expected.2);
@@ -151,13 +198,28 @@ mod tests {
     }
 
     #[test]
+    fn a_group_is_kept_for_a_day_after_it_has_moved_however_long_it_was_idle() {
+        const MOVED_AT: i64 = 30 * KEPT_MS;
+        let mut history = History::default();
+        note(&mut history, 100, 0);
+        for (now, is_kept) in [(0, true), (KEPT_MS - 1, true), (KEPT_MS, false)] {
+            history.note(&Map::new(), |_| false, MOVED_AT + now);
+            history = History::read(&history.object_with(&Map::new()));
+            let newest = history.newest().map(|(_, sample)| sample.offsets.clone());
+            assert_eq!(newest.last(), is_kept.then(|| offsets(100)), "{now}");
+        }
+        assert_eq!(history, History::default());
+    }
+
+    #[test]
     fn a_year_of_offsets_stays_small_and_never_goes_back_much_too_far() {
         const END: i64 = 365 * 24 * 12;
         let mut history = History::default();
         for step in 0..=END {
             note(&mut history, step, step * 5 * MINUTE);
         }
-        assert!(history.0["app"].len() <= 36, "{}", history.0["app"].len());
+        let count = history.samples["app"].len();
+        assert!(count <= 36, "{count}");
         for age in [0, 1, 2, 3, 10, 100, 5_000] {
             let safe_until = (END - age) * 5 * MINUTE;
             let found = history.position("app", &offsets(END), safe_until, |_, _| 0);

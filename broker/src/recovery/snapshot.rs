@@ -5,7 +5,7 @@
 //! the partitions that it leads, the time up to which they are archived.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use klamm_coordinator::request::OffsetFetch;
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::tasks;
 use klamm_metadata::{MetadataImage, ResourceKind, TopicImage};
-use klamm_model::{Instant, Timestamp, TopicId};
+use klamm_model::{Instant, Timestamp, TopicId, TopicPartition};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
 use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
@@ -27,7 +27,7 @@ use tokio::sync::Mutex;
 use super::history::History;
 use super::{Recovery, RecoveryError};
 use super::{claim, deleted, mirrors, settings};
-use crate::coordinator::topic_ids;
+use crate::coordinator::{offsets_partition, topic_ids};
 
 /// Version of the objects written by this module.
 pub(super) const VERSION: u64 = 1;
@@ -129,7 +129,8 @@ async fn write(recovery: Rc<Recovery>, archive: Rc<OpenArchive>) {
     let interval = recovery.shard.config().archive.interval;
     if is_due(&snapshots.groups_at, recovery.shard.clock.now(), interval) {
         // Progress that is noted after the offsets were read shows when these are safe.
-        let (groups, at) = (groups(&recovery), recovery.shard.checked_wall());
+        let groups = groups(&recovery);
+        let at = recovery.shard.checked_wall();
         let mut noted = write_progress(&recovery, &archive).await;
         if let Some(groups) = groups {
             noted = noted.and(write_groups(&recovery, &archive, groups, at).await);
@@ -270,12 +271,12 @@ pub(super) async fn written_before(
 async fn write_groups(
     recovery: &Rc<Recovery>,
     archive: &Rc<OpenArchive>,
-    groups: Map<String, Value>,
+    groups: CoordinatedGroups,
     at: Timestamp,
 ) -> Result<(), StoreError> {
     let snapshots = &recovery.snapshots;
     // After a recovery, the offsets of the lost cluster may still be needed.
-    if groups.is_empty() && snapshots.groups.borrow().is_null() {
+    if groups.offsets.is_empty() && snapshots.groups.borrow().is_null() {
         return Ok(());
     }
     let key = layout::groups_key(recovery.shard.node_id);
@@ -285,8 +286,12 @@ async fn write_groups(
             History::read(&written_before(&recovery.archiver, &archive.store, key.clone()).await?)
         }
     };
-    history.note(&groups, at.millis());
-    let content = json!({ "groups": groups, "history": history.json() });
+    let is_coordinated = |group: &str| {
+        let partition = offsets_partition(&recovery.shard, group);
+        partition.is_some_and(|partition| groups.partitions.contains(&partition))
+    };
+    history.note(&groups.offsets, is_coordinated, at.millis());
+    let content = history.object_with(&groups.offsets);
     snapshots.history.replace(Some(history));
     replace(archive, key, content, &snapshots.groups, at).await
 }
@@ -365,8 +370,16 @@ pub(crate) fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: 
 /// Marks the offsets of a share group, as their fourth element.
 pub(super) const SHARE: &str = "share";
 
-/// Committed offsets by group, and the first unfinished records of share groups; `None` while some coordinator is loading.
-fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
+/// The groups of this broker at one moment.
+struct CoordinatedGroups {
+    /// Committed offsets by group, and the first unfinished records of share groups.
+    offsets: Map<String, Value>,
+    /// The partitions of the offsets topic from which they were read.
+    partitions: BTreeSet<TopicPartition>,
+}
+
+/// `None` while some coordinator is loading.
+fn groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
     let id_of = topic_ids(&recovery.shard);
     let read = recovery.coordinators.read_all(|coordinator| {
         let groups = coordinator.list_groups(&[], &[]).into_iter();
@@ -415,7 +428,10 @@ fn groups(recovery: &Recovery) -> Option<Map<String, Value>> {
             written.insert(group, offsets.into());
         }
     }
-    Some(written)
+    Some(CoordinatedGroups {
+        offsets: written,
+        partitions: recovery.coordinators.active_partitions(),
+    })
 }
 
 /// Replaces an object, unless its content is the same as last time.

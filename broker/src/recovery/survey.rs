@@ -363,6 +363,40 @@ struct SavedGroups {
 }
 
 impl SavedGroups {
+    /// Combines the objects of all brokers. If two have offsets of the same group, the later ones count.
+    fn of(mut objects: Vec<Value>) -> Self {
+        objects.sort_by_key(|object| object["written"].as_i64());
+        let mut saved = Self::default();
+        let mut listed_at = BTreeMap::new();
+        for object in &objects {
+            saved.history.merge(History::read(object));
+            let written = object["written"].as_i64();
+            for (group, offsets) in object["groups"].as_object().into_iter().flatten() {
+                saved.latest.insert(group.clone(), offsets.clone());
+                listed_at.insert(group.as_str(), written.unwrap_or(0));
+                match written.filter(|_| object["history"].is_null()) {
+                    Some(at) => saved.without_history.insert(group.clone(), at),
+                    None => saved.without_history.remove(group),
+                };
+            }
+        }
+        // After a group has moved, its old coordinator may write before the new one does. The
+        // offsets are then only in the history.
+        for (group, sample) in saved.history.newest() {
+            if listed_at.get(group).is_some_and(|at| *at >= sample.at) {
+                continue;
+            }
+            saved.without_history.remove(group);
+            match sample.offsets.as_array().is_none_or(Vec::is_empty) {
+                true => saved.latest.remove(group),
+                false => saved
+                    .latest
+                    .insert(group.to_owned(), sample.offsets.clone()),
+            };
+        }
+        saved
+    }
+
     fn positions(
         &self,
         topics: &[FoundTopic],
@@ -386,28 +420,13 @@ impl SavedGroups {
     }
 }
 
-/// Reads the offsets of all groups. If two brokers wrote offsets of the same group, the later ones count.
+/// Reads the offsets of all groups.
 async fn groups(store: &dyn ObjectStore) -> Result<SavedGroups, RecoveryError> {
     let mut objects = Vec::new();
     for key in list_keys(store, layout::GROUPS_PREFIX, |_| true).await? {
         objects.push(read(store, &key).await?);
     }
-    objects.sort_by_key(|object| object["written"].as_i64());
-    let mut saved = SavedGroups::default();
-    for object in objects {
-        saved.history.merge(History::read(&object));
-        for (group, offsets) in object["groups"].as_object().into_iter().flatten() {
-            saved.latest.insert(group.clone(), offsets.clone());
-            match object["written"]
-                .as_i64()
-                .filter(|_| object["history"].is_null())
-            {
-                Some(at) => saved.without_history.insert(group.clone(), at),
-                None => saved.without_history.remove(group),
-            };
-        }
-    }
-    Ok(saved)
+    Ok(SavedGroups::of(objects))
 }
 
 /// Moves logs beyond the offsets that consumers committed: the lost records there were read, so no
@@ -477,4 +496,50 @@ async fn note_progress(
         }
     }
     Ok(times.into_iter().min())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// What a broker finds when it saves its groups.
+    #[derive(Clone, Copy, Debug)]
+    enum Group {
+        At(i64),
+        Elsewhere,
+        Deleted,
+    }
+
+    /// Lets two brokers save a group in this order, and checks the offset that a recovery finds.
+    fn check(saves: &[(usize, Group)], expected: Option<i64>) {
+        let mut objects = vec![Value::Null; 2];
+        for (now, (broker, group)) in (1..).zip(saves) {
+            let mut groups = Map::new();
+            if let Group::At(offset) = group {
+                groups.insert("app".to_owned(), json!([["in", 0, offset]]));
+            }
+            let mut history = History::read(&objects[*broker]);
+            history.note(&groups, |_| !matches!(group, Group::Elsewhere), now);
+            objects[*broker] = history.object_with(&groups);
+            objects[*broker]["written"] = now.into();
+        }
+        let positions = SavedGroups::of(objects).positions(&[], None);
+        let found = positions.get("app").map(|position| &position.offsets);
+        let expected = expected.map(|offset| json!([["in", 0, offset]]));
+        assert_eq!(found, expected.as_ref(), "{saves:?}");
+    }
+
+    #[test]
+    fn a_group_is_found_while_it_moves_but_not_after_it_was_deleted() {
+        use Group::{At, Deleted, Elsewhere};
+        check(&[(0, At(40)), (0, Elsewhere)], Some(40));
+        check(&[(0, At(40)), (1, At(50)), (0, Elsewhere)], Some(50));
+        check(&[(0, At(40)), (1, At(50)), (1, Elsewhere)], Some(50));
+        check(&[(0, At(40)), (1, At(50)), (0, At(40))], Some(40));
+        check(&[(0, At(40)), (0, Deleted)], None);
+        check(&[(0, At(40)), (1, At(50)), (1, Deleted)], None);
+        check(&[(0, At(40)), (0, Deleted), (0, At(7))], Some(7));
+    }
 }

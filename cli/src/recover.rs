@@ -149,6 +149,7 @@ impl Recover {
             ));
         }
         note_moved(report);
+        note_warnings(report);
         if let Some(positions) = &report.positions {
             note_positions(positions);
         }
@@ -211,6 +212,7 @@ impl Undelete {
         let report: RecoveryReport = order(&self.admin, which.trim_start_matches('&'))?;
         printer.rows(COLUMNS, &rows(&report), "the topic has no partitions")?;
         note_moved(&report);
+        note_warnings(&report);
         for ms in report.topics.iter().filter_map(|topic| topic.retention_ms) {
             note(&format!(
                 "retention.ms is now {ms}: it was raised by the time since the deletion, so that no record expires early"
@@ -242,6 +244,12 @@ fn note_positions(positions: &[GroupPosition]) {
         "consumers repeat what they did after their offsets were saved, also exactly-once applications; to move a \
          group, stop it and run `klamm group reset GROUP --topic TOPIC --to TIME --execute`",
     );
+}
+
+fn note_warnings(report: &RecoveryReport) {
+    for warning in &report.warnings {
+        note(&printable(warning));
+    }
 }
 
 /// Lists the files that are moved out of tables.

@@ -101,7 +101,11 @@ pub(super) async fn markers(store: &dyn ObjectStore) -> Result<Vec<(TopicId, Val
         let bytes = store.get_range(&key, 0..MARKER_BYTES_MAX).await?;
         let marker: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         let id = marker["id"].as_str().and_then(TopicId::parse);
-        markers.extend(id.map(|id| (id, marker)));
+        match id {
+            Some(id) => markers.push((id, marker)),
+            None => tracing::warn!(%key,
+                "the marker of a deleted topic is damaged: the topic is neither restored nor removed"),
+        }
     }
     Ok(markers)
 }

@@ -43,6 +43,7 @@ pub(super) fn report(
         restored_groups: groups.to_vec(),
         positions: Some(positions.collect()),
         users: None,
+        warnings: found.warnings.clone(),
     }
 }
 

@@ -48,6 +48,8 @@ pub(super) struct Survey {
     pub(super) safe_until: Option<i64>,
     /// The next free producer id when the topics were listed, or 0 if unknown.
     pub(super) next_producer_id: i64,
+    /// What cannot be restored as it was, for the operator.
+    pub(super) warnings: Vec<String>,
 }
 
 /// A topic as it was when it was listed.
@@ -188,9 +190,20 @@ pub(super) async fn survey(
     let topics: Option<Vec<_>> = listed.map(|value| topic(value, &defaults)).collect();
     let mut topics = topics.ok_or_else(|| RecoveryError::Snapshot(format!("{key} is damaged")))?;
     find_records(&store, &founder, &mut topics).await?;
-    let saved = groups(&*store).await?;
+    let groups = read_all(&*store, layout::GROUPS_PREFIX).await?;
+    let progress = read_all(&*store, layout::PROGRESS_PREFIX).await?;
+    let lost_groups = groups.damaged.iter().map(|key| {
+        format!(
+            "{key} is damaged: groups that only this object had start where auto.offset.reset says"
+        )
+    });
+    let lost_progress = progress.damaged.iter().map(|key| {
+        format!("{key} is damaged: groups may repeat more work, and new records may get the offsets of lost ones")
+    });
+    let warnings = lost_groups.chain(lost_progress).collect();
+    let saved = SavedGroups::of(groups.objects);
     note_groups(&saved.latest, &mut topics);
-    let safe_until = note_progress(&*store, &mut topics, &defaults).await?;
+    let safe_until = note_progress(&progress, &mut topics, &defaults);
     topics.iter_mut().for_each(FoundTopic::continue_mirror);
     find_rows(&store, &mut topics, &defaults).await?;
     let positions = saved.positions(&topics, safe_until);
@@ -209,6 +222,7 @@ pub(super) async fn survey(
         positions,
         safe_until,
         next_producer_id: value["next_producer_id"].as_i64().unwrap_or(0).max(0),
+        warnings,
     })
 }
 
@@ -280,6 +294,7 @@ pub(super) async fn survey_deleted(
         positions: BTreeMap::new(),
         safe_until: None,
         next_producer_id: 0,
+        warnings: Vec::new(),
     })
 }
 
@@ -287,6 +302,32 @@ async fn read(store: &dyn ObjectStore, key: &ObjectKey) -> Result<Value, Recover
     let bytes = store.get_range(key, 0..BYTES_MAX).await?;
     let value: Value = serde_json::from_slice(&bytes)
         .map_err(|error| RecoveryError::Snapshot(format!("{key}: {error}")))?;
+    check_version(key, value)
+}
+
+/// The objects of one kind that the brokers have written, one each.
+#[derive(Default)]
+struct BrokerObjects {
+    objects: Vec<Value>,
+    damaged: Vec<ObjectKey>,
+}
+
+/// Reads the objects with a prefix. A damaged one is no error: the records are worth more than what it had.
+async fn read_all(store: &dyn ObjectStore, prefix: &str) -> Result<BrokerObjects, RecoveryError> {
+    let mut read = BrokerObjects::default();
+    for key in list_keys(store, prefix, |_| true).await? {
+        let bytes = store.get_range(&key, 0..BYTES_MAX).await?;
+        match serde_json::from_slice::<Value>(&bytes) {
+            Ok(value) if value["version"].is_u64() => {
+                read.objects.push(check_version(&key, value)?)
+            }
+            _ => read.damaged.push(key),
+        }
+    }
+    Ok(read)
+}
+
+fn check_version(key: &ObjectKey, value: Value) -> Result<Value, RecoveryError> {
     match value["version"].as_u64() {
         Some(VERSION) => Ok(value),
         version => {
@@ -420,15 +461,6 @@ impl SavedGroups {
     }
 }
 
-/// Reads the offsets of all groups.
-async fn groups(store: &dyn ObjectStore) -> Result<SavedGroups, RecoveryError> {
-    let mut objects = Vec::new();
-    for key in list_keys(store, layout::GROUPS_PREFIX, |_| true).await? {
-        objects.push(read(store, &key).await?);
-    }
-    Ok(SavedGroups::of(objects))
-}
-
 /// Moves logs beyond the offsets that consumers committed: the lost records there were read, so no
 /// other records may get their offsets.
 fn note_groups(groups: &Map<String, Value>, topics: &mut [FoundTopic]) {
@@ -450,15 +482,14 @@ fn note_groups(groups: &Map<String, Value>, topics: &mut [FoundTopic]) {
 
 /// Finds the time up to which each partition is completely archived, and the last known end of its
 /// log. Archives of earlier versions do not contain them. Returns the earliest of these times.
-async fn note_progress(
-    store: &dyn ObjectStore,
+fn note_progress(
+    progress: &BrokerObjects,
     topics: &mut [FoundTopic],
     defaults: &TopicConfig,
-) -> Result<Option<i64>, RecoveryError> {
+) -> Option<i64> {
     let mut times = Vec::new();
     let mut moments: BTreeMap<(String, u64), Vec<Moment>> = BTreeMap::new();
-    for key in list_keys(store, layout::PROGRESS_PREFIX, |_| true).await? {
-        let value = read(store, &key).await?;
+    for value in &progress.objects {
         for partition in value["partitions"].as_array().into_iter().flatten() {
             let (Some(topic), Some(index)) = (partition[0].as_str(), partition[1].as_u64()) else {
                 continue;
@@ -483,8 +514,10 @@ async fn note_progress(
                 partition.skip_to(end);
             }
             partition.complete_until = complete_until(&known, partition.archived_end());
-            // A partition without notes was created after all others were noted.
-            if !known.is_empty() && !defaults.with(&topic.configs).remote.copy_disabled {
+            // A partition without notes was created after all others were noted, unless its notes
+            // are lost. Ignoring it then could let groups skip work.
+            let has_existed = !known.is_empty() || !progress.damaged.is_empty();
+            if has_existed && !defaults.with(&topic.configs).remote.copy_disabled {
                 let newest = partition.records.as_ref().map(|records| records.newest);
                 times.push(
                     partition
@@ -495,7 +528,7 @@ async fn note_progress(
             }
         }
     }
-    Ok(times.into_iter().min())
+    times.into_iter().min()
 }
 
 #[cfg(test)]

@@ -19,6 +19,9 @@ pub struct RecoveryReport {
     /// Only if a whole cluster is restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<UsersState>,
+    /// What could not be restored as it was, and what to do about it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

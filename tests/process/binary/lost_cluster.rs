@@ -8,6 +8,7 @@ use kafka_protocol::messages::{GroupId, HeartbeatRequest, InitProducerIdRequest}
 use serde_json::Value;
 
 use super::commands::did;
+use super::compaction::{commit, committed};
 use crate::broker::{Broker, read, serve};
 use crate::http::ask;
 use crate::process::{Process, binary, command};
@@ -189,6 +190,40 @@ fn clients_wait_until_the_lost_cluster_is_recovered() {
     let broker = start(&dir, &url, &[]);
     assert_eq!(broker.client().values("orders", 0).len(), 11);
     assert_eq!(ready(&broker).0, 200);
+}
+
+#[test]
+fn damaged_notes_are_named_and_let_no_group_skip_work() {
+    let archive = TempDir::new();
+    let url = format!("dir:{}", archive.path().display());
+    let lost = TempDir::new();
+    let broker = start(&lost, &url, &[]);
+    let mut client = broker.client();
+    client.create_topic("t", &ARCHIVED);
+    assert_eq!(client.produce("t", &batch(&[b"a", b"b"])), Ok(0));
+    archive_orders(&broker, archive.path());
+    let request = FindCoordinatorRequest::default().with_key(text("billing"));
+    client.call(1, &request);
+    commit(&mut client, "billing", 2);
+    eventually("the offsets are saved", || {
+        let groups = std::fs::read_to_string(archive.join("cluster/groups-1.json")).ok()?;
+        groups.contains("billing").then_some(())
+    });
+    broker.kill();
+    std::fs::write(archive.join("cluster/progress-1.json"), "").expect("it can be written");
+    std::fs::write(archive.join("cluster/groups-2.json"), "{\"gro").expect("it can be written");
+
+    let dir = TempDir::new();
+    let broker = start(&dir, &url, &[]);
+    let recovered = did(&mut command_for(&broker, &["recover"]));
+    assert_eq!(recovered.code, 0, "{}", recovered.err);
+    for name in ["progress-1.json is damaged", "groups-2.json is damaged"] {
+        assert!(recovered.err.contains(name), "{}", recovered.err);
+    }
+    let mut client = broker.client();
+    assert_eq!(client.values("orders", 0).len(), 10);
+    // The commit is later than the newest archived records, so its results may be lost.
+    assert_eq!(committed(&mut client, "billing"), 0);
 }
 
 #[test]

@@ -8,13 +8,14 @@
 //! 1. Find out what the archive contains ([`mod@survey`]).
 //! 2. Take the archive over if it belongs to another cluster.
 //! 3. Restore the committed offsets of consumer groups ([`groups`]).
-//! 4. Create the topics with their old ids ([`restore`]).
+//! 4. Create the topics with their old ids ([`restore`]), and order their other replicas ([`replicas`]).
 //!
 //! No records are copied: logs start empty at the end of the archive, and older records are read
 //! from there.
 //!
 //! The topics come last, in one metadata change. Until then the cluster has not begun and clients
-//! have to wait ([`lost_cluster`]), so an interrupted recovery can be repeated.
+//! have to wait ([`lost_cluster`]), so an interrupted recovery can be repeated, also by another
+//! controller. After it, the partitions' leaders do the rest by themselves.
 //!
 //! If disks and archive both exist but differ, an operator chooses: [`old_disks`] and [`old_replicas`]
 //! continue from the archive, [`claim`] lets the archive follow the disks.
@@ -28,6 +29,7 @@ pub(crate) mod lost_cluster;
 mod mirrors;
 pub(crate) mod old_disks;
 pub(crate) mod old_replicas;
+mod replicas;
 mod report;
 mod restore;
 mod retention;
@@ -48,8 +50,9 @@ use klamm_admin_api::to_json;
 use klamm_archive::job::{self, Job, JobStartError};
 use klamm_archive::opening::{OpenError, described, open_store};
 use klamm_archive::{Archiver, OpenArchive};
+use klamm_coordinator::GroupError;
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::shard::lost_cluster::{RecoveryGuard, has_begun};
+use klamm_data_plane::shard::lost_cluster::{self as waiting, RecoveryGuard, has_begun};
 use klamm_data_plane::tasks;
 use klamm_metadata::Refusal;
 use klamm_model::{ProducerId, Timestamp, TopicId};
@@ -62,6 +65,7 @@ use klamm_tiering::{
 use serde_json::Value;
 
 use self::report::report;
+use self::restore::Scope;
 use self::rows::UnfinishedFiles;
 use self::snapshot::Snapshots;
 use self::survey::{deleted_topics, listed_topics, survey, survey_deleted};
@@ -125,10 +129,15 @@ pub(super) enum RecoveryError {
     )]
     NotEmpty,
     #[error(
-        "only a new cluster can be recovered, and this one runs with its archive: to go back to what the archive has, \
+        "only a new cluster can be recovered, and this one runs with its archive: an interrupted recovery that got this far \
+         completes by itself, as `klamm cluster status` shows; to go back to what the archive has, \
          stop all brokers, and start them with empty disks"
     )]
     OwnArchive,
+    #[error("{}", waiting::ADVICE)]
+    NotRecovered,
+    #[error("the offsets of groups cannot be saved, so repeat the command: {0}")]
+    Offsets(GroupError),
     #[error("broker {0} has not continued from the archive: {1}")]
     AtBroker(i32, String),
     #[error(
@@ -280,18 +289,31 @@ async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<RecoveryRepor
     taking.await?;
     let restored = settings::restore(recovery, &found.settings).await;
     restored.map_err(RecoveryError::Metadata)?;
-    restore::await_brokers(recovery, &found.topics).await;
+    replicas::await_brokers(recovery, &found.topics).await;
     let groups = groups::restore(recovery, &found).await?;
     let next = ProducerId(found.next_producer_id.saturating_add(PRODUCER_IDS_SKIPPED));
-    let refused = restore::bring_back(recovery, &store, &found.topics, Some(next)).await?;
+    let scope = Scope::Cluster {
+        next_producer_id: next,
+    };
+    let refused = restore::bring_back(recovery, &store, &found.topics, scope).await?;
     drop(recovering);
-    groups::replicate(recovery).await?;
+    let mut report = with_users(report(&found, &refused, &groups));
+    report
+        .warnings
+        .extend(replicas::await_copies(recovery, &found.topics).await);
     tracing::info!(
         topics = found.topics.len(),
         groups = groups.len(),
         "the cluster continues with its archive"
     );
-    Ok(with_users(report(&found, &refused, &groups)))
+    Ok(report)
+}
+
+/// Whether the archive is that of a lost cluster, and waits for an order. An interrupted recovery has
+/// already taken it over, but its list of topics must stay: this cluster would list none.
+fn awaits_order(recovery: &Recovery) -> bool {
+    let obstacle = waiting::obstacle(&recovery.shard);
+    matches!(obstacle, Some(waiting::Obstacle::Found(_)))
 }
 
 fn has_topics(recovery: &Recovery) -> bool {
@@ -360,6 +382,9 @@ async fn archive_with_markers(recovery: &Rc<Recovery>) -> Result<Rc<OpenArchive>
     if old_disks::are_awaited(recovery) {
         return Err(RecoveryError::OldDisks);
     }
+    if awaits_order(recovery) {
+        return Err(RecoveryError::NotRecovered);
+    }
     recovery.archiver.open_when_needed();
     let deadline = recovery.shard.clock.now() + OPENING_TIME;
     let archive = loop {
@@ -415,7 +440,8 @@ async fn undelete(
         let config = recovery.shard.config();
         retention::prolong(topic, &config.topic_defaults, recovery.shard.clock.wall());
     }
-    let refused = restore::bring_back(recovery, &archive.store, &found.topics, None).await?;
+    let refused =
+        restore::bring_back(recovery, &archive.store, &found.topics, Scope::Topics).await?;
     if refused.is_empty() {
         // The archive must list the topic again before the marker is gone, or nobody would find its
         // records after the loss of this cluster, or after another deletion.

@@ -10,20 +10,19 @@ use std::time::Duration;
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::request::{CommitPartition, CommitTopic, OffsetCommit};
 use klamm_coordinator::{GroupError, Reply, Request};
-use klamm_metadata::NewTopic;
+use klamm_metadata::{Decision, MetadataRecord, NewTopic, PartitionImage};
 use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Recovery;
 use super::RecoveryError;
-use super::restore::{ReplicatedTopic, replicate as replicate_topics};
 use super::survey::{FoundTopic, Survey};
 use crate::controller;
 use crate::controller::internal_topics::{self, Extent};
 use crate::controller::requests::await_leaders;
 
-/// How long a coordinator may take to load its log, which is new.
+/// How long a coordinator may take to load its log, which is new, or to sync it.
 const LOADING_TIME: Duration = Duration::from_secs(10);
 const LOADING_PAUSE: Duration = Duration::from_millis(20);
 
@@ -32,6 +31,7 @@ pub(super) async fn restore(
     recovery: &Rc<Recovery>,
     found: &Survey,
 ) -> Result<Vec<String>, RecoveryError> {
+    remove_foreign_offsets_topic(recovery).await?;
     if found.groups.is_empty() {
         return Ok(Vec::new());
     }
@@ -47,10 +47,63 @@ pub(super) async fn restore(
         .await
         {
             Ok(()) => restored.push(group.clone()),
+            Err(error) if is_temporary(error) => return Err(RecoveryError::Offsets(error)),
             Err(error) => tracing::warn!(group, %error, "committed offsets could not be restored"),
         }
     }
+    sync_offsets(recovery).await?;
     Ok(restored)
+}
+
+fn is_temporary(error: GroupError) -> bool {
+    matches!(
+        error,
+        GroupError::CoordinatorLoadInProgress
+            | GroupError::CoordinatorNotAvailable
+            | GroupError::NotCoordinator
+    )
+}
+
+/// Deletes an offsets topic that an interrupted recovery has left on another broker. This one could not
+/// commit to it. No client has offsets in it, because the cluster has no topics.
+async fn remove_foreign_offsets_topic(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
+    let here = recovery.shard.node_id;
+    let is_here = |partition: &PartitionImage| partition.broker_ids().eq([here]);
+    let removed = controller::change(&recovery.controller, |decider| {
+        let image = decider.image;
+        let has_no_topics = image.topics().all(|topic| topic.name.is_internal());
+        let topic = image.topic(OFFSETS_TOPIC);
+        let foreign = topic.filter(|topic| has_no_topics && !topic.partitions.iter().all(is_here));
+        Decision {
+            records: Vec::from_iter(
+                foreign.map(|topic| MetadataRecord::RemoveTopic { id: topic.id }),
+            ),
+            reply: (),
+        }
+    });
+    removed.await.map_err(RecoveryError::Metadata)
+}
+
+/// Makes the offsets durable. They have one replica so far, and once the topics exist, the recovery cannot
+/// be repeated after a power failure.
+async fn sync_offsets(recovery: &Recovery) -> Result<(), RecoveryError> {
+    let mut partitions = recovery.shard.partitions();
+    partitions.retain(|partition| partition.id().topic.as_str() == OFFSETS_TOPIC);
+    for partition in &partitions {
+        partition.driver_mut().sync_now();
+        recovery.shard.handle_pending(partition);
+    }
+    let deadline = Instant::now() + LOADING_TIME;
+    for partition in &partitions {
+        let end = partition.driver().log_end_offset();
+        while partition.driver().committed_offset() < end {
+            if Instant::now() > deadline {
+                return Err(RecoveryError::Offsets(GroupError::CoordinatorNotAvailable));
+            }
+            tokio::time::sleep(LOADING_PAUSE).await;
+        }
+    }
+    Ok(())
 }
 
 /// Creates the offsets topic with all partitions on this broker, which commits to them.
@@ -79,21 +132,6 @@ async fn create_offsets_topic(recovery: &Rc<Recovery>) -> Result<(), RecoveryErr
     }
     await_leaders(&recovery.controller, &[OFFSETS_TOPIC.to_owned()]).await;
     Ok(())
-}
-
-/// Replicates the offsets topic to other brokers.
-pub(super) async fn replicate(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
-    let image = recovery.shard.image();
-    let Some(topic) = image.topic(OFFSETS_TOPIC) else {
-        return Ok(());
-    };
-    let factor = recovery.shard.config().offsets.topic_replication_factor;
-    let topic = ReplicatedTopic {
-        topic: OFFSETS_TOPIC,
-        partitions: topic.partitions.len(),
-        replicas: usize::try_from(factor).unwrap_or(1),
-    };
-    replicate_topics(recovery, std::iter::once(topic)).await
 }
 
 /// Converts committed offsets to a commit request. `offsets` is a list of topic, partition and
@@ -162,7 +200,7 @@ async fn commit(
             _ => Err(GroupError::UnknownServerError),
         };
         match committed {
-            Err(GroupError::CoordinatorLoadInProgress) if Instant::now() < deadline => {
+            Err(error) if is_temporary(error) && Instant::now() < deadline => {
                 tokio::time::sleep(LOADING_PAUSE).await;
             }
             Err(error) => return Err(error),

@@ -167,7 +167,7 @@ pub(super) async fn continue_from_archive(
         }
     }
     restore::add_partitions(recovery, &store, known).await?;
-    refused.extend(restore::bring_back(recovery, &store, later, None).await?);
+    refused.extend(restore::bring_back(recovery, &store, later, restore::Scope::Topics).await?);
     claim::catch_up(recovery, &store).await?;
     release(recovery, found.next_producer_id).await?;
     tracing::info!(

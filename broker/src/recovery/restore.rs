@@ -7,18 +7,16 @@ use std::time::Duration;
 
 use klamm_data_plane::tasks;
 use klamm_metadata::NewTopic;
-use klamm_metadata::controller::{NewPartitions, Reassignment};
+use klamm_metadata::controller::NewPartitions;
 use klamm_model::archive::ArchiveState;
-use klamm_model::{BrokerId, PartitionIndex, ProducerId, Term, TopicId, TopicName, TopicPartition};
+use klamm_model::{PartitionIndex, ProducerId, Term, TopicId, TopicName, TopicPartition};
 use klamm_storage::{GroupId, LogManifest};
 use klamm_tiering::{ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
-use super::Recovery;
-use super::RecoveryError;
 use super::survey::{AT_ONCE, FoundPartition, FoundTopic};
+use super::{Recovery, RecoveryError, replicas};
 use crate::controller;
 use crate::controller::requests::await_leaders;
 
@@ -29,48 +27,42 @@ const EPOCHS_SKIPPED: i32 = 1_000;
 /// Leader epochs to skip for partitions whose epochs are not in the archive.
 const EPOCHS_SKIPPED_UNKNOWN: i32 = 1_000_000;
 
-/// How long to wait for brokers that start at the same time.
-const BROKERS_TIME: Duration = Duration::from_secs(10);
-const BROKERS_PAUSE: Duration = Duration::from_millis(100);
-
 /// Topics that were not created, and why.
 pub(super) type RefusedTopics = Vec<(String, String)>;
 
-/// Waits until there are enough brokers for the old replication factor, if the cluster is
-/// configured to have that many.
-pub(super) async fn await_brokers(recovery: &Rc<Recovery>, topics: &[FoundTopic]) {
-    let replicas = topics.iter().map(|topic| topic.replicas).max().unwrap_or(0);
-    let founders = recovery.shard.config().founders();
-    let deadline = Instant::now() + BROKERS_TIME;
-    while recovery.shard.peers.alive().len() < replicas.min(founders) && Instant::now() < deadline {
-        recovery.shard.peers.wait_for_change(BROKERS_PAUSE).await;
-    }
+/// What is being restored.
+#[derive(Clone, Copy)]
+pub(super) enum Scope {
+    /// Some topics of a running cluster.
+    Topics,
+    /// A whole cluster, whose new producer ids start at this one or above.
+    Cluster { next_producer_id: ProducerId },
 }
 
 /// Creates the topics with their ids and settings, with each partition's first replica on this
-/// broker. New producer ids start at `next_producer_id` or above, if given.
+/// broker.
 pub(super) async fn bring_back(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
     topics: &[FoundTopic],
-    next_producer_id: Option<ProducerId>,
+    scope: Scope,
 ) -> Result<RefusedTopics, RecoveryError> {
-    let begun = begin_logs(recovery, store, topics).await;
-    let created = match begun {
-        Ok(()) => create(recovery, topics, next_producer_id).await,
-        Err(error) => Err(error),
+    let names = || {
+        topics
+            .iter()
+            .map(|topic| (topic.id, topic.name.clone()))
+            .collect()
     };
-    if !matches!(&created, Ok(refused) if refused.is_empty()) {
-        let topics = topics.iter().map(|topic| (topic.id, topic.name.clone()));
-        remove_logs(recovery, &topics.collect()).await?;
+    if let Err(error) = begin_logs(recovery, store, topics).await {
+        remove_logs(recovery, &names()).await?;
+        return Err(error);
     }
-    let refused = created?;
-    let groups = topics.iter().map(|topic| ReplicatedTopic {
-        topic: topic.name.as_str(),
-        partitions: topic.partitions.len(),
-        replicas: topic.replicas,
-    });
-    replicate(recovery, groups).await?;
+    // The logs must stay if this fails: the next controller may still commit the change, and without
+    // them the partitions would start at offset 0.
+    let refused = create(recovery, topics, scope).await?;
+    if !refused.is_empty() {
+        remove_logs(recovery, &names()).await?;
+    }
     Ok(refused)
 }
 
@@ -228,7 +220,7 @@ pub(super) async fn manifest(
 async fn create(
     recovery: &Rc<Recovery>,
     topics: &[FoundTopic],
-    next_producer_id: Option<ProducerId>,
+    scope: Scope,
 ) -> Result<RefusedTopics, RecoveryError> {
     let here = vec![recovery.shard.node_id];
     let new = topics.iter().map(|topic| {
@@ -249,8 +241,14 @@ async fn create(
     let new: Vec<_> = new.collect();
     let created = controller::change(&recovery.controller, |decider| {
         let mut decision = decider.restore_topics(&new);
-        let skipping = next_producer_id.and_then(|next| decider.skip_producer_ids(next));
-        decision.records.extend(skipping);
+        let mut wanted: Vec<_> = topics.iter().map(replicas::ReplicationTarget::of).collect();
+        if let Scope::Cluster { next_producer_id } = scope {
+            decision
+                .records
+                .extend(decider.skip_producer_ids(next_producer_id));
+            wanted.push(replicas::ReplicationTarget::of_offsets_topic(recovery));
+        }
+        replicas::add_reassignments(decider, &mut decision.records, &wanted);
         let restored = topics
             .iter()
             .zip(&decision.reply)
@@ -289,40 +287,5 @@ pub(super) async fn remove_logs(
     let deleted = deleted.await.into_iter().map(|(_, files)| files);
     let files = deleted.collect::<Result<_, _>>()?;
     shard.remove_files(Duration::ZERO, files);
-    Ok(())
-}
-
-/// A topic, and the old number of replicas of its partitions.
-pub(super) struct ReplicatedTopic<'a> {
-    pub(super) topic: &'a str,
-    pub(super) partitions: usize,
-    pub(super) replicas: usize,
-}
-
-/// Restores the old number of replicas, or as many as there are brokers.
-pub(super) async fn replicate(
-    recovery: &Rc<Recovery>,
-    topics: impl Iterator<Item = ReplicatedTopic<'_>>,
-) -> Result<(), RecoveryError> {
-    let brokers: Vec<BrokerId> = recovery.shard.peers.alive().into_iter().collect();
-    let mut wanted = Vec::new();
-    for topic in topics {
-        let count = topic.replicas.min(brokers.len());
-        for (turn, index) in (0..topic.partitions).zip(0..) {
-            let replicas = (0..count).map(|nth| brokers[(turn + nth) % brokers.len()]);
-            wanted.push(Reassignment {
-                topic: topic.topic.to_owned(),
-                partition: index,
-                replicas: Some(replicas.collect()),
-            });
-        }
-    }
-    if brokers.len() < 2 || wanted.is_empty() {
-        return Ok(());
-    }
-    let moved = controller::change(&recovery.controller, |decider| {
-        decider.reassign_all(&wanted, true)
-    });
-    moved.await.map_err(RecoveryError::Metadata)?;
     Ok(())
 }

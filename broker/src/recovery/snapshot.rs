@@ -69,6 +69,9 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Writes what has changed, if it is due.
 pub(crate) fn tend(recovery: &Rc<Recovery>) {
+    if super::awaits_order(recovery) {
+        return;
+    }
     if let Some(archive) = recovery.archiver.opened() {
         write_when_due(recovery, &archive);
         return;

@@ -23,6 +23,7 @@ mod moves;
 mod nearby;
 mod operating;
 mod pairs;
+mod recovery;
 mod refusals;
 mod removal;
 mod repairs;

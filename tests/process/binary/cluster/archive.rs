@@ -230,7 +230,7 @@ fn a_controller_without_a_replica_lists_an_archived_topic() {
 }
 
 /// Appends a number to `t` at the same offset, and waits until it is archived.
-fn archive_number(cluster: &Cluster, number: i64) {
+pub(super) fn archive_number(cluster: &Cluster, number: i64) {
     let leader = || cluster.client(cluster.leader("t", 0));
     let records = batch(&[number.to_string().as_bytes()]);
     let offset = eventually("a leader takes the record", || {
@@ -247,7 +247,7 @@ fn is_listed(archive: &TempDir, topic: &str) -> bool {
     topics.is_ok_and(|topics| topics.contains(&format!("\"name\":\"{topic}\"")))
 }
 
-fn await_listed(archive: &TempDir, topic: &str) {
+pub(super) fn await_listed(archive: &TempDir, topic: &str) {
     eventually("the archive lists the topic", || {
         is_listed(archive, topic).then_some(())
     });

@@ -88,6 +88,8 @@ struct Plan {
     stored: Arc<str>,
     definition: Definition,
     selector: Selector,
+    /// Why the stored definition cannot be used, if so. `definition` is then empty.
+    unreadable: Option<String>,
     /// The client, or why there is none.
     source: Result<Rc<Source>, String>,
 }
@@ -232,7 +234,14 @@ impl Context {
 impl Plan {
     /// Keeps the connections of the plan `before`, if they lead to the same source.
     fn of(context: &Context, stored: &Arc<str>, before: Option<&Self>) -> Self {
-        let definition: Definition = serde_json::from_str(stored).unwrap_or_default();
+        let compiled = changes::parse(stored).and_then(|definition| {
+            let selector = definition.selector().map_err(changes::unreadable)?;
+            Ok((definition, selector))
+        });
+        let (definition, selector) = match compiled {
+            Ok(compiled) => compiled,
+            Err(refusal) => return Self::unreadable(stored, refusal.to_string()),
+        };
         let login = |one: &Definition| {
             (
                 one.source.clone(),
@@ -257,9 +266,29 @@ impl Plan {
         };
         Self {
             stored: stored.clone(),
-            selector: definition.selector().unwrap_or_default(),
             definition,
+            selector,
+            unreadable: None,
             source,
+        }
+    }
+
+    /// A plan that selects nothing and has no source. The status shows the reason.
+    fn unreadable(stored: &Arc<str>, reason: String) -> Self {
+        Self {
+            stored: stored.clone(),
+            definition: Definition::default(),
+            selector: Selector::default(),
+            unreadable: Some(reason.clone()),
+            source: Err(reason),
+        }
+    }
+
+    /// The definition, for commands that derive a new one from it.
+    fn readable_definition(&self) -> Result<&Definition, MirrorError> {
+        match &self.unreadable {
+            Some(reason) => Err(MirrorError::Conflict(reason.clone())),
+            None => Ok(&self.definition),
         }
     }
 }

@@ -37,4 +37,5 @@ mod small_disk;
 mod start;
 mod strace;
 mod transactions;
+mod unreadable;
 mod workers;

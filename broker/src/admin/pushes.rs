@@ -79,7 +79,7 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
         async move |broker: Rc<Broker>| changes::create(&broker.controller, new, starts).await;
     let push = call.ask(creating).await?.map_err(failure)?;
     respond(&call, (&name, &change), &push, |described| {
-        described.secret = Some(definition_of(&push).secret)
+        described.secret = secret_of(&push)
     })
     .await
 }
@@ -150,7 +150,7 @@ pub(super) async fn change(call: Call<'_>) -> Outcome {
     });
     let push = changed.await?.map_err(failure)?;
     let responding = respond(&call, (name, action), &push, |described| match action {
-        "rotate" => described.secret = Some(definition_of(&push).secret),
+        "rotate" => described.secret = secret_of(&push),
         "delete" => (described.state, described.reason) = (PushState::Deleted, None),
         _ => {}
     });
@@ -162,7 +162,7 @@ async fn dead_letter_ends(call: &Call<'_>, name: &str) -> Result<Vec<i64>, Failu
     let (mut client, name) = (call.client.clone(), name.to_owned());
     let topic = call.ask(async move |broker| {
         let push = changes::find(&broker.controller, &name).map_err(failure)?;
-        let options = definition_of(&push).options;
+        let options = definition_of(&push).map_err(failure)?.options;
         changes::check(&broker.controller, &options).map_err(failure)?;
         let topic = options
             .dead_letters
@@ -231,13 +231,20 @@ fn check(broker: &Broker, client: &Client, permission: Permission) -> Result<(),
         .map_err(|denied| Failure::new(StatusCode::FORBIDDEN, denied))
 }
 
+fn secret_of(push: &PushImage) -> Option<String> {
+    definition_of(push).ok().map(|definition| definition.secret)
+}
+
 fn describe(image: &MetadataImage, name: &str, push: &PushImage, progress: PushProgress) -> Push {
-    let options = definition_of(push).options;
+    let definition = definition_of(push);
+    let unreadable = definition.as_ref().err().map(PushError::to_string);
+    let options = definition.unwrap_or_default().options;
     let partitions = image
         .topic(&options.topic)
         .map(|topic| topic.partitions.len() as u64);
     let dead_letters = options.dead_letters.as_ref();
     let (state, reason) = match partitions {
+        _ if unreadable.is_some() => (PushState::Failing, unreadable),
         _ if push.pause.is_some() => (PushState::Paused, push.pause.clone()),
         None => (
             PushState::Failing,
@@ -276,7 +283,9 @@ fn failure(error: PushError) -> Failure {
     let status = match &error {
         PushError::Request(_) => StatusCode::BAD_REQUEST,
         PushError::Missing => StatusCode::NOT_FOUND,
-        PushError::Exists | PushError::Refused(_) => StatusCode::CONFLICT,
+        PushError::Exists | PushError::Unreadable(_) | PushError::Refused(_) => {
+            StatusCode::CONFLICT
+        }
         PushError::NoController => StatusCode::MISDIRECTED_REQUEST,
         PushError::Metadata(_) => StatusCode::SERVICE_UNAVAILABLE,
     };

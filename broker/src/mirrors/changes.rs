@@ -90,7 +90,7 @@ impl Mirror {
             .mirror(&self.name)
             .ok_or(Refusal::MirrorChanged)?
             .clone();
-        let mut definition = serde_json::from_str(&old).unwrap_or_default();
+        let mut definition = parse(&old)?;
         edit(&mut definition);
         match stored(&definition) {
             new if *new == *old => Ok(Decision {
@@ -106,6 +106,16 @@ impl Mirror {
             .change(|decider| self.edited(decider, edit))
             .await
     }
+}
+
+/// Reads a stored definition. One that cannot be read must not be edited: a later version may have
+/// written it, and its source, login and topics would be lost.
+pub(super) fn parse(stored: &str) -> Result<Definition, Refusal> {
+    serde_json::from_str(stored).map_err(unreadable)
+}
+
+pub(super) fn unreadable(reason: impl ToString) -> Refusal {
+    Refusal::MirrorUnreadable(reason.to_string())
 }
 
 pub(super) fn stored(definition: &Definition) -> String {

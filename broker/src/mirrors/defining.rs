@@ -105,7 +105,7 @@ impl Mirrors {
     ) -> Result<MirrorChange, MirrorError> {
         let mirror = self.find(name)?;
         let before = mirror.plan();
-        let mut definition = before.definition.clone();
+        let mut definition = before.readable_definition()?.clone();
         self.apply(&options, &mut definition)?;
         let selects_other =
             options.source.is_some() || options.topics.is_some() || options.exclude.is_some();

@@ -26,6 +26,10 @@ pub(crate) enum PushError {
     Missing,
     #[error("another subscription has this name: choose another name, or replace it")]
     Exists,
+    #[error(
+        "the subscription's definition cannot be read, so nothing is delivered: upgrade this broker, or delete the subscription and create it again ({0})"
+    )]
+    Unreadable(serde_json::Error),
     #[error(transparent)]
     Refused(#[from] Refusal),
     #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
@@ -45,9 +49,10 @@ pub(crate) struct NewPush {
     pub(crate) replaces: bool,
 }
 
-/// The stored definition. One that cannot be read names no topic, so it delivers nothing.
-pub(crate) fn definition_of(push: &PushImage) -> Definition {
-    serde_json::from_str(&push.definition).unwrap_or_default()
+/// The stored definition. One that cannot be read must not be edited: a later version may have written it,
+/// and its secret and positions would be lost.
+pub(crate) fn definition_of(push: &PushImage) -> Result<Definition, PushError> {
+    serde_json::from_str(&push.definition).map_err(PushError::Unreadable)
 }
 
 /// Empty if there is no such topic.
@@ -85,7 +90,7 @@ pub(crate) async fn create(
 ) -> Result<PushImage, PushError> {
     let image = controller.shard.image();
     let old = image.push(&new.name).map(|old| &**old);
-    let mut definition = old.map(definition_of).unwrap_or_default();
+    let mut definition = old.map(definition_of).transpose()?.unwrap_or_default();
     if let Some(old) = old.filter(|_| !new.replaces) {
         let is_repeated = definition.options == new.options
             && definition.resets == new.has_start
@@ -121,7 +126,13 @@ pub(crate) async fn set_pause(
     name: &str,
     pause: Option<String>,
 ) -> Result<PushImage, PushError> {
-    update(controller, name, |push, _| push.pause = pause).await
+    let old = find(controller, name)?;
+    let push = PushImage {
+        pause,
+        ..old.clone()
+    };
+    replace(controller, name, Some(&old), Some(push.clone())).await?;
+    Ok(push)
 }
 
 /// Gives a subscription a new secret.
@@ -130,7 +141,7 @@ pub(crate) async fn rotate(
     name: &str,
 ) -> Result<PushImage, PushError> {
     let until = controller.shard.clock.wall().millis() + OLD_SECRET_MS;
-    let rotated = update(controller, name, |_, definition| {
+    let rotated = update(controller, name, |definition| {
         definition.previous_secret = Some((
             std::mem::replace(&mut definition.secret, new_secret()),
             until,
@@ -145,7 +156,7 @@ pub(crate) async fn redrive(
     name: &str,
     ends: Vec<i64>,
 ) -> Result<PushImage, PushError> {
-    update(controller, name, |_, definition| {
+    update(controller, name, |definition| {
         definition.redrive_topic_id = dead_letter_topic_id(&controller.shard.image(), definition);
         definition.redrive_ends = ends;
     })
@@ -178,12 +189,15 @@ pub(crate) fn find(controller: &Controller, name: &str) -> Result<PushImage, Pus
 async fn update(
     controller: &Rc<Controller>,
     name: &str,
-    change: impl FnOnce(&mut PushImage, &mut Definition),
+    change: impl FnOnce(&mut Definition),
 ) -> Result<PushImage, PushError> {
     let old = find(controller, name)?;
-    let (mut push, mut definition) = (old.clone(), definition_of(&old));
-    change(&mut push, &mut definition);
-    push.definition = stored(&definition);
+    let mut definition = definition_of(&old)?;
+    change(&mut definition);
+    let push = PushImage {
+        definition: stored(&definition),
+        ..old.clone()
+    };
     replace(controller, name, Some(&old), Some(push.clone())).await?;
     Ok(push)
 }

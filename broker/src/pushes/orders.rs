@@ -79,13 +79,15 @@ impl Orders {
         ))
     }
 
-    /// `None` while the topic does not exist.
+    /// `None` while the topic does not exist, or if the definition cannot be read. The status shows both.
     fn subscription(
         &mut self,
         image: &MetadataImage,
         push: &PushImage,
     ) -> Result<Option<Subscription>, String> {
-        let mut definition = definition_of(push);
+        let Ok(mut definition) = definition_of(push) else {
+            return Ok(None);
+        };
         let Some(topic) = image.topic(&definition.options.topic) else {
             return Ok(None);
         };

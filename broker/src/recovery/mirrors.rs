@@ -8,7 +8,6 @@ use klamm_metadata::controller::Decision;
 use klamm_metadata::{
     Controller as Decider, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
 };
-use klamm_mirror::Definition;
 use klamm_model::{Offset, Term, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
@@ -19,9 +18,13 @@ use crate::controller;
 
 pub(super) fn written(image: &MetadataImage) -> Value {
     let mirrors = image.mirrors().filter_map(|(name, stored)| {
-        let mut definition: Definition = serde_json::from_str(stored).ok()?;
-        definition.lacks_secrets |= definition.sealed.take().is_some();
-        Some((name.to_owned(), serde_json::to_value(definition).ok()?))
+        // Not read as a `Definition`, so that one that this version cannot use is saved, too.
+        let mut definition: Map<String, Value> = serde_json::from_str(stored).ok()?;
+        let sealed = definition.insert("sealed".to_owned(), Value::Null);
+        if sealed.is_some_and(|sealed| !sealed.is_null()) {
+            definition.insert("lacks_secrets".to_owned(), true.into());
+        }
+        Some((name.to_owned(), definition.into()))
     });
     mirrors.collect::<Map<_, _>>().into()
 }

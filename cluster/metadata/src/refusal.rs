@@ -334,6 +334,10 @@ pub enum Refusal {
     MirrorsMax(usize),
     #[error("the mirror was changed at the same time: try again")]
     MirrorChanged,
+    #[error(
+        "the mirror's definition cannot be read, so nothing is copied: upgrade this broker, or delete the mirror and create it again ({0})"
+    )]
+    MirrorUnreadable(String),
     #[error("the topic {0} is not promoted: promote it or delete it first")]
     NotPromoted(TopicName),
     #[error(
@@ -468,6 +472,7 @@ impl Refusal {
             | Self::PushChanged
             | Self::MirrorsMax(_)
             | Self::MirrorChanged
+            | Self::MirrorUnreadable(_)
             | Self::NotPromoted(_)
             | Self::UnknownElectionType(_) => 42,
             Self::TooManyPartitions

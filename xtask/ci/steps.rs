@@ -219,7 +219,7 @@ pub(crate) const STEPS: &[Step] = &[
         .after(&["clients"])
         .uses(&[IP, NFT, GO, EXT4, STRACE]),
     step("upgrade", Full, Alone, Target("process", "cluster::upgrade"))
-        .what("a cluster of the first release is upgraded and downgraded under load")
+        .what("clusters of the first and the latest release are upgraded and downgraded under load")
         .after(&["clients"])
         .needs(&[GIT])
         .uses(&[IP, NFT, GO]),

@@ -7,6 +7,7 @@ use std::process::Command;
 use crate::cluster::bed::{Bed, Disks, Setup};
 use crate::cluster::clients::own::now_us;
 use crate::cluster::clients::real::Programs;
+use crate::cluster::history::History;
 use crate::cluster::operator::{
     Operation, SETTINGS, assert_rejected, await_everywhere, await_removal, broker,
     ignore_disk_usage, note, operate, settle, waiting,
@@ -17,8 +18,8 @@ use crate::process::binary;
 use crate::support::{LIMIT, eventually, root};
 use crate::topology::metadata;
 
-/// The commit to upgrade from, unless another one is given.
-const RELEASED: &str = "1ce8539";
+/// The commits to upgrade from, unless another one is given: the first release and the latest.
+const RELEASED: [&str; 2] = ["1ce8539", "3625c78e"];
 /// The environment variable with a binary to use instead of building a commit.
 const OLD_BINARY_NAME: &str = "KLAMM_OLD_BINARY";
 /// The alias `upgrade-test` passes this name, followed by its own arguments.
@@ -30,36 +31,57 @@ const BROKERS: usize = 3;
 fn an_upgrade_can_be_undone_until_it_is_finalized() {
     let programs = Programs::install();
     let mut arguments = std::env::args().skip_while(|argument| argument != TEST_NAME);
-    let new = binary();
-    let old = match std::env::var_os(OLD_BINARY_NAME) {
-        Some(path) => PathBuf::from(path),
-        None => build(&arguments.nth(1).unwrap_or_else(|| RELEASED.to_owned())),
+    // All are built first, because a build would delay the clients of a running cluster.
+    let old_binaries = match (std::env::var_os(OLD_BINARY_NAME), arguments.nth(1)) {
+        (Some(path), _) => vec![PathBuf::from(path)],
+        (None, Some(commit)) => vec![build(&commit)],
+        (None, None) => RELEASED.map(build).to_vec(),
     };
     let clients = Clients::AndReal(&programs);
+    let upgrades = old_binaries.iter().map(|old| upgrade_from(old, clients));
+    // Judged last, because a busy machine ends the test there.
+    for upgrade in upgrades.collect::<Vec<_>>() {
+        upgrade.waits.judge(&upgrade.history, upgrade.begun_us);
+    }
+}
+
+/// What the clients have seen during an upgrade.
+struct Upgrade {
+    waits: Waits,
+    history: History,
+    begun_us: u64,
+}
+
+fn upgrade_from(old: &Path, clients: Clients<'_>) -> Upgrade {
+    let new = &*binary();
     let waits = Waits::limited(clients);
     let mut bed = Bed::set_up(&Setup {
         brokers: BROKERS,
         hosts: BROKERS + 1,
         replication_factor: BROKERS,
         disks: Disks::Shared,
-        binary: old.clone(),
+        binary: old.to_owned(),
         settings: SETTINGS,
     });
     let mut begun_us = 0;
     let history = run_with_large_log(&mut bed, clients, |bed| {
         begun_us = now_us();
-        for (from, to) in [(&old, &new), (&new, &old), (&old, &new)] {
+        for (from, to) in [(old, new), (new, old), (old, new)] {
             (0..BROKERS).for_each(|at| replace(bed, at, from, to));
         }
         // A drain needs a broker that can take the replicas.
         bed.join(BROKERS);
-        finalize(bed, &old, &new);
+        finalize(bed, old, new);
         ignore_disk_usage(bed);
         operate(bed, &format!("drain {} --remove {}", bed.id(0), waiting()));
         await_removal(bed, 0);
         settle(bed);
     });
-    waits.judge(&history, begun_us);
+    Upgrade {
+        waits,
+        history,
+        begun_us,
+    }
 }
 
 /// Restarts a broker with another binary, as soon as the others can do without it.

@@ -177,7 +177,10 @@ impl Reader {
         let at_offset = i64::try_from(at_offset).map_err(|_| FrameError::Number("offset"))?;
         let kind = match kind {
             entry::NOOP => MetaKind::Noop,
-            entry::MEMBERSHIP => MetaKind::Membership(self.bytes.try_split_u32()?),
+            // Copied, because the log keeps it: a slice would keep the connection's buffer alive.
+            entry::MEMBERSHIP => {
+                MetaKind::Membership(Bytes::copy_from_slice(&self.bytes.try_split_u32()?))
+            }
             entry::ARCHIVE => {
                 MetaKind::Archive(ArchiveState::decode(&self.bytes.try_split_u32()?)?)
             }

@@ -28,6 +28,7 @@ mod group;
 mod guarded;
 mod opening;
 mod peers;
+mod recent;
 mod retention;
 mod staging;
 mod steps;
@@ -48,6 +49,7 @@ use opening::visible_when;
 pub use opening::{CopyFrom, DriverParams};
 pub use peers::OutgoingMessage;
 use peers::SendQueue;
+pub use recent::CacheBudget;
 use staging::StagingArea;
 use steps::Steps;
 pub use times::{ByTime, LookupError};
@@ -173,12 +175,20 @@ impl PartitionDriver {
     pub fn tick(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
         self.writes.retry(now);
         self.step(now, Event::Tick, outcomes);
+        self.release_entries();
+        self.sending.expire(now);
     }
 
     /// Reports that the disk has room again, and retries the writes that wait for it.
     pub fn room_was_made(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
         self.writes.retry_now();
         self.step(now, Event::Tick, outcomes);
+    }
+
+    /// Lets the partition keep written entries in memory for followers that are a little behind.
+    /// Without a budget, they are read from the log. Call it once, before the first batch.
+    pub fn set_cache_budget(&mut self, budget: CacheBudget) {
+        self.sending.set_budget(budget);
     }
 
     /// Applies changed settings of the topic.

@@ -17,6 +17,6 @@ mod driver;
 pub mod unclean;
 
 pub use driver::{
-    AppendOrigin, ByTime, CopyFrom, DriverParams, HoldingReport, Intake, LookupError,
+    AppendOrigin, ByTime, CacheBudget, CopyFrom, DriverParams, HoldingReport, Intake, LookupError,
     OfflineReason, OpenError, Outcome, OutgoingMessage, PartitionDriver, StageError, StagedBatch,
 };

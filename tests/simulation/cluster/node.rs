@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klamm_model::raft::MetaKind;
 use klamm_model::record_batch::RecordBatch;
 use klamm_model::{BrokerId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
-use klamm_partition::{CopyFrom, DriverParams, PartitionDriver};
+use klamm_partition::{CacheBudget, CopyFrom, DriverParams, PartitionDriver};
 use klamm_replication::{Members, ReplicaId};
 use klamm_storage::log_dir::{LogDirIdentity, LogDirOptions};
 use klamm_storage::{AppendTicket, Crash, Disk, LogConfig, LogDir, MemDisk, SyncTicket};
@@ -116,7 +116,12 @@ impl Node {
                 learner_bytes: 3_000,
             },
         };
-        PartitionDriver::open(params, log).expect("a consistent state")
+        let mut driver = PartitionDriver::open(params, log).expect("a consistent state");
+        driver.set_cache_budget(CacheBudget {
+            bytes_max: 2_000, // often used up
+            ..CacheBudget::default()
+        });
+        driver
     }
 
     /// Begins to copy another replica's log.

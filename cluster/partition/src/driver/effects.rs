@@ -31,6 +31,17 @@ impl PartitionDriver {
             self.go_offline(error.into(), outcomes);
         }
         self.report_cuts(now, outcomes);
+        if self.sending.shares_through(self.log.last_index()) {
+            self.release_entries();
+        }
+    }
+
+    /// Frees the memory of written entries that no follower is about to get.
+    pub(super) fn release_entries(&mut self) {
+        // While a truncation waits, the log has other entries under the same indexes.
+        if self.steps.are_done() {
+            self.sending.release(self.log.last_index());
+        }
     }
 
     /// Tells the replica about messages that carried fewer entries than it intended.
@@ -53,7 +64,7 @@ impl PartitionDriver {
                 }
                 if !metas.is_empty() {
                     let entries = metas.iter().cloned().map(LogEntry::Meta);
-                    self.sending.remember(entries, self.log.last_index());
+                    self.sending.remember(entries);
                     let metas = metas.into();
                     let step = Step::Journal { ticket, metas };
                     self.steps.push(step, &mut self.writes);
@@ -68,7 +79,7 @@ impl PartitionDriver {
                     self.log.place(&mut entries, self.wall);
                 }
                 let sent = entries.iter().cloned().map(LogEntry::Records);
-                self.sending.remember(sent, self.log.last_index());
+                self.sending.remember(sent);
                 self.steps.push(Step::Append(entries), &mut self.writes);
             }
             Effect::Truncate {
@@ -223,6 +234,8 @@ impl PartitionDriver {
     pub(super) fn go_offline(&mut self, error: OfflineReason, outcomes: &mut Vec<Outcome>) {
         self.say_farewell();
         self.replica.stop();
+        // A stopped replica gets no ticks, so its copies would never expire.
+        self.sending.truncate(LogIndex::ZERO);
         if self.offline.is_none() {
             self.offline = Some(error.clone());
             outcomes.push(Outcome::Offline { error });

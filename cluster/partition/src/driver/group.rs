@@ -155,16 +155,15 @@ impl PartitionDriver {
         replica.flat_map(Replica::followers)
     }
 
-    /// The followers that are at most 1,000 entries behind, all of which are still in memory. They
-    /// catch up almost immediately, so they may vote, lead, and serve reads. Followers that have
-    /// not reported any written entry to this leader are left out, since they may be down. Only a
-    /// leader can tell.
+    /// The followers that are at most 1,000 entries and a few messages behind. They catch up almost
+    /// immediately, so they may vote, lead, and serve reads. Followers that have not reported any
+    /// written entry to this leader are left out, since they may be down. Only a leader can tell.
     pub fn caught_up(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let end = self.log.last_index();
-        let recent = self.sending.first_in_memory();
+        let near_end = self.sending.first_near_end();
         let is_close = move |written: LogIndex| {
-            let has_rest_in_memory = recent.is_some_and(|recent| written.next() >= recent);
-            let is_near = written.0 + LAG_MAX >= end.0 && has_rest_in_memory;
+            let lacks_few_bytes = near_end.is_some_and(|first| written.next() >= first);
+            let is_near = written.0 + LAG_MAX >= end.0 && lacks_few_bytes;
             written > LogIndex::ZERO && (written >= end || is_near)
         };
         let followers = self.followers();

@@ -1,18 +1,19 @@
 //! Messages for the other replicas of the group, with their entries.
 //!
-//! The latest entries are kept in memory, so that they can be sent while they are still being
-//! written. For followers that are further behind, entries are read from the log.
+//! Entries are sent from [memory](super::recent) while they are still being written. For followers
+//! that are further behind, they are read from the log.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use klamm_model::raft::{DataEntry, LogEntry, Placement};
+use klamm_model::raft::{DataEntry, LogEntry};
 use klamm_model::record_batch::RecordBatch;
-use klamm_model::{LogIndex, Offset};
+use klamm_model::{Instant, LogIndex, Offset};
 use klamm_replication::{EntryId, Envelope, Members, PeerMessage, ReplicaId};
 use klamm_storage::{EntryInfo, Log, ReadError};
 
 use super::CopyFrom;
+use super::recent::{CacheBudget, RecentEntries};
 
 /// A message for another replica, with the entries of a [`PeerMessage::Append`].
 #[derive(Clone, Debug)]
@@ -26,8 +27,12 @@ pub struct OutgoingMessage {
 /// The messages for other replicas, and the entries that they may need.
 #[derive(Debug)]
 pub(super) struct SendQueue {
-    /// `None` if the group has no other replica.
-    recent: Option<RecentEntries>,
+    /// Whether the group has other replicas. If not, no entries are kept.
+    has_peers: bool,
+    recent: RecentEntries,
+    near_end: NearEnd,
+    /// For each follower, the entry after those in its latest append.
+    next_to_send: Vec<SendPosition>,
     message_bytes: usize,
     copy_from: CopyFrom,
     outgoing: Vec<OutgoingMessage>,
@@ -36,12 +41,25 @@ pub(super) struct SendQueue {
     cuts: Vec<(ReplicaId, LogIndex)>,
 }
 
+#[derive(Debug)]
+struct SendPosition {
+    follower: ReplicaId,
+    next: LogIndex,
+}
+
+/// A follower is near the end of the log if it lacks about this number of full messages. Copies of
+/// as many entries may wait for it in memory.
+const NEAR_MESSAGES: usize = 4;
+
 impl SendQueue {
     /// For a replica without a group. The parameters are those of
     /// [`DriverParams`](super::DriverParams).
     pub(super) fn new(message_bytes: usize, copy_from: CopyFrom) -> Self {
         Self {
-            recent: None,
+            has_peers: false,
+            recent: RecentEntries::new(NEAR_MESSAGES * message_bytes),
+            near_end: NearEnd::default(),
+            next_to_send: Vec::new(),
             message_bytes,
             copy_from,
             outgoing: Vec::new(),
@@ -49,42 +67,70 @@ impl SendQueue {
         }
     }
 
+    pub(super) fn set_budget(&mut self, budget: CacheBudget) {
+        self.recent.set_budget(budget);
+    }
+
     /// Begins to keep entries in memory if the group has other replicas than `own`, and stops if it
     /// has none.
     pub(super) fn members_changed(&mut self, own: ReplicaId, members: &Members) {
-        if members.all().eq([own]) {
-            self.recent = None;
-        } else if self.recent.is_none() {
-            self.recent = Some(RecentEntries::new(self.message_bytes));
+        self.has_peers = !members.all().eq([own]);
+        self.next_to_send.clear();
+        if !self.has_peers {
+            self.truncate(LogIndex::ZERO);
         }
     }
 
-    /// Keeps the next entries of the log in memory for other replicas, if there are any. Entries up
-    /// to `written` are in the log already.
-    pub(super) fn remember(&mut self, entries: impl Iterator<Item = LogEntry>, written: LogIndex) {
-        if let Some(recent) = &mut self.recent {
-            entries.for_each(|entry| recent.push(entry, written));
+    /// Keeps the next entries of the log in memory for other replicas, if there are any.
+    pub(super) fn remember(&mut self, entries: impl Iterator<Item = LogEntry>) {
+        if !self.has_peers {
+            return;
         }
+        for entry in entries {
+            self.near_end.add(&entry, self.message_bytes);
+            self.recent.push(entry);
+        }
+    }
+
+    /// Whether [`release`](Self::release) would free the buffer of an entry.
+    pub(super) fn shares_through(&self, written: LogIndex) -> bool {
+        self.recent.shares_through(written)
+    }
+
+    /// Drops the entries up to `written`, which must be in the log, and keeps copies of those that a
+    /// follower is about to get.
+    pub(super) fn release(&mut self, written: LogIndex) {
+        let Some(first) = self.recent.first() else {
+            return;
+        };
+        // A follower that needs an earlier entry reads the log, and may do so for long.
+        let positions = self.next_to_send.iter().map(|position| position.next);
+        let needed_from = positions.filter(|next| *next >= first).min();
+        self.recent
+            .release(written, needed_from.unwrap_or(written.next()));
+    }
+
+    /// Drops copies that have waited for too long.
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.recent.expire(now);
     }
 
     /// Fills in where segments begin, for entries that arrived without this information. All
     /// entries must be in the log.
     pub(super) fn settle(&mut self, log: &Log) {
-        if let Some(recent) = &mut self.recent {
-            recent.settle(log);
-        }
+        self.recent.settle(log);
     }
 
     /// Forgets the entries from `from` on.
     pub(super) fn truncate(&mut self, from: LogIndex) {
-        if let Some(recent) = &mut self.recent {
-            recent.truncate(from);
-        }
+        self.recent.truncate(from);
+        self.near_end.truncate(from);
     }
 
-    /// Index of the first entry in memory.
-    pub(super) fn first_in_memory(&self) -> Option<LogIndex> {
-        self.recent.as_ref()?.first()
+    /// The first entry that is near the end of the log; `None` if none was appended since the log was
+    /// opened.
+    pub(super) fn first_near_end(&self) -> Option<LogIndex> {
+        self.near_end.starts.front().copied()
     }
 
     /// Adds a message, with its entries, to the outgoing ones. If the entries cannot be read, the
@@ -96,9 +142,9 @@ impl SendQueue {
         members: &Members,
         committed: Offset,
     ) {
-        let Some(recent) = &self.recent else {
+        if !self.has_peers {
             return;
-        };
+        }
         let to = envelope.to;
         refer_to_copy(&mut envelope, log, || {
             match members.learners.contains(&to) {
@@ -112,8 +158,11 @@ impl SendQueue {
                 false => log.size_bytes_before(committed) >= self.copy_from.voter_bytes,
             }
         });
-        match with_entries(envelope, recent, log) {
+        match with_entries(envelope, &self.recent, log, self.message_bytes) {
             Ok((outgoing, cut)) => {
+                if let Some(last) = outgoing.entries.last() {
+                    self.note_sent(to, last.index());
+                }
                 self.outgoing.push(outgoing);
                 self.cuts.extend(cut.map(|through| (to, through)));
             }
@@ -121,6 +170,15 @@ impl SendQueue {
                 let partition = log.topic_partition();
                 tracing::warn!(%partition, %error, "entries for a follower cannot be read");
             }
+        }
+    }
+
+    fn note_sent(&mut self, follower: ReplicaId, through: LogIndex) {
+        let next = through.next();
+        let mut positions = self.next_to_send.iter_mut();
+        match positions.find(|position| position.follower == follower) {
+            Some(position) => position.next = next,
+            None => self.next_to_send.push(SendPosition { follower, next }),
         }
     }
 
@@ -136,81 +194,28 @@ impl SendQueue {
     }
 }
 
-/// The latest entries of the log, some of which may not be written yet.
-#[derive(Debug)]
-struct RecentEntries {
-    entries: VecDeque<LogEntry>,
-    bytes: usize,
-    /// Maximum size of the entries in one message, unless the first batch alone is larger.
-    message_bytes: usize,
+/// The last entries of the log, divided into runs of about one full message.
+#[derive(Debug, Default)]
+struct NearEnd {
+    /// The first entry of each run. The last run is still growing.
+    starts: VecDeque<LogIndex>,
+    last_run_bytes: usize,
 }
 
-impl RecentEntries {
-    /// Written entries are kept for this number of full messages.
-    const KEPT_MESSAGES: usize = 4;
-    /// Maximum number of written entries to keep, if they are small.
-    const KEPT_ENTRIES: usize = 4_096;
-
-    fn new(message_bytes: usize) -> Self {
-        Self {
-            entries: VecDeque::new(),
-            bytes: 0,
-            message_bytes,
-        }
-    }
-
-    /// Adds the next entry of the log. Entries up to `written` may be dropped.
-    fn push(&mut self, entry: LogEntry, written: LogIndex) {
-        self.bytes += entry.size_bytes();
-        self.entries.push_back(entry);
-        let is_spare = |entry: &mut LogEntry| entry.index() <= written;
-        let kept_bytes = Self::KEPT_MESSAGES * self.message_bytes;
-        while self.bytes > kept_bytes || self.entries.len() > Self::KEPT_ENTRIES {
-            let Some(oldest) = self.entries.pop_front_if(is_spare) else {
-                return;
-            };
-            self.bytes -= oldest.size_bytes();
-        }
-    }
-
-    /// Fills in where segments begin, for entries that arrived without this information. All
-    /// entries must be in the log.
-    fn settle(&mut self, log: &Log) {
-        for entry in &mut self.entries {
-            if let LogEntry::Records(entry) = entry
-                && entry.placement == Placement::Undecided
-            {
-                entry.placement = log.placement_at(entry.batch.base_offset());
+impl NearEnd {
+    fn add(&mut self, entry: &LogEntry, message_bytes: usize) {
+        if self.starts.is_empty() || self.last_run_bytes >= message_bytes {
+            if self.starts.len() > NEAR_MESSAGES {
+                self.starts.pop_front();
             }
+            self.starts.push_back(entry.index());
+            self.last_run_bytes = 0;
         }
+        self.last_run_bytes += entry.size_bytes();
     }
 
-    /// Index of the first entry in memory.
-    fn first(&self) -> Option<LogIndex> {
-        self.entries.front().map(LogEntry::index)
-    }
-
-    /// Removes the entries from `from` on.
     fn truncate(&mut self, from: LogIndex) {
-        while let Some(last) = self.entries.pop_back_if(|last| last.index() >= from) {
-            self.bytes -= last.size_bytes();
-        }
-    }
-
-    /// Returns up to `count` entries from `first` on, as many as fit into a message; `None` if the
-    /// first one is not in memory.
-    fn from(&self, first: LogIndex, count: usize) -> Option<Vec<LogEntry>> {
-        let oldest = self.entries.front()?.index();
-        let at = usize::try_from(first.0.checked_sub(oldest.0)?).ok()?;
-        let mut bytes = 0;
-        let fits = |entry: &&LogEntry| {
-            let is_first = bytes == 0;
-            bytes += entry.size_bytes();
-            is_first || bytes <= self.message_bytes
-        };
-        let wanted = self.entries.iter().skip(at).take(count);
-        let entries: Vec<_> = wanted.take_while(fits).cloned().collect();
-        (!entries.is_empty()).then_some(entries)
+        self.starts.retain(|start| *start < from);
     }
 }
 
@@ -242,6 +247,7 @@ fn with_entries(
     mut envelope: Envelope,
     recent: &RecentEntries,
     log: &mut Log,
+    message_bytes: usize,
 ) -> Result<(OutgoingMessage, Option<LogIndex>), ReadError> {
     let PeerMessage::Append {
         previous, count, ..
@@ -254,9 +260,9 @@ fn with_entries(
     let wanted = *count as usize;
     let mut entries = Vec::new();
     if wanted > 0 {
-        entries = match recent.from(first, wanted) {
+        entries = match recent.read(first, wanted, message_bytes) {
             Some(entries) => entries,
-            None => from_log(log, first, wanted, recent.message_bytes)?,
+            None => from_log(log, first, wanted, message_bytes)?,
         };
     }
     *count = u32::try_from(entries.len()).expect("not more than were wanted");

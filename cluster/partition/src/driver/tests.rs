@@ -18,6 +18,7 @@ mod archive;
 mod giving_way;
 mod group;
 mod members;
+mod memory;
 mod room;
 mod segments;
 mod times;

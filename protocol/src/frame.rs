@@ -96,6 +96,15 @@ impl FrameDecoder {
         }
     }
 
+    /// Frees a buffer that was made for large frames, unless bytes are pending. Without this, a
+    /// decoder that has no `spare` would reuse the largest buffer that it ever needed.
+    pub fn release_large_buffer(&mut self) {
+        if self.has_grown && self.received.is_empty() {
+            self.received = BytesMut::new();
+            self.has_grown = false;
+        }
+    }
+
     /// Exchanges the buffer with its pending bytes, so that another thread can add to it.
     pub fn replace_buffer(&mut self, buffer: BytesMut) -> BytesMut {
         self.has_grown = true;
@@ -207,6 +216,22 @@ mod tests {
         }
         second.return_buffer(&mut spare);
         assert_eq!((spare.capacity(), second.received.capacity()), (0, 0));
+    }
+
+    #[test]
+    fn a_large_buffer_is_released_once_its_bytes_are_handled() {
+        let mut decoder = FrameDecoder::new(1 << 20);
+        feed(&mut decoder, &100_000_i32.to_be_bytes());
+        let frame = loop {
+            decoder.release_large_buffer();
+            feed(&mut decoder, &[0; 1_000]);
+            if let Some(frame) = decoder.next_frame().unwrap() {
+                break frame;
+            }
+        };
+        assert!(!frame.is_unique());
+        decoder.release_large_buffer();
+        assert!(frame.is_unique());
     }
 
     #[test]

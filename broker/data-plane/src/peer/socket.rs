@@ -116,6 +116,7 @@ impl Frames {
 
     /// The next frame if it has already arrived. Does not read from the socket.
     pub fn next_buffered(&mut self) -> Result<Option<Bytes>, FrameError> {
+        self.decoder.release_large_buffer();
         self.decoder.next_frame()
     }
 

@@ -114,7 +114,13 @@ impl OffsetMap {
     }
 
     fn grow(&mut self) {
-        let length = (self.slots.len() * 2).min(self.slots_max);
+        // The old slots exist beside the new ones, so the last step begins at half of the limit.
+        let doubled = self.slots.len() * 2;
+        let half = self.slots_max / 2;
+        let length = match self.slots.len() < half {
+            true => doubled.min(half),
+            false => self.slots_max,
+        };
         let old = std::mem::replace(&mut self.slots, vec![Slot::default(); length]);
         for slot in old.into_iter().filter(|slot| slot.next != 0) {
             let at = self.find(slot.hash);
@@ -162,6 +168,22 @@ mod tests {
             assert_eq!(map.get(&key.to_be_bytes()), Some(Offset::new(last)));
         }
         assert_eq!(map.get(b"other"), None);
+    }
+
+    #[test]
+    fn a_growing_map_takes_half_as_much_more_than_its_limit_at_most() {
+        for slots_max in [2_048, 2_051, 4_100, 8_000] {
+            let mut map = OffsetMap::new(slots_max * SLOT_BYTES, 0.9, 7);
+            for key in 0_u32.. {
+                let before = map.slots.len();
+                if !map.put(&key.to_be_bytes(), Offset::ZERO) {
+                    break;
+                }
+                let after = map.slots.len();
+                assert!(after == before || before + after <= slots_max * 3 / 2);
+            }
+            assert_eq!(map.used, slots_max * 9 / 10);
+        }
     }
 
     #[test]

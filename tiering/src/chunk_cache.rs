@@ -35,6 +35,8 @@ pub struct ChunkCacheConfig {
     pub bytes_max: u64,
     /// Size of a chunk in bytes, at least 1.
     pub chunk_bytes: u64,
+    /// Maximum number of concurrent requests to the store, at least 1. Each holds a chunk in memory.
+    pub fetches_max: usize,
 }
 
 impl ChunkCacheConfig {
@@ -54,12 +56,6 @@ pub struct ChunkCacheStats {
     pub bytes: u64,
 }
 
-/// Maximum number of concurrent requests to the store. Each holds a chunk in memory.
-const FETCHES_MAX: usize = 32;
-
-/// Number of requests that must remain available when reading ahead.
-const FETCHES_FREE_FOR_AHEAD: usize = FETCHES_MAX / 2;
-
 /// A chunk, identified by its object and its number.
 type ChunkId = (ObjectKey, u64);
 
@@ -74,6 +70,8 @@ pub(crate) struct ChunkCache {
     disk: Arc<Disk>,
     flights: Arc<SingleFlight<ChunkId, Bytes, StoreError>>,
     fetching: Arc<Semaphore>,
+    /// Number of requests that must remain available when reading ahead.
+    fetches_reserved: usize,
     hits: AtomicU64,
     fetches: Arc<AtomicU64>,
 }
@@ -123,7 +121,8 @@ impl ChunkCache {
             chunk_bytes: config.chunk_bytes.max(1),
             disk: Arc::new(Disk { files, ..disk }),
             flights: Arc::new(SingleFlight::new()),
-            fetching: Arc::new(Semaphore::new(FETCHES_MAX)),
+            fetching: Arc::new(Semaphore::new(config.fetches_max)),
+            fetches_reserved: config.fetches_max / 2,
             hits: AtomicU64::new(0),
             fetches: Arc::default(),
         }
@@ -185,7 +184,7 @@ impl ChunkCache {
             return;
         }
         for chunk in self.chunks_of(range) {
-            let is_quiet = self.fetching.available_permits() > FETCHES_FREE_FOR_AHEAD;
+            let is_quiet = self.fetching.available_permits() > self.fetches_reserved;
             if is_quiet && !self.is_kept(object, chunk) {
                 drop(self.fetch(object, chunk));
             }

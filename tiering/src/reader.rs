@@ -38,12 +38,6 @@ pub struct ArchiveReaderConfig {
     pub read_ahead: ReadAheadLimits,
 }
 
-impl ArchiveReaderConfig {
-    /// The default size of cached indexes in memory. It is enough for a hundred objects of a
-    /// gigabyte.
-    pub const INDEX_BYTES_MAX: u64 = 64 << 20;
-}
-
 /// Reads the archives of all partitions in a store.
 #[derive(Debug)]
 pub struct ArchiveReader {

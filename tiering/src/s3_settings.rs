@@ -33,6 +33,9 @@ pub struct S3Settings {
     /// The access keys; `None` for AWS's default sources: environment variables, profile, web
     /// identity, container (ECS, EKS), machine (IMDSv2). Single sign-on is not supported.
     pub keys: Option<S3Keys>,
+    /// Number of parts of one upload that are sent concurrently, at least 1. Each takes 8 MiB of
+    /// memory.
+    pub parts_in_flight_max: usize,
 }
 
 /// The checksum that protects the content of objects during transfer. The store refuses content
@@ -121,6 +124,7 @@ impl S3Settings {
             encryption: S3Encryption::default(),
             ca_bundle: None,
             keys: None,
+            parts_in_flight_max: 4,
         }
     }
 

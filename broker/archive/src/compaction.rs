@@ -15,7 +15,7 @@ use klamm_tiering::{
 };
 
 use crate::local_state::ArchivedPartition;
-use crate::revising::{OBJECT_BYTES, Reviser, RevisionError};
+use crate::revising::{Reviser, RevisionError};
 use crate::task_status::{TaskStatus, start_task};
 use crate::{Archiver, OpenArchive, removing, table};
 
@@ -32,6 +32,8 @@ pub(crate) struct LastCompaction {
     at: Instant,
     /// When the need for another one was last checked.
     checked_at: Instant,
+    /// If its keys did not fit into memory: the end that further passes have to reach.
+    goal: Option<Offset>,
 }
 
 fn duty(partition: &ArchivedPartition) -> &TaskStatus {
@@ -72,7 +74,8 @@ pub(crate) fn tend_when_due(
     let (now, settings) = (archiver.shard.clock.now(), archiver.shard.config());
     let is_due = bound(partition).is_some_and(|bound| {
         last(partition).is_none_or(|last| {
-            bound > last.end && now.since(last.checked_at) >= settings.log.retention_check_interval
+            let is_time = now.since(last.checked_at) >= settings.log.retention_check_interval;
+            bound > last.end && (is_time || last.goal.is_some())
         })
     });
     if is_due && settings.cleaner.enabled {
@@ -101,6 +104,7 @@ async fn tend(
         end: Offset::ZERO,
         at: now,
         checked_at: now,
+        goal: None,
     });
     let (config, cleaner) = (partition.config(), archiver.shard.config().cleaner.clone());
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
@@ -112,6 +116,7 @@ async fn tend(
         ..before
     };
     if is_overdue
+        || before.goal.is_some()
         || is_dirty(
             &objects[..count],
             before.end,
@@ -123,8 +128,9 @@ async fn tend(
             revision: reviser.revision.clone(),
             count,
             first_dirty: before.end,
+            object_bytes: archiver.memory().rewritten_object_bytes() as u64,
             config: CleanerConfig {
-                dedupe_buffer_bytes: cleaner.dedupe_buffer_bytes,
+                dedupe_buffer_bytes: cleaner.archive_dedupe_buffer_bytes,
                 load_factor: cleaner.load_factor,
                 io_buffer_bytes: cleaner.io_buffer_bytes,
                 hash_seed: u128::from_le_bytes(entropy::random_bytes()),
@@ -133,10 +139,16 @@ async fn tend(
                 .then(|| wall.plus_millis(-signed(config.min_compaction_lag_ms))),
             times: (wall, signed(config.delete_retention_ms)),
         };
-        let (end, written) = archive.run(work.run()).await?;
+        let Pass {
+            end,
+            written,
+            is_map_full,
+        } = archive.run(work.run()).await?;
         tracing::debug!(partition = %partition.id(), %end, objects = written.len(), "archive compacted");
         removing::delete_later(archiver, partition, reviser.finish(written).await?);
         (after.end, after.at) = (end, now);
+        let goal = before.goal.unwrap_or(bound);
+        after.goal = (is_map_full && end < goal).then_some(goal);
     }
     partition.local().compacted.set(Some(after));
     Ok(())
@@ -156,11 +168,23 @@ struct Compaction {
     revision: Arc<Revision>,
     count: usize,
     first_dirty: Offset,
+    /// The size of new objects. Each is in memory while it is written.
+    object_bytes: u64,
     config: CleanerConfig,
     /// It ends before the first object with a later record.
     newest: Option<Timestamp>,
     /// The time, and `delete.retention.ms`.
     times: (Timestamp, i64),
+}
+
+/// The result of a [`Compaction`].
+struct Pass {
+    /// The end of the compacted part.
+    end: Offset,
+    /// The new objects.
+    written: Vec<ArchivedObject>,
+    /// Whether it ended early, because no more keys fit into memory.
+    is_map_full: bool,
 }
 
 struct Filter(BatchCompaction);
@@ -174,8 +198,7 @@ impl BatchFilter for Filter {
 }
 
 impl Compaction {
-    /// Returns the end of the compacted part, and the new objects.
-    async fn run(self) -> Result<(Offset, Vec<ArchivedObject>), RewriteError> {
+    async fn run(self) -> Result<Pass, RewriteError> {
         let (mut objects, mut aborted) = (&self.revision.objects[..0], Vec::new());
         for object in &self.revision.objects[..self.count] {
             let index = self.archive.index(object).await?;
@@ -194,6 +217,7 @@ impl Compaction {
             SegmentIndex::each_once(aborted),
             self.times,
         );
+        let mut is_map_full = false;
         'objects: for object in objects
             .iter()
             .filter(|object| object.end() > self.first_dirty)
@@ -210,6 +234,7 @@ impl Compaction {
                 let has_room;
                 (has_room, compaction) = mapped.await.expect("mapping does not panic");
                 if !has_room {
+                    is_map_full = true;
                     break 'objects;
                 }
             }
@@ -223,13 +248,21 @@ impl Compaction {
                 Some(*sum)
             });
             let (run, new);
-            (run, rest) = rest.split_at(sums.take_while(|sum| *sum <= OBJECT_BYTES).count().max(1));
+            (run, rest) = rest.split_at(
+                sums.take_while(|sum| *sum <= self.object_bytes)
+                    .count()
+                    .max(1),
+            );
             (filter, new) = self
                 .archive
-                .rewrite(&self.revision, run, OBJECT_BYTES, filter)
+                .rewrite(&self.revision, run, self.object_bytes, filter)
                 .await?;
             written.extend(new);
         }
-        Ok((end.max(self.first_dirty), written))
+        Ok(Pass {
+            end: end.max(self.first_dirty),
+            written,
+            is_map_full,
+        })
     }
 }

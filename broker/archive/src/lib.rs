@@ -53,7 +53,7 @@ use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_data_plane::throttle::Throttle;
 use klamm_model::{Instant, Offset, PartitionIndex};
-use klamm_settings::{ArchiveConfig, ArchivePlace};
+use klamm_settings::{ArchiveConfig, ArchivePlace, MemoryBudget};
 use klamm_storage::{ExportError, ExportReader, GroupId};
 use klamm_tiering::{ArchiveReader, ObjectStore};
 use tokio::runtime::Handle;
@@ -71,14 +71,6 @@ use table::iceberg::Lakes;
 
 /// The folders in the first log directory that hold only copies of what the archive has.
 pub const TEMPORARY_DIRECTORIES: [&str; 2] = [opening::CACHE_DIRECTORY, verification::DIRECTORY];
-
-/// Objects that a broker writes at the same time. Each needs a thread to read and check it, and
-/// memory for a few parts.
-const COPIES_MAX: usize = 4;
-
-/// Partitions whose tables are written at the same time. Each needs memory for the records of a
-/// plan and for their files.
-const TABLES_MAX: usize = 2;
 
 /// The archive of this broker: its store, threads, caches and rate limits.
 pub struct Archiver {
@@ -102,7 +94,9 @@ pub struct Archiver {
     pub trouble: RefCell<Option<String>>,
     /// Local state of the archived partitions that have a replica here.
     partitions: RefCell<BTreeMap<GroupId, Rc<ArchivedPartition>>>,
+    /// For writing an object. Each needs a thread to read and check it, and memory for its parts.
     turns: Semaphore,
+    /// For writing to a table. Each needs memory for the records of a plan and for their files.
     table_turns: Semaphore,
     /// Shared state of the Iceberg tables and catalogues of all topics.
     lakes: Lakes,
@@ -148,6 +142,7 @@ impl Archiver {
         runtime: Handle,
     ) -> Self {
         let clock = shard.clock;
+        let memory = shard.config().memory;
         let config = &shard.config().archive;
         let registry = Registry::new(config.registry.clone(), http_client, runtime.clone());
         Self {
@@ -162,8 +157,8 @@ impl Archiver {
             disk_order: Cell::default(),
             is_list_newer: Cell::new(false),
             trouble: RefCell::default(),
-            turns: Semaphore::new(COPIES_MAX),
-            table_turns: Semaphore::new(TABLES_MAX),
+            turns: Semaphore::new(memory.archive_uploads()),
+            table_turns: Semaphore::new(MemoryBudget::TABLE_WRITERS),
             lakes: Lakes::new(connect_catalog),
             registry: Arc::new(registry),
             throttle: Arc::new(Throttle::new(clock)),
@@ -176,6 +171,10 @@ impl Archiver {
             erasure: Job::default(),
             compaction_turns: Semaphore::new(1),
         }
+    }
+
+    fn memory(&self) -> MemoryBudget {
+        self.shard.config().memory
     }
 
     /// Returns a partition with its local archive state, which is kept until the partition is

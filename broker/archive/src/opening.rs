@@ -269,14 +269,22 @@ fn reader_config(config: &BrokerConfig, place: &ArchivePlace) -> ArchiveReaderCo
             (free / CACHE_SHARE_OF_DISK).min(CACHE_BYTES_MAX)
         }
     });
+    let fetches_max = config.memory.archive_downloads();
+    // Half of the requests are for records that a consumer waits for.
+    let ahead_bytes_max = fetches_max as u64 / 2 * ChunkCacheConfig::CHUNK_BYTES;
+    let usual = ReadAheadLimits::default();
     ArchiveReaderConfig {
         cache: ChunkCacheConfig {
             directory: log_dir.join(CACHE_DIRECTORY),
             bytes_max,
             chunk_bytes: ChunkCacheConfig::CHUNK_BYTES,
+            fetches_max,
         },
-        index_bytes_max: ArchiveReaderConfig::INDEX_BYTES_MAX,
-        read_ahead: ReadAheadLimits::default(),
+        index_bytes_max: config.memory.archive_index_bytes() as u64,
+        read_ahead: ReadAheadLimits {
+            bytes_max: usual.bytes_max.min(ahead_bytes_max),
+            ..usual
+        },
     }
 }
 

@@ -14,9 +14,6 @@ use crate::reconciling::matching_objects;
 use crate::step_error::StepError;
 use crate::{Archiver, OpenArchive, location};
 
-/// The size of new objects. Each is in memory while it is written.
-pub(crate) const OBJECT_BYTES: u64 = 64 << 20;
-
 /// Why objects were not replaced. The archive is whole, and the next attempt continues.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RevisionError {

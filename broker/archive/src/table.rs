@@ -164,7 +164,7 @@ pub(super) fn tend_when_due(
     partition: &Rc<ArchivedPartition>,
 ) {
     let now = archiver.shard.clock.now();
-    let is_due = is_due(partition, now) || iceberg::is_out_of_step(archiver, partition);
+    let is_due = is_due(archiver, partition, now) || iceberg::is_out_of_step(archiver, partition);
     let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
     if is_due || needs_counts {
         start_task(
@@ -179,7 +179,13 @@ pub(super) fn tend_when_due(
     }
 }
 
-fn is_due(partition: &ArchivedPartition, now: Instant) -> bool {
+/// The size of the records in one plan: `klamm.table.flush.bytes`, if the memory allows it.
+fn plan_bytes(archiver: &Archiver, partition: &Partition) -> u64 {
+    let affordable = archiver.memory().table_plan_bytes() as u64;
+    partition.config().table.flush_bytes.min(affordable)
+}
+
+fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> bool {
     let driver = partition.driver();
     let end = end(&driver);
     let is_waiting = is_wanted(partition) && driver.decided_offset() > end;
@@ -198,7 +204,7 @@ fn is_due(partition: &ArchivedPartition, now: Instant) -> bool {
         || config.is_iceberg && !counts::has_plans(partition)
         || Some(end) < partition.local().urgent_end.get()
         || end < driver.log_start_offset().max(driver.epoch_start())
-        || driver.log().size_bytes_after(end) >= config.flush_bytes
+        || driver.log().size_bytes_after(end) >= plan_bytes(archiver, partition)
         || duty(partition).waits_for(now) >= Duration::from_millis(config.flush_ms)
 }
 

@@ -135,6 +135,7 @@ fn reader(archiver: &Archiver, archive: &OpenArchive) -> ArchiveReader {
             directory: archiver.shard.config().identity.log_dirs[0].join(DIRECTORY),
             bytes_max: 0,
             chunk_bytes: ChunkCacheConfig::CHUNK_BYTES,
+            fetches_max: archiver.memory().archive_downloads(),
         },
         index_bytes_max: 0,
         read_ahead: ReadAheadLimits {

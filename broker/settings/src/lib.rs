@@ -42,6 +42,7 @@ pub use error::{SettingsConflict, SettingsError, UnknownSetting};
 pub use ingest::{DeviceListeners, INGEST_LISTENER, IngestConfig, MQTT_LISTENER};
 pub use initial_users::{InitialUsers, InitialUsersError};
 pub use klamm_identity::tls::ClientTls;
+pub use memory::MemoryBudget;
 pub use page::settings_page;
 pub use push::PushConfig;
 pub use registry::{RegistryConfig, RegistryServer};

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use klamm_identity::cluster::ClusterSecrets;
 use klamm_metadata::setting::{Setting, Value};
-use klamm_metadata::{BalanceMode, BrokerLayers, TopicConfig};
+use klamm_metadata::{BalanceMode, BrokerLayers, ConfigSource, TopicConfig};
 use klamm_model::BrokerId;
 
 use super::listeners::{ListenerSettings, host_and_port};
@@ -24,7 +24,7 @@ use super::typed::{
     LogConfig, LogFormat, PeerSecurity, ProduceValidation, ProducerConfig, QuotaConfig,
     ThrottleConfig, TopicCreationConfig, WriterMode,
 };
-use super::{IngestConfig, InitialUsers, SecurityConfig, Settings, SettingsConflict};
+use super::{IngestConfig, InitialUsers, MemoryBudget, SecurityConfig, Settings, SettingsConflict};
 
 /// Finds values in the layers. A name without a row is a bug in Klamm.
 struct Resolver<'a> {
@@ -82,6 +82,7 @@ pub(super) fn resolve_with(
         topics: r.topic_creation(),
         topic_defaults: Arc::new(topic_defaults),
         log: r.log(),
+        memory: r.memory(),
         cleaner: r.cleaner(),
         archive,
         fetch: r.fetch(),
@@ -289,12 +290,30 @@ impl Resolver<'_> {
         }
     }
 
+    fn memory(&self) -> MemoryBudget {
+        match self.number("klamm.memory.bytes") {
+            -1 => MemoryBudget::of_process(),
+            given => MemoryBudget::new(clamp(given)),
+        }
+    }
+
+    /// The size of a buffer. Its share of the memory limits the default, but not a size that was set.
+    fn buffer_size(&self, name: &str, share_bytes: usize) -> usize {
+        match self.layers.broker_value_and_source(self.row(name)) {
+            Some((_, ConfigSource::Default)) => self.size(name).min(share_bytes),
+            _ => self.size(name),
+        }
+    }
+
     fn cleaner(&self) -> CleanerConfig {
+        let memory = self.memory();
+        let key_bytes = |share| self.buffer_size("log.cleaner.dedupe.buffer.size", share);
         CleanerConfig {
             enabled: self.flag("log.cleaner.enable"),
             threads: self.size("log.cleaner.threads"),
             backoff: self.millis("log.cleaner.backoff.ms"),
-            dedupe_buffer_bytes: self.size("log.cleaner.dedupe.buffer.size"),
+            dedupe_buffer_bytes: key_bytes(memory.compaction_key_bytes()),
+            archive_dedupe_buffer_bytes: key_bytes(memory.archive_key_bytes()),
             load_factor: self.real("log.cleaner.io.buffer.load.factor"),
             io_buffer_bytes: self.size("log.cleaner.io.buffer.size"),
             io_max_bytes_per_second: self.real("log.cleaner.io.max.bytes.per.second"),

@@ -22,6 +22,7 @@ fn load(pairs: &[(&str, &str)]) -> Result<BrokerConfig, String> {
     BrokerConfig::load(&sources(pairs)).map_err(|error| error.to_string())
 }
 
+mod memory;
 mod prefixes;
 mod providers;
 mod security;
@@ -91,7 +92,6 @@ fn without_settings_the_broker_only_serves_this_machine() {
     assert!(config.topics.auto_create);
     assert_eq!(config.topic_defaults.retention_ms, Some(168 * 3_600_000));
     assert_eq!(config.topic_defaults.segment_ms, 168 * 3_600_000);
-    assert!(config.network.queued_max_request_bytes >= config.network.request_max_bytes);
     assert!(config.network.queued_max_request_bytes <= 1 << 30);
     assert_eq!(config.warnings(), Vec::<String>::new());
 }

@@ -17,7 +17,7 @@ use klamm_tiering::{CatalogSettings, S3Settings};
 
 use super::registry::RegistryConfig;
 use super::{AuthorizerConfig, InitialUsers, SecurityConfig, Settings, TlsConfig, TokenConfig};
-use crate::{INGEST_LISTENER, IngestConfig, MQTT_LISTENER, PushConfig};
+use crate::{INGEST_LISTENER, IngestConfig, MQTT_LISTENER, MemoryBudget, PushConfig};
 
 /// All settings of a broker.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,6 +44,8 @@ pub struct BrokerConfig {
     pub topic_defaults: Arc<TopicConfig>,
     /// Periodic tasks on the log directories.
     pub log: LogConfig,
+    /// `klamm.memory.bytes`, and the limits that follow from it.
+    pub memory: MemoryBudget,
     /// Compaction.
     pub cleaner: CleanerConfig,
     /// The archive.
@@ -292,8 +294,10 @@ pub struct CleanerConfig {
     pub threads: usize,
     /// `log.cleaner.backoff.ms`.
     pub backoff: Duration,
-    /// `log.cleaner.dedupe.buffer.size`, for all threads together.
+    /// `log.cleaner.dedupe.buffer.size`, or a limit derived from the memory; for all threads together.
     pub dedupe_buffer_bytes: usize,
+    /// The same for a compaction of the archive.
+    pub archive_dedupe_buffer_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`, 0 to 1.
     pub load_factor: f64,
     /// `log.cleaner.io.buffer.size`, for all threads together.
@@ -399,8 +403,7 @@ pub struct NetworkConfig {
     pub request_max_bytes: usize,
     /// `telemetry.max.bytes`.
     pub telemetry_max_bytes: usize,
-    /// `queued.max.request.bytes`, or a limit derived from the memory; at least
-    /// `request_max_bytes`.
+    /// `queued.max.request.bytes`, or a limit derived from the memory.
     pub queued_max_request_bytes: usize,
     /// `klamm.queued.max.response.bytes`, or a limit derived from the memory.
     pub queued_max_response_bytes: usize,

@@ -20,6 +20,7 @@ pub(crate) struct Bucket {
     pub(crate) checksum: S3Checksum,
     /// See [`signs_bodies`].
     pub(crate) signs_bodies: bool,
+    pub(crate) parts_in_flight_max: usize,
     encryption: S3Encryption,
 }
 
@@ -35,6 +36,7 @@ impl Bucket {
             prefix,
             checksum: settings.checksum,
             signs_bodies: signs_bodies(settings),
+            parts_in_flight_max: settings.parts_in_flight_max,
             encryption: settings.encryption.clone(),
         }
     }

@@ -22,8 +22,6 @@ use crate::requests::{Bucket, algorithm};
 const IN_PARTS_BYTES: u64 = 16 * 1024 * 1024;
 /// The maximum number of parts in S3. Larger bodies have larger parts.
 const PARTS_MAX: u64 = 10_000;
-/// Number of parts of one upload that are sent concurrently. They take four times 8 MiB of memory.
-const IN_FLIGHT_MAX: usize = 4;
 
 /// Creates an object, unless it exists.
 pub(crate) async fn create(
@@ -126,7 +124,7 @@ impl Upload {
         let mut sending = JoinSet::new();
         let mut parts = BTreeMap::new();
         for (number, range) in (1..).zip(pieces(size_bytes, part_bytes)) {
-            if sending.len() == IN_FLIGHT_MAX {
+            if sending.len() >= self.bucket.parts_in_flight_max {
                 sent(&mut sending, &mut parts).await?;
             }
             let (content, added) = read_on(body.clone(), range, digest).await?;

@@ -32,7 +32,7 @@ pub enum KeyFormat {
 }
 
 /// Settings for building files. All replicas of a partition must use the same ones; otherwise they
-/// build different files.
+/// build different files. With another `row_group_bytes`, the files have the same keys and rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableConfig {
     /// The format of values, which determines their columns.

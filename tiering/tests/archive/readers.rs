@@ -26,6 +26,7 @@ pub(crate) fn reader(
             directory: world.directory.path().join("cache"),
             bytes_max: cache_bytes_max,
             chunk_bytes: CHUNK_BYTES,
+            fetches_max: 32,
         },
         index_bytes_max: 1 << 20,
         read_ahead,

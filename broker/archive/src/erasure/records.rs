@@ -12,7 +12,7 @@ use klamm_tiering::{BatchFilter, ObjectName, PartitionArchive, RewriteError, Sto
 use super::{ErasureError, PATIENCE, PAUSE, Selection};
 use crate::deleting::delete_from_disk;
 use crate::local_state::ArchivedPartition;
-use crate::revising::{OBJECT_BYTES, Reviser, RevisionError};
+use crate::revising::{Reviser, RevisionError};
 use crate::{Archiver, OpenArchive, removing, table};
 
 /// The search in a partition that is led here.
@@ -198,9 +198,10 @@ impl<'a> RecordSearch<'a> {
                 [object.clone()],
                 self.finder(),
             );
+            let object_bytes = self.archiver.memory().rewritten_object_bytes() as u64;
             let rewritten = self
                 .archive
-                .run(async move { objects.rewrite(&revision, &old, OBJECT_BYTES, finder).await });
+                .run(async move { objects.rewrite(&revision, &old, object_bytes, finder).await });
             written.extend(rewritten.await.map_err(RevisionError::from)?.1);
         }
         let unused = reviser.finish(written).await?;

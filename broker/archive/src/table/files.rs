@@ -50,8 +50,12 @@ pub(super) async fn write(
     let epoch = partition.driver().leader_epoch();
     // The settings may change before the files are written.
     let topic = partition.config();
-    let config =
+    let mut config =
         settings::config_for_new_files(&partition.id().topic, partition.topic_id(), &topic.table)?;
+    // The plan's size is not enough of a limit: its batches may be compressed, and a broker with more
+    // memory may have made it.
+    let affordable = archiver.memory().table_plan_bytes();
+    config.row_group_bytes = config.row_group_bytes.min(affordable);
     let schema = columns::of_version(archive, partition, part.schema).await?;
     let records = records::read(archiver, archive, partition, range).await?;
     let plan = TablePlan {

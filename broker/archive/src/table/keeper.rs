@@ -112,8 +112,10 @@ async fn keep_lake(
                 places::all_roots(archive, partition).await?,
             ),
         };
+        let affordable = archiver.memory().merged_file_bytes() as u64;
+        let merge_bytes = config.table.merge_bytes.min(affordable);
         let settings = KeeperSettings {
-            file_bytes: config.table.merges.then_some(config.table.merge_bytes),
+            file_bytes: config.table.merges.then_some(merge_bytes),
             delete_delay: archiver.shard.config().archive.delete_delay,
             earlier_roots: roots.clone(),
             turns: archiver.lakes.merge_turns.clone(),

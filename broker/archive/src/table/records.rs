@@ -14,7 +14,7 @@ use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 use crate::reading::{self, ArchiveFetch, ArchivedBatches};
 
-/// Bytes to read from the archive at once.
+/// Bytes to read from the archive at once, if the memory allows it.
 const ARCHIVED_BYTES: usize = 16 << 20;
 
 /// Whole batches in order, and the aborted transactions among them.
@@ -32,7 +32,7 @@ pub(super) async fn end_of_next(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<Offset, TableError> {
-    let bytes_max = partition.config().table.flush_bytes;
+    let bytes_max = super::plan_bytes(archiver, partition);
     let (from, committed, log_start) = place(partition);
     if from >= log_start {
         return Ok(end_in_log(archiver, partition, from..committed, bytes_max).await?);
@@ -104,6 +104,7 @@ pub(super) async fn read(
     range: Range<Offset>,
 ) -> Result<Records, TableError> {
     let mut records = Records::default();
+    let piece_bytes = ARCHIVED_BYTES.min(archiver.memory().table_plan_bytes());
     // The first records may have been deleted since the plan was made.
     let mut next = range.start.max(partition.driver().earliest_offset());
     while next < range.end {
@@ -113,7 +114,7 @@ pub(super) async fn read(
             records.logged = Some(logged);
             break;
         }
-        let archived = read_archived(archiver, partition, next, ARCHIVED_BYTES).await?;
+        let archived = read_archived(archiver, partition, next, piece_bytes).await?;
         next = archived.records.next_offset;
         records.archived.push(archived.records.records);
         records.aborted.extend(archived.aborted);

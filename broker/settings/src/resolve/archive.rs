@@ -203,6 +203,7 @@ impl Resolver<'_> {
             },
             ca_bundle: given("klamm.archive.s3.ca.bundle").map(PathBuf::from),
             keys,
+            parts_in_flight_max: self.memory().pieces_per_upload(),
             ..S3Settings::new(bucket)
         })
     }

@@ -26,7 +26,8 @@ impl Resolver<'_> {
             packet_bytes_max: self.size("klamm.mqtt.packet.max.bytes"),
             allows_plaintext_passwords: self.flag("klamm.ingest.plaintext.passwords"),
             connections_max: self.size("klamm.ingest.connections.max"),
-            buffer_bytes: self.size("klamm.ingest.buffer.bytes"),
+            buffer_bytes: self
+                .buffer_size("klamm.ingest.buffer.bytes", self.memory().device_bytes()),
             linger: self.millis("klamm.ingest.linger.ms"),
             timeout: self.millis("klamm.ingest.timeout.ms"),
         })

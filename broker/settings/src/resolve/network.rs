@@ -5,15 +5,8 @@ use std::time::Duration;
 use klamm_metadata::setting::{CONNECTION_RATE_MAX, CONNECTIONS_MAX, Value, counts_by_address};
 
 use super::{Resolver, clamp};
+use crate::SettingsConflict;
 use crate::typed::{ConnectionLimit, Listener, NetworkConfig};
-use crate::{SettingsConflict, memory};
-
-/// Upper limit for `queued.max.request.bytes` if the setting is -1.
-const QUEUED_BYTES_MAX: u64 = 1 << 30;
-const QUEUED_SHARE_OF_MEMORY: u64 = 4;
-/// Upper limit for `klamm.queued.max.response.bytes` if the setting is -1.
-const REPLIES_BYTES_MAX: u64 = 512 << 20;
-const REPLIES_SHARE_OF_MEMORY: u64 = 8;
 
 impl Resolver<'_> {
     /// The limits for client connections and requests.
@@ -88,10 +81,7 @@ impl Resolver<'_> {
         if queued > 0 {
             return Ok(clamp(queued));
         }
-        let share = (memory::size_bytes() / QUEUED_SHARE_OF_MEMORY).min(QUEUED_BYTES_MAX);
-        Ok(usize::try_from(share)
-            .unwrap_or(usize::MAX)
-            .max(clamp(request)))
+        Ok(self.memory().request_bytes(clamp(request)))
     }
 
     fn workers(&self) -> usize {
@@ -101,10 +91,8 @@ impl Resolver<'_> {
     }
 
     fn queued_max_response_bytes(&self) -> usize {
-        usize::try_from(self.number("klamm.queued.max.response.bytes")).unwrap_or_else(|_| {
-            let share = memory::size_bytes() / REPLIES_SHARE_OF_MEMORY;
-            usize::try_from(share.min(REPLIES_BYTES_MAX)).unwrap_or(usize::MAX)
-        })
+        let given = usize::try_from(self.number("klamm.queued.max.response.bytes"));
+        given.unwrap_or_else(|_| self.memory().response_bytes())
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1_048_576))
         .at_once()
-        .says("Memory for the keys of all running compactions, 24 bytes for each key, and temporarily up to half as much more. It is allocated as needed and released afterwards. If there are more keys, a log is compacted in several rounds."),
+        .says("Memory for the keys of all running compactions, 24 bytes for each key, and temporarily up to half as much more. It is allocated as needed and released afterwards. If there are more keys, a log is compacted in several passes. Unless this is set, it is limited by its share of the [memory](memory.md)."),
     setting("log.cleaner.io.buffer.load.factor", Kind::Double, Some("0.9"))
         .valid(ValidValues::RealBetween(0.0, 1.0))
         .at_once()

@@ -23,7 +23,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("klamm.ingest.buffer.bytes", "67108864")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(32 << 20))
-        .says("Size of the records of devices that may wait to be written. Beyond it, HTTP requests are refused with 503, and MQTT connections are not read. The memory that they use is up to three times as much."),
+        .says("Size of the records of devices that may wait to be written. Beyond it, HTTP requests are refused with 503, and MQTT connections are not read. The memory that they use is up to three times as much. Unless this is set, it is limited by its share of the [memory](memory.md)."),
     int("klamm.ingest.linger.ms", "1")
         .unit(Unit::Millis)
         .valid(ValidValues::Between(0, 1000))

@@ -35,9 +35,13 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))
         .says("Maximum size of a request. A larger one closes its connection."),
+    long("klamm.memory.bytes", "-1")
+        .unit(Unit::Bytes)
+        .valid(ValidValues::AtLeast(-1))
+        .says("The [memory](memory.md) of which all large buffers get a share. -1 is the machine's, or the limit of the container or systemd unit if that is lower. Less than 64 MiB counts as 64 MiB."),
     long("queued.max.request.bytes", "-1")
         .unit(Unit::Bytes)
-        .says("Bytes of unanswered requests in memory at which the broker stops reading; at least `socket.request.max.bytes`. -1 is a quarter of the memory, up to 1 GiB. (In Kafka, -1 means no limit.)"),
+        .says("Bytes of unanswered requests in memory at which the broker stops reading. If it is set, it must be at least `socket.request.max.bytes`. -1 is a quarter of the memory, up to 1 GiB. (In Kafka, -1 means no limit.)"),
     long("klamm.queued.max.response.bytes", "-1")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(-1))

@@ -197,7 +197,7 @@ const TABLES: &[Setting] = &[
     topic("klamm.table.merge.bytes", Kind::Long, Some("134217728"))
         .unit(Unit::Bytes)
         .valid(ValidValues::Between(1_048_576, 536_870_912))
-        .says("The approximate size of merged files. A broker needs about twice as much memory while it writes one."),
+        .says("The approximate size of merged files. A broker with little [memory](memory.md) writes smaller ones."),
     topic("klamm.table.value.format", Kind::String, Some("json"))
         .valid(ValidValues::OneOf(&["raw", "json", "json-schema", "avro", "protobuf"]))
         .says("How record values are stored: `raw` as bytes, `json` as text. The other formats have one column per field, and use the schema whose id precedes the value (`klamm.schema.registry.url`). Records that cannot be converted are written to the error table, with their original bytes."),
@@ -216,7 +216,7 @@ const TABLES: &[Setting] = &[
     topic("klamm.table.flush.bytes", Kind::Long, Some("134217728"))
         .unit(Unit::Bytes)
         .valid(ValidValues::Between(1_048_576, 1_073_741_824))
-        .says("The approximate size of the records in one file, before compression. A broker needs this much memory while it writes the file."),
+        .says("The approximate size of the records in one file, before compression. A broker with little [memory](memory.md) writes smaller files."),
     topic("klamm.table.flush.ms", Kind::Long, Some("300000"))
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1000))

@@ -10,7 +10,7 @@ mod pace;
 mod turns;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use klamm_data_plane::background::Background;
@@ -37,6 +37,9 @@ pub(crate) struct Cleaner {
     hash_seed: u128,
     /// Logs that are being compacted, and those whose compaction failed a moment ago.
     busy: RefCell<BTreeSet<TopicPartition>>,
+    /// Logs whose keys did not fit into memory, each with the end that its first pass should have
+    /// reached. They stay due until then, however low their dirty ratio has become.
+    unfinished: RefCell<BTreeMap<TopicPartition, Offset>>,
     turns: RefCell<Turns>,
     /// Notified when a log is no longer busy.
     freed: Notify,
@@ -59,6 +62,7 @@ impl Cleaner {
             stop_flag: StopFlag::default(),
             hash_seed: u128::from_ne_bytes(entropy::random_bytes()),
             busy: RefCell::default(),
+            unfinished: RefCell::default(),
             turns: RefCell::default(),
             freed: Notify::new(),
         }
@@ -126,6 +130,7 @@ type DueCompaction = (Rc<Partition>, CleanableRange, CompactionRule);
 fn next_due(cleaner: &Cleaner) -> Option<DueCompaction> {
     let busy = cleaner.busy.borrow();
     let topics = cleaner.shard.topics.borrow();
+    let unfinished = cleaner.unfinished.borrow();
     let due = topics
         .partitions()
         .filter(|partition| !busy.contains(partition.id()) && !partition.keeps_records())
@@ -135,9 +140,9 @@ fn next_due(cleaner: &Cleaner) -> Option<DueCompaction> {
         .filter_map(|partition| {
             let rule = rule_of(&partition.config())?;
             let cleanable = cleanable(cleaner, partition, &rule)?;
-            cleanable
-                .is_due(&rule)
-                .then(|| (partition.clone(), cleanable, rule))
+            let goal = unfinished.get(partition.id());
+            let needs_pass = goal.is_some_and(|goal| cleanable.first_dirty < *goal);
+            (needs_pass || cleanable.is_due(&rule)).then(|| (partition.clone(), cleanable, rule))
         });
     let mut due: Vec<DueCompaction> = due.collect();
     let ratios = due
@@ -205,6 +210,7 @@ async fn clean(
         }
     }
     finish(cleaner, partition, &compaction);
+    note_pass(cleaner, partition.id(), cleanable, compaction.cleaned_to());
     Ok(CompactionResult::Complete)
 }
 
@@ -283,6 +289,22 @@ fn finish(cleaner: &Cleaner, partition: &Partition, compaction: &Compaction) {
         bytes_before = stats.bytes_before, bytes_after = stats.bytes_after,
         records_before = stats.records_before, records_after = stats.records_after,
         "log compacted");
+}
+
+/// Notes whether a log needs another pass, after one over `cleanable` has reached `cleaned_to`.
+fn note_pass(
+    cleaner: &Cleaner,
+    id: &TopicPartition,
+    cleanable: &CleanableRange,
+    cleaned_to: Offset,
+) {
+    let mut unfinished = cleaner.unfinished.borrow_mut();
+    let goal = unfinished.remove(id).unwrap_or(cleanable.end);
+    // Only a full map ends a pass early. A pass without progress would be repeated for ever.
+    let has_ended_early = cleanable.first_dirty < cleaned_to && cleaned_to < cleanable.end;
+    if has_ended_early && cleaned_to < goal {
+        unfinished.insert(id.clone(), goal);
+    }
 }
 
 /// Why a compaction failed.

@@ -9,7 +9,7 @@ pub mod meter;
 pub mod store_requests;
 pub mod traffic;
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 use klamm_metadata::QuotaKey;
@@ -67,6 +67,8 @@ pub struct Counters {
     pub fsync_times: Histogram,
     /// Bytes of logs that were copied from other brokers. Several threads add to it.
     pub moved_bytes: AtomicU64,
+    /// Memory of the entries that partitions keep for their followers.
+    pub recent_entry_bytes: Arc<AtomicUsize>,
     /// Segments closed because they were full or old.
     pub segments_rolled: Count,
     /// Segments deleted by retention or DeleteRecords.
@@ -313,6 +315,7 @@ impl Default for Counters {
             write_stalls: Count::default(),
             fsync_times: Histogram::of_times(),
             moved_bytes: AtomicU64::default(),
+            recent_entry_bytes: Arc::default(),
             segments_rolled: Count::default(),
             segments_deleted: Count::default(),
             compactions: Count::default(),

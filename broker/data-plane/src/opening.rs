@@ -10,7 +10,7 @@ use klamm_metadata::{
 use klamm_model::{BrokerId, Offset, PartitionIndex, Term, Timestamp, TopicId, TopicPartition};
 use klamm_partition::assignment::first_members;
 use klamm_partition::unclean::{self, ElectionAftermath};
-use klamm_partition::{CopyFrom, DriverParams, OpenError, PartitionDriver};
+use klamm_partition::{CacheBudget, CopyFrom, DriverParams, OpenError, PartitionDriver};
 use klamm_replication::{EntryId, Members, ReplicaId, UncleanElection};
 use klamm_settings::BrokerConfig;
 use klamm_storage::{CopyError, Log, LogConfig, LogManifest, OfflineError, OpenLogError};
@@ -204,6 +204,10 @@ impl Opener<'_> {
             ..driver_params(&wanted.id, wanted.replica)
         };
         let mut driver = PartitionDriver::open(params, log)?;
+        driver.set_cache_budget(CacheBudget {
+            used_bytes: self.counters.recent_entry_bytes.clone(),
+            bytes_max: self.config.memory.recent_entry_bytes(),
+        });
         let mut outcomes = Vec::new();
         driver.start(self.clock.now(), &mut outcomes);
         if driver.is_recovering() {

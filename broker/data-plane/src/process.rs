@@ -18,6 +18,8 @@ pub struct ProcessStats {
     pub cpu: Duration,
     /// Physical memory in use (`VmRSS`).
     pub resident_bytes: Option<u64>,
+    /// The part of it that is not mapped from files (`RssAnon`).
+    pub heap_bytes: Option<u64>,
     /// Number of open file descriptors.
     pub open_files: Option<u64>,
     /// Limit for open files; `None` if there is none.
@@ -27,9 +29,11 @@ pub struct ProcessStats {
 impl ProcessStats {
     /// Reads the current values from the kernel.
     pub fn read() -> Self {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         Self {
             cpu: cpu_time(ClockId::ProcessCPUTime),
-            resident_bytes: resident_bytes(),
+            resident_bytes: size_in(&status, "VmRSS:"),
+            heap_bytes: size_in(&status, "RssAnon:"),
             open_files: std::fs::read_dir("/proc/self/fd")
                 .ok()
                 // The directory that is being read counts as an open file, too.
@@ -71,11 +75,9 @@ fn cpu_time(clock: ClockId) -> Duration {
     Duration::from_secs(seconds) + Duration::from_nanos(u64::try_from(tv_nsec).unwrap_or(0))
 }
 
-fn resident_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
+/// Finds a size in the process's status, and returns it in bytes.
+fn size_in(status: &str, label: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(label))?;
     let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
     Some(kibibytes << 10)
 }
@@ -94,6 +96,7 @@ mod tests {
     fn the_kernel_reports_statistics_of_this_process() {
         let stats = ProcessStats::read();
         assert!(stats.resident_bytes > Some(100_000));
+        assert!(stats.heap_bytes > Some(0) && stats.heap_bytes < stats.resident_bytes);
         assert!(stats.open_files >= Some(3));
         assert!(stats.cpu > Duration::ZERO && stats.cpu >= thread_cpu_time());
         assert!(mappings_max() > Some(1_000));

@@ -41,6 +41,7 @@ pub(crate) struct Survey {
     pub(crate) log_dirs: Vec<LogDirSurvey>,
     pub(crate) connections: u64,
     pub(crate) connections_max: u64,
+    pub(crate) memory_budget_bytes: u64,
     pub(crate) request_bytes: u64,
     pub(crate) request_bytes_max: u64,
     pub(crate) unread_bytes: u64,
@@ -94,6 +95,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     let mut survey = Survey {
         connections: net.quota.total() as u64,
         connections_max: net.quota.total_max() as u64,
+        memory_budget_bytes: shard.config().memory.total_bytes() as u64,
         request_bytes: net.budget.used_bytes() as u64,
         request_bytes_max: net.budget.limit_bytes() as u64,
         unread_bytes: net.unread.held_bytes() as u64,

@@ -10,6 +10,8 @@ mod ingest;
 mod mirrors;
 mod push;
 
+use std::sync::atomic::Ordering;
+
 use klamm_data_plane::counters::store_requests::Verb;
 use klamm_data_plane::counters::traffic::Flow;
 use klamm_data_plane::counters::{Refusal, RequestKind, Stage};
@@ -546,6 +548,24 @@ const PROCESS: &[Metric] = &[
     })
     .unit(Unit::Bytes)
     .says("Resident memory, including mapped segments."),
+    gauge("klamm_heap_bytes", |from, to| {
+        if let Some(bytes) = from.process.heap_bytes {
+            to.add(&[], bytes);
+        }
+    })
+    .unit(Unit::Bytes)
+    .says("Resident memory without mapped files: the part that the kernel cannot take back."),
+    gauge("klamm_memory_budget_bytes", |from, to| {
+        to.add(&[], from.survey.memory_budget_bytes);
+    })
+    .unit(Unit::Bytes)
+    .says("The memory of which all large buffers get a share (`klamm.memory.bytes`)."),
+    gauge("klamm_recent_entries_bytes", |from, to| {
+        let bytes = from.counters.recent_entry_bytes.load(Ordering::Relaxed);
+        to.add(&[], bytes as u64);
+    })
+    .unit(Unit::Bytes)
+    .says("Written batches that are kept in memory for followers that are a little behind."),
     gauge("process_open_fds", |from, to| {
         if let Some(files) = from.process.open_files {
             to.add(&[], files);

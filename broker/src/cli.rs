@@ -150,6 +150,7 @@ const OUTSIDE: BinaryHooks = BinaryHooks {
     connect_catalog: catalog_client::connect,
     replay: klamm_cli::replay_arguments,
     issue_token: crate::tokens::issue,
+    release_memory: crate::allocator::release_unused_memory,
 };
 
 fn import_firehose(stream: &str, table: Option<&str>) -> Result<String, String> {
@@ -179,6 +180,7 @@ fn serve(arguments: Serve) -> Result<(), CliError> {
         environment: process_environment(),
         set,
     })?;
+    crate::allocator::fit_to(config.memory);
     let log = logging::start(&config.diagnostics);
     for (name, value, source) in config.effective() {
         if config.settings.given().contains_key(name) {

@@ -1,6 +1,7 @@
 //! The `klamm` binary: the command line, and an exit code.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
+mod allocator;
 mod bucket;
 mod catalog_client;
 mod cli;
@@ -12,12 +13,6 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use crate::cli::Cli;
-
-/// Threads of lower priority must not hold locks that the data plane needs. With this allocator
-/// they hardly ever do, because each thread has its own heap, and freed memory stays mapped
-/// (docs/development/design/threads.md).
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     // The kernel clears a huge page as a whole, which stops the data plane whenever the allocator

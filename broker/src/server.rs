@@ -3,6 +3,7 @@
 mod admin_port;
 mod certificates;
 mod device_ports;
+mod heap;
 mod http_ports;
 mod identity;
 mod joining;
@@ -246,6 +247,8 @@ pub struct BinaryHooks {
     pub replay: ReplayProgram,
     /// Gets the tokens with which mirrors log in.
     pub issue_token: TokenIssuer,
+    /// Makes the allocator return the memory that the calling thread no longer uses.
+    pub release_memory: fn(),
 }
 
 /// Runs the broker until it receives SIGTERM or SIGINT. `log` controls what it logs.
@@ -504,6 +507,7 @@ async fn serve(
         log,
     };
     let handshake_thread = threads.handshakes.clone();
+    let (archive_thread, hooks) = threads.archive.clone();
     let addresses: Vec<_> = bound.iter().map(|bound| bound.address).collect();
     let starting = async {
         let started = start::start(clock, config, threads, shared, bound, peers).await?;
@@ -531,6 +535,11 @@ async fn serve(
     ));
     tasks::spawn(certificates.watch(broker.clone()));
     tasks::spawn(reset_users::watch(broker.clone()));
+    tasks::spawn(heap::release_regularly(
+        shard.clone(),
+        archive_thread,
+        hooks.release_memory,
+    ));
     let tls = tls_listeners.of_clients.iter().cloned();
     let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
     tasks::spawn(data_plane_handle::answer(broker.clone(), asked));

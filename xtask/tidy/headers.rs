@@ -6,10 +6,10 @@ use crate::workspace::members;
 
 /// The folder that may contain unsafe code: it maps files and calls the operating system.
 const UNSAFE_FOLDER: &str = "storage/src/";
-/// The only other module with unsafe code; it calls librdkafka. The root of its crate can therefore
-/// not forbid unsafe code; the workspace's lints deny it there.
-const UNSAFE_MODULE: &str = "cli/src/native";
-const UNSAFE_MODULE_ROOT: &str = "cli/src/lib.rs";
+/// The other modules with unsafe code: they call librdkafka and the allocator.
+const UNSAFE_MODULES: [&str; 2] = ["cli/src/native", "broker/src/allocator.rs"];
+/// The roots of their crates cannot forbid unsafe code; the workspace's lints deny it there.
+const UNSAFE_MODULE_ROOTS: [&str; 2] = ["cli/src/lib.rs", "broker/src/main.rs"];
 
 #[test]
 fn unsafe_code_is_forbidden_outside_its_places() {
@@ -18,13 +18,14 @@ fn unsafe_code_is_forbidden_outside_its_places() {
     for path in members().iter().flat_map(|member| &member.crate_roots) {
         let root = sources.iter().find(|file| file.path == *path);
         let forbids = root.is_some_and(|file| file.text.contains("#![forbid(unsafe_code)]"));
-        let may = path.starts_with(UNSAFE_FOLDER) || path == UNSAFE_MODULE_ROOT;
+        let may = path.starts_with(UNSAFE_FOLDER) || UNSAFE_MODULE_ROOTS.contains(&path.as_str());
         if !forbids && !may {
             findings.push(format!("{path} does not contain #![forbid(unsafe_code)]"));
         }
     }
     for file in sources.iter().filter(|file| {
-        !file.path.starts_with(UNSAFE_FOLDER) && !file.path.starts_with(UNSAFE_MODULE)
+        let mut places = UNSAFE_MODULES.iter().chain([&UNSAFE_FOLDER]);
+        !places.any(|place| file.path.starts_with(place))
     }) {
         for (line_index, attribute) in exceptions(&file.text) {
             if attribute.contains("unsafe_code") {
@@ -34,7 +35,7 @@ fn unsafe_code_is_forbidden_outside_its_places() {
     }
     assert_none(
         &findings,
-        "unsafe code lives in named modules of storage, and where librdkafka is called",
+        "unsafe code lives in named modules of storage, and where librdkafka or the allocator is called",
     );
 }
 

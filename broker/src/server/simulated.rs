@@ -149,6 +149,7 @@ fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
         get: |_| Box::pin(std::future::pending()),
         connect_catalog: |_, _| unreachable!("a simulation has no catalogues"),
         issue_token: |_| Box::pin(std::future::pending()),
+        release_memory: || {},
         replay: |_, _| Err("a simulation starts no processes".to_owned()),
     };
     let runtime = Handle::current();

@@ -25,6 +25,7 @@ mod kill;
 mod limits;
 mod log_dirs;
 mod lost_cluster;
+mod memory;
 mod metadata_log;
 mod moves;
 mod notices;

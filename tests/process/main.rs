@@ -18,6 +18,7 @@ extern crate klamm_test_attribute;
 
 mod broker;
 mod client;
+mod heap;
 mod http;
 mod process;
 mod requests;

@@ -16,8 +16,10 @@ const USAGE: &str = "usage: cargo test --test process -- \
 const SUITES: [&str; 4] = ["binary", "cluster", "tables", "wire"];
 /// Tests that install programs or need the whole machine. They run only if a filter begins with
 /// their entry.
-const ON_REQUEST: [&str; 4] = [
+const ON_REQUEST: [&str; 6] = [
     "binary::cluster::costs",
+    "binary::cluster::soak",
+    "binary::memory::full_size",
     "cluster",
     "cluster::upgrade",
     "tables",

@@ -214,6 +214,14 @@ pub(crate) const STEPS: &[Step] = &[
         .what("the commands of the tutorial print what it shows")
         .after(BUILD)
         .needs(&[PYTHON, PIP, UTIL_LINUX, IP, JAVA, MAVEN, GO]),
+    step("memory", Full, Main, Target("process", "binary::memory::full_size"))
+        .what("a compaction of 7 million keys and tables of 300 MB fit into 128 MiB")
+        .after(BUILD)
+        .uses(&[UTIL_LINUX]),
+    step("soak", Full, Alone, Target("process", "binary::cluster::soak"))
+        .what("the heaps of three brokers stay small and flat under ten minutes of mixed load")
+        .after(BUILD)
+        .uses(&[UTIL_LINUX]),
     step("cluster", Full, Alone, Target("process", "cluster --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")
         .after(&["clients"])

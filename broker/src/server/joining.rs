@@ -39,6 +39,7 @@ use klamm_settings::ClusterConfig;
 use tokio::time::Instant;
 
 use super::seeking;
+use crate::controller::requests::ControllerRefusal;
 
 /// Pause between two searches.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -230,8 +231,11 @@ impl Candidate {
                 Ok(Answer::NotController {
                     controller: Some((_, address)),
                 }) => at = address,
-                Ok(Answer::Refused { reason, .. }) => return Err(Some(NotAdmitted(reason))),
-                Ok(_) => break,
+                Ok(answer) => {
+                    // If the controller's disk has failed, for example, the next one decides.
+                    let refusal = ControllerRefusal::of(answer).filter(ControllerRefusal::is_final);
+                    return Err(refusal.map(|refusal| NotAdmitted(refusal.reason)));
+                }
                 Err(error) => {
                     tracing::debug!(%error, address = %at, "not admitted");
                     break;

@@ -55,6 +55,10 @@ impl Recovery {
         }
     }
 
+    pub(crate) fn doubt_term(&mut self) {
+        self.term_at_start = Term::ZERO;
+    }
+
     /// Called when another replica may have restarted, and lost entries itself.
     pub(crate) fn peer_restarted(&mut self, peer: ReplicaId) {
         self.guarantor.take_if(|guarantor| *guarantor == peer);

@@ -83,7 +83,11 @@ impl PartitionDriver {
             preferred: params.preferred,
             visible_when: visible_when(log.config()),
         };
-        let replica = Replica::new(settings, &restored)?;
+        let mut replica = Replica::new(settings, &restored)?;
+        // The journal may come from a backup, too.
+        if log.is_incomplete() {
+            replica.doubt_term();
+        }
         let mut sending = SendQueue::new(params.message_bytes, params.copy_from);
         sending.members_changed(params.replica, replica.members());
         let watermarks = Watermarks::new(replica.visible(), replica.commit());

@@ -31,6 +31,14 @@ impl Replica {
         self.recovery.is_some()
     }
 
+    /// Call before the first event if the journal may be older than the replica's last term. No guarantor
+    /// counts then: the replica may have followed a later leader.
+    pub fn doubt_term(&mut self) {
+        if let Some(recovery) = &mut self.recovery {
+            recovery.doubt_term();
+        }
+    }
+
     /// Whether this replica may stand for election.
     pub(super) fn may_stand(&self) -> bool {
         self.recovery.is_none() || self.chosen() == Some(self.id)

@@ -176,6 +176,10 @@ impl World {
             // Reports everything issued so far as synced.
             "journaled" => self.handle(Event::JournalSynced(self.ticket)),
             "members" => self.members(),
+            "doubt-term" => {
+                self.replica.as_mut().unwrap().doubt_term();
+                String::new()
+            }
             "wants-copy" => {
                 let replica = self.replica.as_ref().unwrap();
                 let end = LogIndex(number(arguments[0]));

@@ -110,7 +110,9 @@ impl Partitions {
                 }
                 found => found?,
             };
-            match found {
+            let is_garbled =
+                |topic_id: &TopicId| is_garbled(group_of(&topic_partition, *topic_id), &groups);
+            match found.filter(|topic_id| !is_garbled(topic_id)) {
                 Some(topic_id) => {
                     let is_known = groups.contains(&group_of(&topic_partition, topic_id));
                     let known = KnownDirectory {
@@ -530,6 +532,23 @@ pub(super) fn set_aside_name(
     let topic = topic_partition.topic.as_str();
     let kept = topic.len().min(NAME_BYTES_MAX - suffix.len());
     format!("{}{suffix}", &topic[..kept])
+}
+
+/// Whether a topic id is unknown, but differs from one in the journal by no more than a character of its
+/// text. Ids are random, so that is damage, and not another topic.
+fn is_garbled(found: GroupId, known: &BTreeSet<GroupId>) -> bool {
+    const CHARACTER_BITS: u32 = 6;
+    let number = |group: &GroupId| u128::from_be_bytes(*group.topic_id.as_bytes());
+    let is_similar = |group: &GroupId| {
+        let difference = number(group) ^ number(&found);
+        let span = u128::BITS - difference.leading_zeros() - difference.trailing_zeros();
+        group.partition == found.partition && span <= CHARACTER_BITS
+    };
+    !known.contains(&found)
+        && known
+            .iter()
+            .filter(|group| group.topic_id != found.topic_id)
+            .any(is_similar)
 }
 
 /// The group of a directory with a name that [`set_aside_name`] creates for directories to be removed;

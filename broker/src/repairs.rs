@@ -8,7 +8,7 @@
 //! | fills the damaged bytes exactly | they are overwritten |
 //! | on another replica, but does not | the leader's whole log is copied |
 //! | only in the archive, but does not | the local segments up to the damage are deleted; consumers read the archive |
-//! | none | readers get an error or skip the damage, and the status names it |
+//! | none, or only in logs that are damaged elsewhere and do not fit | readers get an error or skip the damage, and the status names it |
 //!
 //! While a possible source is unreachable, the repair waits for it.
 
@@ -16,7 +16,7 @@ pub(crate) mod checking;
 pub(crate) mod sources;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
+use klamm_model::{Instant, Offset};
 use klamm_storage::{AppendError, Damage, PatchError};
 
 use self::sources::{Finding, Source};
@@ -40,6 +41,9 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 /// How often to look again for damaged records that no source had. An operator may have restored one.
 const WITHOUT_COPY_PAUSE: Duration = Duration::from_secs(60);
+/// How long a repair may be [blocked](Attempt::Blocked) before the damage counts as final. Coordinators
+/// wait meanwhile.
+const BLOCKED_MAX: Duration = Duration::from_secs(30);
 
 /// The repairs and checks of this broker's logs.
 pub(crate) struct Repairs {
@@ -57,6 +61,8 @@ enum Attempt {
     Repaired,
     /// Something else has to happen first: an election, a commit, or the return of a broker.
     Postponed,
+    /// Only a copy of the leader's log would help, but that log is damaged, too.
+    Blocked,
     NoIntactCopy,
 }
 
@@ -114,6 +120,7 @@ impl Repairs {
     async fn repair(&self, partition: &Rc<Partition>) {
         let failures = LogLimit::once_per(Duration::from_secs(60));
         let mut next_search = self.shard.clock.now();
+        let mut blocked_since = BTreeMap::new();
         while !partition.is_deleted() && partition.driver().offline().is_none() {
             let mut damages = partition.driver().log().damages();
             if damages.is_empty() {
@@ -126,7 +133,10 @@ impl Repairs {
             }
             let mut pause = INTERVAL;
             for damage in damages {
-                if let Err(error) = self.repair_damage(partition, &damage).await {
+                if let Err(error) = self
+                    .repair_damage(partition, &damage, &mut blocked_since)
+                    .await
+                {
                     pause = FAILURE_PAUSE;
                     if failures.count(now).is_some() && !partition.is_deleted() {
                         tracing::warn!(partition = %partition.id(), %error, "damaged records could not be repaired");
@@ -140,10 +150,12 @@ impl Repairs {
         partition.driver_mut().continue_without_copy();
     }
 
+    /// `blocked_since` tells since when the repairs at these offsets have been blocked.
     async fn repair_damage(
         &self,
         partition: &Rc<Partition>,
         damage: &Damage,
+        blocked_since: &mut BTreeMap<Offset, Instant>,
     ) -> Result<(), RepairError> {
         // A copy of the log has repaired everything.
         if partition.is_deleted() {
@@ -151,7 +163,7 @@ impl Repairs {
         }
         let was_open = partition.is_open_damage(damage);
         let found = sources::find(&self.archiver, partition, damage).await;
-        let attempt = match found {
+        let mut attempt = match found {
             Finding::Unknown => Attempt::Postponed,
             Finding::Nothing => Attempt::NoIntactCopy,
             Finding::Intact { source, batches } => {
@@ -164,8 +176,20 @@ impl Repairs {
             next_offset,
             ..
         } = damage;
+        if matches!(attempt, Attempt::Blocked) {
+            let now = self.shard.clock.now();
+            let since = *blocked_since.entry(*first_offset).or_insert(now);
+            if now.since(since) >= BLOCKED_MAX {
+                attempt = Attempt::NoIntactCopy;
+            }
+        }
+        if !matches!(attempt, Attempt::Blocked) {
+            blocked_since.remove(first_offset);
+        }
         match attempt {
             Attempt::Postponed => {}
+            // Each attempt copies the leader's log up to its damage.
+            Attempt::Blocked => partition.linger(FAILURE_PAUSE).await,
             Attempt::Repaired => {
                 self.shard.counters().repairs.add(1);
                 tracing::info!(partition = %partition.id(), %first_offset, %next_offset, "damaged records were repaired");
@@ -177,7 +201,7 @@ impl Repairs {
                 }
                 if was_open {
                     tracing::error!(partition = %partition.id(), %first_offset, %next_offset,
-                        "damaged records cannot be repaired: neither another replica nor the archive has them intact");
+                        "damaged records cannot be repaired: neither another replica nor the archive can supply them intact");
                 }
             }
         }
@@ -241,17 +265,20 @@ impl Repairs {
     }
 
     async fn copy_from_leader(&self, partition: &Rc<Partition>) -> Result<Attempt, RepairError> {
-        // If this replica leads, it is about to hand over.
+        // This replica hands over as soon as another one is fit to lead.
+        if partition.driver().is_leader() {
+            return Ok(Attempt::Blocked);
+        }
         let Some(leader) = copies::leader_of(&self.shard, partition) else {
             return Ok(Attempt::Postponed);
         };
         match self.copies.repair(partition, leader).await {
             Ok(true) => Ok(Attempt::Repaired),
             Ok(false) | Err(CopyingError::InProgress) => Ok(Attempt::Postponed),
-            Err(error @ CopyingError::Pull(PullError::Refused(_))) => {
+            Err(CopyingError::Pull(PullError::Refused(_))) => {
                 // The leader's log is damaged, too. The partition must not stop because of that.
                 partition.driver_mut().continue_without_copy();
-                Err(error.into())
+                Ok(Attempt::Blocked)
             }
             Err(error) => Err(error.into()),
         }

@@ -36,7 +36,7 @@ pub(super) enum Finding {
     Intact {
         /// `Replica` if any piece came from one.
         source: Source,
-        /// `None` if they are too large.
+        /// `None` if they are too large, or only a copy of a log can supply them.
         batches: Option<Bytes>,
     },
     /// Some records are intact nowhere.
@@ -45,10 +45,12 @@ pub(super) enum Finding {
     Unknown,
 }
 
-/// Why a source has not supplied a piece.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a source has not supplied a piece. Among several sources, the last variant counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Miss {
     Lacks,
+    /// It runs an older version, which can only supply its whole log.
+    CannotBeAsked,
     NoAnswer,
 }
 
@@ -82,6 +84,13 @@ pub(super) async fn find(
             Err(of_replicas) => match from_archive(archiver, partition, &left).await {
                 Ok(piece) => piece,
                 Err(Miss::Lacks) if of_replicas == Miss::Lacks => return Finding::Nothing,
+                // The copy is verified, and given up if that log is damaged, too.
+                Err(_) if of_replicas == Miss::CannotBeAsked => {
+                    return Finding::Intact {
+                        source: Source::Replica,
+                        batches: None,
+                    };
+                }
                 Err(_) => return Finding::Unknown,
             },
         };
@@ -112,8 +121,9 @@ async fn from_replicas(
                     return Ok(piece);
                 }
             }
-            // An older version will not answer until it is upgraded, and the upgrade waits for this replica.
-            Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {}
+            Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {
+                miss = miss.max(Miss::CannotBeAsked);
+            }
             _ => miss = Miss::NoAnswer,
         }
     }

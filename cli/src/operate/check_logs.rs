@@ -1,6 +1,6 @@
 //! `klamm cluster check-logs`: has all brokers read their logs, and waits for the repairs.
 
-use klamm_admin_api::cluster::{Reason, Status};
+use klamm_admin_api::cluster::{BrokerState, Reason, Status};
 use ureq::http::Method;
 
 use super::waiting::{Step, Wait, Work};
@@ -25,7 +25,15 @@ fn judge(status: &Status) -> Result<Step, CliError> {
         wanted.map(|Reason { text, .. }| text.clone()).collect()
     };
     // A broker that restarts forgets the order, so waiting for it would prove nothing.
-    let unchecked = texts(&["broker_away", "network", "broker_not_ready"]);
+    let mut unchecked = texts(&["broker_away", "network", "broker_not_ready"]);
+    let brokers = status.brokers.iter();
+    let failed = brokers.filter(|broker| broker.state == BrokerState::DiskFailed);
+    unchecked.extend(failed.map(|broker| {
+        format!(
+            "a disk of broker {} has failed, and its logs are offline",
+            broker.broker
+        )
+    }));
     if !unchecked.is_empty() {
         let text = format!(
             "not all logs can be checked; the other brokers continue\n{}",

@@ -27,9 +27,7 @@ impl Host for BrokerHost {
                 authorizer: broker.shard.authorizer(),
                 withdrawal: broker
                     .shard
-                    .health
-                    .not_withdrawn()
-                    .err()
+                    .withdrawal_from_devices()
                     .map(|why| why.to_string()),
             }
         }))

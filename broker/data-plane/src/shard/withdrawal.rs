@@ -18,7 +18,7 @@ use klamm_partition::OfflineReason;
 use super::disks::{self, SpaceMeter};
 use super::links::BrokenLinks;
 use super::{Shard, leadership};
-use crate::health::Withdrawal;
+use crate::health::{HealthProblem, Withdrawal};
 use crate::partition::Partition;
 use crate::peer::{UnfitReplicas, Unfitness};
 
@@ -60,7 +60,14 @@ impl Cause {
                     .any(|id| shard.peers.has_responsive_disks(*id));
                 has_better.then_some(Withdrawal::DiskHangs)
             }
-            Self::Isolated => Some(Withdrawal::Isolated),
+            // If the others are down, this broker is all that clients and operators have.
+            Self::Isolated => {
+                let image = shard.image();
+                let has_better = image
+                    .brokers()
+                    .any(|other| shard.is_presumed_running(other.id));
+                has_better.then_some(Withdrawal::Isolated)
+            }
             // The broker still reaches the new leaders, and sends clients there.
             Self::Links(_) => None,
             Self::Clock => Some(Withdrawal::Clock),
@@ -72,9 +79,7 @@ impl Cause {
             Self::DiskHangs(path) => tracing::error!(path = %path.display(),
                 "the disk of a log directory hangs: other brokers lead its partitions where they can"),
             // The outage is an error already.
-            Self::Isolated => tracing::warn!(
-                "this broker cannot reach most of the others, and is not ready until it can"
-            ),
+            Self::Isolated => tracing::warn!("this broker cannot reach most of the others"),
             Self::Links(broken) => {
                 let unreached: Vec<_> = broken.unreached.iter().map(|id| id.0).collect();
                 tracing::error!(
@@ -93,6 +98,14 @@ impl Shard {
     /// Why this broker lets others lead at the moment, apart from full and failed disks.
     pub fn withdrawal_causes(&self) -> Vec<Cause> {
         self.withdrawal_causes.borrow().clone()
+    }
+
+    /// Why devices should use another broker. Unlike Kafka's clients, they write to any partition through
+    /// this one, so it is of no use to them while it is isolated, even if the others are down.
+    pub fn withdrawal_from_devices(&self) -> Option<HealthProblem> {
+        let is_isolated = self.withdrawal_causes.borrow().contains(&Cause::Isolated);
+        let isolation = is_isolated.then_some(HealthProblem::Withdrawn(Withdrawal::Isolated));
+        isolation.or(self.health.not_withdrawn().err())
     }
 }
 

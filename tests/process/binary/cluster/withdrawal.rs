@@ -143,6 +143,17 @@ fn an_isolated_broker_sends_clients_to_the_others() {
 }
 
 #[test]
+fn the_last_running_broker_stays_ready() {
+    let mut cluster = Cluster::start_with(&[SOON]);
+    cluster.await_health(0);
+    cluster.stop(1);
+    cluster.stop(2);
+    cluster.broker(0).says("cannot reach most of the others");
+    let answer = ask(cluster.admin_port(0), "GET", "/health/ready", "");
+    assert_eq!(answer.map(|answer| answer.status), Some(200));
+}
+
+#[test]
 fn a_leader_is_elected_again_if_one_follower_is_down_and_the_other_has_lost_power() {
     let mut cluster = Cluster::start();
     cluster.create_topic("t", 1);

@@ -30,6 +30,7 @@ use crate::access::AuditLog;
 use crate::accounts::Accounts;
 use crate::cleaner::Cleaner;
 use crate::controller::Controller;
+use crate::controller::older_copy::OlderCopy;
 use crate::coordinator::Coordinators;
 use crate::copies::Copies;
 use crate::mirrors::Mirrors;
@@ -55,6 +56,7 @@ pub(crate) struct Broker {
     pub(crate) cleaner: Rc<Cleaner>,
     copies: Rc<Copies>,
     pub(crate) repairs: Rc<Repairs>,
+    pub(crate) older_copy: Rc<OlderCopy>,
     pub(crate) mover: Rc<Mover>,
     pub(crate) operations: Rc<Operations>,
     pub(crate) replays: Rc<Replays>,
@@ -109,6 +111,7 @@ impl Broker {
         let copies = Rc::new(Copies::new(shard.clone()));
         let repairs = Rc::new(Repairs::new(archiver.clone(), copies.clone()));
         Self {
+            older_copy: Rc::new(OlderCopy::new(shard.clone())),
             quotas: QuotaManager::new(window, shard.image().client_quotas()),
             fetch_sessions: RefCell::new(fetch_sessions),
             subscriptions: RefCell::default(),

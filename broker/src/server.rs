@@ -214,6 +214,8 @@ impl ServeError {
     /// What to do if files are damaged that the broker cannot start without, and cannot repair.
     pub fn remedy_for_damage(&self) -> Option<&'static str> {
         let may_be_damage = match self {
+            // A directory without its `meta.properties` misses itself.
+            Self::LogDir(LogDirError::Missing { path, missing }) => path == missing,
             Self::LogDir(error) => matches!(
                 error,
                 LogDirError::Damaged { .. }

@@ -36,6 +36,7 @@ pub mod moving;
 mod orphans;
 mod partitions;
 mod siblings;
+mod starts;
 mod strays;
 mod unsynced;
 mod watched;

@@ -47,6 +47,7 @@ use self::copy_throttles::CopyThrottles;
 use self::disks::Disks;
 use self::events::{Events, PartitionEvent};
 use self::hosting::HostingState;
+use self::incomplete::Electors;
 use self::journals::Journals;
 use self::links::Links;
 use self::lost_cluster::LostCluster;
@@ -129,8 +130,8 @@ pub struct Shard {
     /// Why this broker lets others lead, as last reviewed.
     withdrawal_causes: RefCell<Vec<withdrawal::Cause>>,
     links: Links,
-    /// The only brokers with which this one elects a controller; `None` if there is no restriction.
-    pub electors: RefCell<Option<BTreeSet<BrokerId>>>,
+    /// The restriction of elections during the start; `None` if there is none.
+    pub electors: RefCell<Option<Electors>>,
     clocks: Clocks,
     events: Events,
     listeners: Vec<ListenerAddress>,

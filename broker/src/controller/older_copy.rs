@@ -1,118 +1,158 @@
 //! Notices that this broker's disks are an older copy of themselves, such as a backup.
 //!
 //! Such a copy is consistent, but has forgotten entries and votes. With a broker that was behind, it could
-//! elect a controller that lacks committed metadata. The evidence is elsewhere: the others know a start of
-//! this broker that its own log lacks. So until it has registered, a broker takes part in elections only
-//! with brokers that it has asked for that.
-//!
-//! A broker that was killed just after it had registered looks the same. That costs no more than a vote: the
-//! majority that committed the last such registration has all earlier ones, too.
+//! elect leaders that lack acknowledged records. The evidence is elsewhere: the others know a start of this
+//! broker that its disks do not. So until it has registered, a broker takes part in elections only with
+//! brokers that it has asked for its starts.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::incomplete::{self, Electors};
 use klamm_data_plane::tasks;
 use klamm_metadata::MetadataRecord;
 use klamm_model::{BrokerId, Offset, TopicId};
+use klamm_storage::DiskError;
 use tokio::task::JoinSet;
 
-use super::LoadError;
 use super::load::{Changes, read_changes};
+use super::{LoadError, visit_all};
 
 /// The pause between two rounds of questions, unless a connection is made.
 const PAUSE: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The answers to [`Request::FindEarlierStart`].
-const FOUND: &[u8] = &[1];
-const NOT_FOUND: &[u8] = &[0];
 
 /// The search for an earlier start of this broker that its disks do not know.
 pub(crate) struct OlderCopy {
     shard: Rc<Shard>,
     /// The end of the metadata's log when it was opened.
     end_on_disk: Offset,
+    /// The incarnations that the disks know, and the present one.
+    known_starts: RefCell<BTreeSet<TopicId>>,
+    asked: RefCell<BTreeSet<BrokerId>>,
     is_found: Cell<bool>,
 }
 
 impl OlderCopy {
-    /// Starts to ask the other brokers. Call it before the metadata's replica gets its first message.
-    pub(crate) fn seek(shard: &Rc<Shard>) -> Rc<Self> {
-        let search = Rc::new(Self {
-            shard: shard.clone(),
-            end_on_disk: shard.metadata().driver().log_end_offset(),
+    /// Call it before the metadata's replica gets its first message.
+    pub(crate) fn new(shard: Rc<Shard>) -> Self {
+        let end_on_disk = shard.metadata().driver().log_end_offset();
+        Self {
+            shard,
+            end_on_disk,
+            known_starts: RefCell::default(),
+            asked: RefCell::default(),
             is_found: Cell::new(false),
-        });
-        if !shard.peers.is_alone() {
-            shard.electors.replace(Some(BTreeSet::new()));
-            tasks::spawn(search.clone().restrict_elections());
         }
-        search
     }
 
-    /// Whether the disks are known to be an older copy.
-    pub(crate) fn is_found(&self) -> bool {
-        self.is_found.get()
+    /// Records this start, and begins to ask the other brokers. Call it before any of them can connect.
+    /// Blocks on the disk.
+    pub(crate) fn seek(self: &Rc<Self>) -> Result<(), LoadError> {
+        if !self.shard.peers.is_alone() {
+            self.known_starts.replace(note_start(&self.shard)?);
+            self.shard.electors.replace(Some(Electors::default()));
+            tasks::spawn(self.clone().restrict_elections());
+        }
+        Ok(())
     }
 
     /// Looks for the evidence in metadata that this broker has received. The brokers that it has asked may
     /// have been behind, or of an older version.
     pub(crate) fn inspect(&self, changes: &Changes) {
-        let own = self.shard.peers.own();
-        let mut missed = changes.records_from(self.end_on_disk);
-        if missed.any(|record| is_earlier_start(record, own.broker, own.incarnation)) {
+        if !self.shard.peers.is_alone() {
+            let missed = changes.records_from(self.end_on_disk);
+            self.compare(missed.flat_map(|record| starts_in(record, self.shard.node_id)));
+        }
+    }
+
+    /// Call when the broker has registered. Bars all replicas if the disks are an older copy, and ends the
+    /// restriction of elections.
+    pub(crate) async fn conclude(&self) -> Result<(), DiskError> {
+        self.ask_new_brokers().await;
+        if self.is_found.get() {
+            tracing::warn!(
+                "the log directories do not know this broker's previous start, so they may be a backup or a \
+                 copy: its replicas do not vote until they have caught up"
+            );
+            incomplete::mark_all(&self.shard).await?;
+        }
+        // The metadata's log now has everything that was committed before this start.
+        self.shard.electors.replace(None);
+        Ok(())
+    }
+
+    fn compare(&self, mut starts: impl Iterator<Item = TopicId>) {
+        if starts.any(|start| !self.known_starts.borrow().contains(&start)) {
             self.is_found.set(true);
+            // At once, because the next round of questions may take seconds.
+            if let Some(electors) = self.shard.electors.borrow_mut().as_mut() {
+                *electors = Electors::default();
+            }
         }
     }
 
     async fn restrict_elections(self: Rc<Self>) {
         let shard = &self.shard;
-        let mut asked = BTreeSet::new();
-        while !is_registered(shard) {
-            if !self.is_found() {
-                self.ask_new_brokers(&mut asked).await;
-            }
-            let electors = match self.is_found() {
-                true => voters_with_longest_log(shard).await,
-                false => asked.clone(),
+        loop {
+            self.ask_new_brokers().await;
+            let electors = match self.is_found.get() {
+                true => Electors {
+                    of_controller: voters_with_longest_log(shard).await,
+                    of_leaders: BTreeSet::new(),
+                },
+                false => Electors {
+                    of_controller: self.asked.borrow().clone(),
+                    of_leaders: self.asked.borrow().clone(),
+                },
             };
-            shard.electors.replace(Some(electors));
+            match shard.electors.borrow_mut().as_mut() {
+                Some(restriction) => *restriction = electors,
+                None => return,
+            }
             shard.peers.wait_for_change(PAUSE).await;
         }
-        // The log now has everything that was committed before this start.
-        shard.electors.replace(None);
     }
 
-    async fn ask_new_brokers(&self, asked: &mut BTreeSet<BrokerId>) {
-        let own = self.shard.peers.own();
-        let request = Request::FindEarlierStart {
-            broker: own.broker,
-            incarnation: own.incarnation,
+    async fn ask_new_brokers(&self) {
+        let request = Request::ListStarts {
+            broker: self.shard.node_id,
             from: self.end_on_disk,
         };
         let mut new = self.shard.peers.connected();
-        new.retain(|broker| !asked.contains(broker));
+        new.retain(|broker| !self.is_found.get() && !self.asked.borrow().contains(broker));
         for (broker, answer) in ask_each(&self.shard, new, &request).await {
-            if answer == Answer::Document(Bytes::from_static(FOUND)) {
-                self.is_found.set(true);
+            if let Answer::Document(bytes) = answer {
+                let (starts, _) = bytes.as_chunks();
+                self.compare(starts.iter().copied().map(TopicId::from_bytes));
             }
             // An older version refuses the request, and must not stop elections.
-            asked.insert(broker);
+            self.asked.borrow_mut().insert(broker);
         }
     }
 }
 
-fn is_registered(shard: &Shard) -> bool {
-    let incarnation = Some(shard.peers.own().incarnation);
-    let image = shard.image();
-    let own = image.broker(shard.node_id);
-    own.is_some_and(|own| own.incarnation == incarnation)
+/// Records the present start on the disk, and returns all that the disk knows.
+fn note_start(shard: &Shard) -> Result<BTreeSet<TopicId>, LoadError> {
+    let present = shard.peers.own().incarnation;
+    let dir = shard.log_dirs.shared_dir_of(shard.metadata().id());
+    // Before the registration: the process may end after that is committed, and before its log has it.
+    // A full disk must not prevent the start.
+    if let Err(error) = dir.note_start(present) {
+        tracing::warn!(%error, "the start cannot be recorded");
+    }
+    let mut starts = BTreeSet::from_iter(dir.starts());
+    starts.insert(present);
+    // Older versions have left only their registrations.
+    visit_all(shard.metadata(), |record| {
+        starts.extend(starts_in(&record, shard.node_id))
+    })?;
+    Ok(starts)
 }
 
 /// The other voters whose logs are the most complete; none unless all have answered. Without this, a
@@ -154,24 +194,18 @@ async fn ask_each(
     asking.join_all().await.into_iter().flatten().collect()
 }
 
-/// The answer to [`Request::FindEarlierStart`].
-pub(crate) fn answer(
-    shard: &Shard,
-    broker: BrokerId,
-    incarnation: TopicId,
-    from: Offset,
-) -> Answer {
+/// The answer to [`Request::ListStarts`]: the incarnations, in 16 bytes each.
+pub(crate) fn answer(shard: &Shard, broker: BrokerId, from: Offset) -> Answer {
     // Damage here is no evidence against the other broker.
-    let is_found = has_earlier_start(shard, broker, incarnation, from).unwrap_or(false);
-    Answer::Document(Bytes::from_static(if is_found { FOUND } else { NOT_FOUND }))
+    let starts = committed_starts(shard, broker, from).unwrap_or_default();
+    Answer::Document(starts.iter().flat_map(|start| *start.as_bytes()).collect())
 }
 
-fn has_earlier_start(
+fn committed_starts(
     shard: &Shard,
     broker: BrokerId,
-    incarnation: TopicId,
     from: Offset,
-) -> Result<bool, LoadError> {
+) -> Result<Vec<TopicId>, LoadError> {
     let metadata = shard.metadata();
     let mut next = from.max(metadata.driver().log_start_offset());
     let end = {
@@ -183,26 +217,32 @@ fn has_earlier_start(
             .max(checkpointed)
             .min(driver.log_end_offset())
     };
+    let mut starts = Vec::new();
     while next < end {
         let changes = read_changes(metadata, next, end)?;
-        let mut records = changes.records_from(from);
-        if records.any(|record| is_earlier_start(record, broker, incarnation)) {
-            return Ok(true);
-        }
+        starts.extend(
+            changes
+                .records_from(from)
+                .flat_map(|record| starts_in(record, broker)),
+        );
         if changes.next_offset <= next {
             break;
         }
         next = changes.next_offset;
     }
-    Ok(false)
+    Ok(starts)
 }
 
-/// Whether a record is the registration of another process of a broker than the `present` one. A broker
-/// opens its partitions only after its own log has its registration.
-fn is_earlier_start(record: &MetadataRecord, broker: BrokerId, present: TopicId) -> bool {
-    matches!(
-        record,
-        MetadataRecord::RegisterBroker { id, incarnation: Some(incarnation), .. }
-            if *id == broker && *incarnation != present
-    )
+/// The incarnations with which a record registers a broker. A snapshot has only the last one.
+fn starts_in(record: &MetadataRecord, broker: BrokerId) -> Vec<TopicId> {
+    match record {
+        MetadataRecord::RegisterBroker {
+            id, incarnation, ..
+        } if *id == broker => Vec::from_iter(*incarnation),
+        MetadataRecord::Snapshot { records, .. } => {
+            let starts = records.iter().flat_map(|record| starts_in(record, broker));
+            starts.collect()
+        }
+        _ => Vec::new(),
+    }
 }

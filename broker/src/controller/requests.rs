@@ -154,7 +154,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::ReadBatches { .. }
         | Request::CheckLogs
         | Request::SuspectLog(_)
-        | Request::FindEarlierStart { .. }
+        | Request::ListStarts { .. }
         | Request::FindToken(_)
         | Request::MetadataStart
         | Request::ContinueAlone(_)

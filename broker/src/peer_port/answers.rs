@@ -39,13 +39,8 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     if request == Request::ReadClock {
         return clocks::answer(shard);
     }
-    if let Request::FindEarlierStart {
-        broker,
-        incarnation,
-        from,
-    } = request
-    {
-        return controller::older_copy::answer(shard, broker, incarnation, from);
+    if let Request::ListStarts { broker, from } = request {
+        return controller::older_copy::answer(shard, broker, from);
     }
     if request == Request::ListLinks {
         return links::answer(shard);

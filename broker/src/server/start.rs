@@ -48,7 +48,6 @@ use super::{ServeError, Threads, identity, limits, listeners, open_files, seekin
 use crate::accounts::Accounts;
 use crate::broker::{Broker, events};
 use crate::cleaner::Cleaner;
-use crate::controller::older_copy::OlderCopy;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
@@ -193,7 +192,7 @@ pub(super) async fn start(
         health.clone(),
         log,
     ));
-    let older_copy = OlderCopy::seek(&shard);
+    broker.older_copy.seek()?;
     tasks::spawn(events::run_turns(broker.clone()));
     tasks::spawn(expire_delayed(shard.clone()));
     upkeep::start_ticking(&shard);
@@ -217,7 +216,6 @@ pub(super) async fn start(
         handler,
         listeners,
         known_peers,
-        older_copy,
     })
 }
 
@@ -228,14 +226,13 @@ pub(super) struct StartedBroker {
     pub(super) listeners: Vec<Listener>,
     /// The last known addresses of the other brokers.
     known_peers: Vec<Address>,
-    older_copy: Rc<OlderCopy>,
 }
 
 impl StartedBroker {
     /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
-        registering::join_cluster(broker, &self.known_peers, &self.older_copy).await?;
+        registering::join_cluster(broker, &self.known_peers).await?;
         health.enter(Phase::Starting);
         clocks::compare(broker.shard.clone()).await;
         open_partitions(&broker.shard).await;

@@ -122,12 +122,10 @@ pub enum Request {
     CheckLogs,
     /// Tells the other broker that a copy of its replica's log had damage.
     SuspectLog(Group),
-    /// Asks whether the committed metadata has the registration of an earlier process of a broker.
-    FindEarlierStart {
+    /// Asks for the incarnations with which a broker is registered in the committed metadata.
+    ListStarts {
         /// The broker that asks.
         broker: BrokerId,
-        /// Its present process.
-        incarnation: TopicId,
         /// The offset from which to search.
         from: Offset,
     },
@@ -165,7 +163,7 @@ mod kind {
     pub(super) const READ_BATCHES: u8 = 29;
     pub(super) const CHECK_LOGS: u8 = 30;
     pub(super) const SUSPECT_LOG: u8 = 31;
-    pub(super) const FIND_EARLIER_START: u8 = 32;
+    pub(super) const LIST_STARTS: u8 = 32;
 }
 
 impl Request {
@@ -187,7 +185,7 @@ impl Request {
             | Self::ReadBatches { .. }
             | Self::CheckLogs
             | Self::SuspectLog(_)
-            | Self::FindEarlierStart { .. } => Levels::HALF_FAILURES,
+            | Self::ListStarts { .. } => Levels::HALF_FAILURES,
             _ => Levels::FIRST,
         }
     }
@@ -294,14 +292,9 @@ impl Request {
                 out.put_u8(kind::SUSPECT_LOG);
                 put_group(&mut out, *group);
             }
-            Self::FindEarlierStart {
-                broker,
-                incarnation,
-                from,
-            } => {
-                out.put_u8(kind::FIND_EARLIER_START);
+            Self::ListStarts { broker, from } => {
+                out.put_u8(kind::LIST_STARTS);
                 out.put_i32(broker.0);
-                out.put_slice(incarnation.as_bytes());
                 out.put_i64(from.get());
             }
             Self::ReadClock => out.put_u8(kind::READ_CLOCK),
@@ -383,9 +376,8 @@ impl Request {
             },
             kind::CHECK_LOGS => Self::CheckLogs,
             kind::SUSPECT_LOG => Self::SuspectLog(take_group(bytes)?),
-            kind::FIND_EARLIER_START => Self::FindEarlierStart {
+            kind::LIST_STARTS => Self::ListStarts {
                 broker: BrokerId(bytes.try_get_i32()?),
-                incarnation: take_id(bytes)?,
                 from: take_offset(bytes)?,
             },
             kind::READ_CLOCK => Self::ReadClock,
@@ -482,9 +474,8 @@ mod tests {
             },
             Request::CheckLogs,
             Request::SuspectLog(group),
-            Request::FindEarlierStart {
+            Request::ListStarts {
                 broker: BrokerId(2),
-                incarnation: TopicId::from_bytes([6; 16]),
                 from: Offset::new(3),
             },
             Request::FindToken(TopicId::from_bytes([5; 16])),

@@ -10,6 +10,7 @@ use klamm_replication::{PeerMessage, ReplicaId, frame};
 use klamm_storage::GroupId as Group;
 
 use super::events::PartitionEvent;
+use super::incomplete::Electors;
 use super::{Shard, in_sync};
 use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
@@ -197,7 +198,7 @@ impl Shard {
         // again.
         let is_known = partition.broker_of(envelope.from) == Some(from)
             && partition.replica_on(self.node_id) == Some(envelope.to);
-        if !is_known || group == METADATA_GROUP && self.is_excluded_vote(from, &envelope.message) {
+        if !is_known || self.is_excluded_vote(from, group, &envelope.message) {
             return;
         }
         let now = self.clock.now();
@@ -207,16 +208,16 @@ impl Shard {
 
     /// Whether a message belongs to an election with a broker that is not one of the
     /// [electors](Self::electors).
-    fn is_excluded_vote(&self, from: BrokerId, message: &PeerMessage) -> bool {
+    fn is_excluded_vote(&self, from: BrokerId, group: Group, message: &PeerMessage) -> bool {
         let is_vote = matches!(
             message,
             PeerMessage::VoteRequest { .. } | PeerMessage::VoteResponse { .. }
         );
-        let electors = self.electors.borrow();
-        is_vote
-            && electors
-                .as_ref()
-                .is_some_and(|electors| !electors.contains(&from))
+        let is_excluded = |electors: &Electors| match group == METADATA_GROUP {
+            true => !electors.of_controller.contains(&from),
+            false => !electors.of_leaders.contains(&from),
+        };
+        is_vote && self.electors.borrow().as_ref().is_some_and(is_excluded)
     }
 
     /// Replaces the list of a broker's replicas that should not lead, as that broker has reported

@@ -266,7 +266,7 @@ pub async fn forget_unwritten_entries(shard: Rc<Shard>) {
 }
 
 /// Closes a partition, and opens it again as described in the metadata.
-fn replace(shard: &Rc<Shard>, held: Rc<Partition>) {
+pub(super) fn replace(shard: &Rc<Shard>, held: Rc<Partition>) {
     let (closed, shard) = (close(shard, &held), shard.clone());
     tasks::spawn(async move {
         closed.await;

@@ -1,29 +1,57 @@
 //! Keeps the log directories' lists of [incomplete logs](klamm_storage::LogDir::incomplete_logs) up to date.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
+use klamm_model::{BrokerId, TopicId, TopicPartition};
 use klamm_storage::{DiskError, GroupId as Group};
 
 use super::{Shard, hosting};
 
-/// Marks the logs of all replicas that are assigned to this broker as incomplete. None may be open.
+/// The only brokers with which this one takes part in elections, while its logs may be incomplete without
+/// being marked.
+#[derive(Debug, Default)]
+pub struct Electors {
+    /// In elections of the metadata's group.
+    pub of_controller: BTreeSet<BrokerId>,
+    /// In all other elections.
+    pub of_leaders: BTreeSet<BrokerId>,
+}
+
+/// Marks the logs of all replicas that are assigned to this broker as incomplete, and reopens those that
+/// are open.
 ///
 /// # Errors
 /// A disk is full, or has failed.
-pub async fn mark_all(shard: &Shard) -> Result<(), DiskError> {
+pub async fn mark_all(shard: &Rc<Shard>) -> Result<(), DiskError> {
+    // Otherwise an open partition could be taken off the list before it is closed.
+    let _checkpointing = shard.log_dirs.checkpointing().await;
+    let _unchanged = shard.hosting.lock().await;
     let mut by_directory: BTreeMap<usize, Vec<Group>> = BTreeMap::new();
-    for wanted in hosting::missing(shard) {
+    let mut add = |id: &TopicPartition, topic_id: TopicId| {
         // A log that does not exist is created in the directory that lists it.
-        let directory = shard.log_dirs.find(&wanted.id).unwrap_or(0);
+        let directory = shard.log_dirs.find(id).unwrap_or(0);
         by_directory.entry(directory).or_default().push(Group {
-            topic_id: wanted.topic_id,
-            partition: wanted.id.partition,
+            topic_id,
+            partition: id.partition,
         });
+    };
+    for wanted in hosting::missing(shard) {
+        add(&wanted.id, wanted.topic_id);
+    }
+    for partition in shard.partitions() {
+        add(partition.id(), partition.topic_id());
     }
     for (directory, groups) in by_directory {
         let dir = shard.log_dirs.shared().swap_remove(directory);
         let mark = move || dir.mark_incomplete(&groups);
         shard.background.run(mark).await?;
+    }
+    let mut open = shard.partitions();
+    // A replica that has failed stays offline until the broker restarts.
+    open.retain(|partition| partition.driver().offline().is_none());
+    for partition in open {
+        hosting::replace(shard, partition);
     }
     Ok(())
 }

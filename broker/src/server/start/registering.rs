@@ -5,7 +5,7 @@ use std::time::Duration;
 use klamm_data_plane::entropy;
 use klamm_data_plane::health::{Health, Phase};
 use klamm_data_plane::peer::{Address, Request};
-use klamm_data_plane::shard::{Shard, hosting, incomplete};
+use klamm_data_plane::shard::{Shard, hosting};
 use klamm_identity::scram::credential;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{KLAMM_VERSION_LEVEL, MetadataRecord, PeerAddress};
@@ -14,7 +14,7 @@ use klamm_settings::InitialUsersError;
 use klamm_storage::LogDirError;
 
 use crate::broker::{Broker, follow};
-use crate::controller::{self, load::Changes, older_copy::OlderCopy};
+use crate::controller::{self, load::Changes};
 use crate::recovery::users;
 use crate::server::{ServeError, seeking};
 
@@ -23,9 +23,9 @@ use crate::server::{ServeError, seeking};
 pub(super) async fn join_cluster(
     broker: &Broker,
     known_peers: &[Address],
-    older_copy: &OlderCopy,
 ) -> Result<(), ServeError> {
     let shard = &broker.shard;
+    let older_copy = &broker.older_copy;
     let inspect = |changes: &Changes| older_copy.inspect(changes);
     let joining = async {
         if let Some(refusal) = seeking::refusing_broker(shard, known_peers).await {
@@ -48,13 +48,8 @@ pub(super) async fn join_cluster(
     for other in shard.image().brokers() {
         follow::connect_to(shard, other.id);
     }
-    if older_copy.is_found() {
-        tracing::warn!(
-            "the log directories do not know this broker's previous start, so they may be a backup or a \
-             copy: its replicas do not vote until they have caught up"
-        );
-        let marked = incomplete::mark_all(shard).await;
-        marked.map_err(LogDirError::from)?;
+    if !shard.hosting.is_unregistered() {
+        older_copy.conclude().await.map_err(LogDirError::from)?;
     }
     Ok(())
 }
@@ -95,6 +90,11 @@ pub(crate) async fn register_late(broker: &Broker, health: &Health) -> Result<()
     if hosting.is_unregistered() {
         health.enter(Phase::LacksController);
         register(broker).await?;
+        broker
+            .older_copy
+            .conclude()
+            .await
+            .map_err(LogDirError::from)?;
         hosting.set_unregistered(false);
         hosting::open_missing(&broker.shard).await;
     }
@@ -114,6 +114,8 @@ async fn register(broker: &Broker) -> Result<(), ServeError> {
             tracing::info!("waiting for the cluster: {refused}");
             reported = Some(now);
         }
+        // If this broker is the controller and its disk is full, the refusal comes without any waiting.
+        tokio::time::sleep(PAUSE).await;
     }
     while shard.is_controller() {
         match initialize_cluster(broker).await {
@@ -139,7 +141,7 @@ async fn register(broker: &Broker) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// The pause before a controller tries again to initialize its cluster.
+/// The pause before a step of the registration is tried again.
 const PAUSE: Duration = Duration::from_millis(50);
 /// How often to log that the broker is waiting for its cluster.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);

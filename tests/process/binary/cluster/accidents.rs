@@ -73,6 +73,11 @@ impl StoppedCluster {
     }
 
     fn check(&mut self, case: &Case) {
+        self.check_with(case, |_| {});
+    }
+
+    /// `while_alone` is called before the other brokers start.
+    fn check_with(&mut self, case: &Case, while_alone: impl FnOnce(&Process)) {
         println!("{case:?}");
         let cluster = &mut self.0;
         for slot in &cluster.slots {
@@ -81,6 +86,7 @@ impl StoppedCluster {
         let dir = &cluster.slots[VICTIM].dir;
         case.happen(&dir.data(), &dir.join("old"));
         let victim = Process::start(cluster.command(VICTIM, &[]));
+        while_alone(&victim);
         let behind = Process::start(cluster.command(BEHIND, &[]));
         std::thread::sleep(AWAY);
         cluster.start_one(INTACT);
@@ -138,6 +144,13 @@ fn no_accident_to_the_files_of_one_broker_loses_a_record() {
     for case in cases {
         prepared.check(&case);
     }
+}
+
+#[test]
+fn a_restored_broker_that_starts_alone_loses_no_record() {
+    StoppedCluster::new().check_with(&Case::of("", Accident::Older), |victim| {
+        victim.says("serving with the metadata on this disk");
+    });
 }
 
 /// A backup that was taken after the victim's last start has no sign of its age.

@@ -20,6 +20,7 @@ use super::links::BrokenLinks;
 use super::{Shard, leadership};
 use crate::health::{HealthProblem, Withdrawal};
 use crate::partition::Partition;
+use crate::partition::holders::METADATA_GROUP;
 use crate::peer::{UnfitReplicas, Unfitness};
 
 /// A connection that is replaced within this time does not make a broker isolated.
@@ -70,7 +71,10 @@ impl Cause {
             }
             // The broker still reaches the new leaders, and sends clients there.
             Self::Links(_) => None,
-            Self::Clock => Some(Withdrawal::Clock),
+            Self::Clock => {
+                let has_better = shard.peers.alive().iter().any(|id| *id != shard.node_id);
+                has_better.then_some(Withdrawal::Clock)
+            }
         }
     }
 
@@ -167,8 +171,11 @@ fn hand_over(
         .iter()
         .any(Cause::affects_all)
         .then_some(Unfitness::StepsDown);
+    // Calls to any disk that hangs can occupy all background threads, which a controller needs.
+    let of_threads = shard.disks.hanging().next().map(|_| Unfitness::StepsDown);
     let unfit = partitions.iter().filter_map(|(directory, partition)| {
-        let of_disk = shard.disks.unfitness(*directory);
+        let of_controller = of_threads.filter(|_| partition.group() == METADATA_GROUP);
+        let of_disk = shard.disks.unfitness(*directory).max(of_controller);
         let driver = partition.driver();
         let of_log = partition
             .has_open_damage(driver.log())

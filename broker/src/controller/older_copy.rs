@@ -76,10 +76,6 @@ impl OlderCopy {
     pub(crate) async fn conclude(&self) -> Result<(), DiskError> {
         self.ask_new_brokers().await;
         if self.is_found.get() {
-            tracing::warn!(
-                "the log directories do not know this broker's previous start, so they may be a backup or a \
-                 copy: its replicas do not vote until they have caught up"
-            );
             incomplete::mark_all(&self.shard).await?;
         }
         // The metadata's log now has everything that was committed before this start.
@@ -88,8 +84,13 @@ impl OlderCopy {
     }
 
     fn compare(&self, mut starts: impl Iterator<Item = TopicId>) {
-        if starts.any(|start| !self.known_starts.borrow().contains(&start)) {
-            self.is_found.set(true);
+        let is_unknown = starts.any(|start| !self.known_starts.borrow().contains(&start));
+        if is_unknown && !self.is_found.replace(true) {
+            tracing::warn!(
+                "the log directories do not know this broker's previous start, so they may be a backup or a \
+                 copy: its replicas do not vote until they have caught up; if no controller is elected \
+                 because another broker is lost for good, stop this one and run `klamm cluster force-election`"
+            );
             // At once, because the next round of questions may take seconds.
             if let Some(electors) = self.shard.electors.borrow_mut().as_mut() {
                 *electors = Electors::default();

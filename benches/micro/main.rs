@@ -1,8 +1,8 @@
 //! Micro benchmarks: the cost of single steps in processing a record.
 //!
 //! ```sh
-//! cargo bench --bench micro                # all of them; results in target/criterion
-//! cargo bench --bench micro -- append      # those with this word in their name
+//! cargo bench --workspace --bench micro                # all of them; results in target/criterion
+//! cargo bench --workspace --bench micro -- append      # those with this word in their name
 //! ```
 //!
 //! They show whether a change made a step slower, on one machine without other load. The comparison

@@ -1,7 +1,7 @@
 //! Runs brokers as real processes in network namespaces and injects faults while real clients
 //! run. A checker then examines the operations that the clients recorded.
 //!
-//! `cargo test --test process cluster` runs these tests. They are skipped where the machine does
+//! `cargo test --workspace --test process cluster` runs these tests. They are skipped where the machine does
 //! not allow network namespaces.
 
 mod bed;

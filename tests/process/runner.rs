@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::needs;
 
-const USAGE: &str = "usage: cargo test --test process -- \
+const USAGE: &str = "usage: cargo test --workspace --test process -- \
     [--list] [--exact] [--test-threads N] [--skip FILTER]… [FILTER]…";
 const SUITES: [&str; 4] = ["binary", "cluster", "tables", "wire"];
 /// Tests that install programs or need the whole machine. They run only if a filter begins with
@@ -164,7 +164,7 @@ impl Options {
                 "--test-threads" => {
                     options.threads = Some(value()?.parse().ok().filter(|count| *count > 0)?);
                 }
-                // `cargo test` and editors pass these to all test programs.
+                // `cargo test --workspace` and editors pass these to all test programs.
                 "--nocapture" | "--no-capture" | "--show-output" | "--include-ignored"
                 | "--quiet" | "-q" => {}
                 "--color" | "--format" => drop(value()?),

@@ -1,7 +1,7 @@
 //! One partition on several brokers: the real drivers, replicas and logs. Each broker has a
 //! simulated disk that loses unsynced data, and the network delays, reorders and loses messages.
 //!
-//! `KLAMM_CLUSTER_SEEDS=10000 cargo test --test simulation cluster` runs that many seeds, and
+//! `KLAMM_CLUSTER_SEEDS=10000 cargo test --workspace --test simulation cluster` runs that many seeds, and
 //! `KLAMM_CLUSTER_SEED` a single one.
 
 mod archive;

@@ -4,7 +4,7 @@
 //! This file contains the first: the real driver, replica and log, on a disk that loses, tears and
 //! refuses writes. Clock and disk depend on a seed.
 //!
-//! `KLAMM_SEEDS=10000 cargo test --test simulation` runs that many seeds. If one fails, it is
+//! `KLAMM_SEEDS=10000 cargo test --workspace --test simulation` runs that many seeds. If one fails, it is
 //! printed, and `KLAMM_SEED=<seed>` runs it alone.
 
 mod broker;

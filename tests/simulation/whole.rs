@@ -18,7 +18,7 @@
 //! In some simulations, an [`operator`] also adds, drains and removes brokers, and machines are lost for
 //! good.
 //!
-//! `KLAMM_WHOLE_SEEDS=1000 cargo test --test simulation whole` runs that many seeds, and
+//! `KLAMM_WHOLE_SEEDS=1000 cargo test --workspace --test simulation whole` runs that many seeds, and
 //! `KLAMM_WHOLE_SEED` a single one. The other scenarios have variables of their own.
 
 mod beginning;

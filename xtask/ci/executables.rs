@@ -1,6 +1,6 @@
 //! Compiles all tests with one command, and finds their executables.
 //!
-//! Steps start the executables directly. `cargo test` would wait for the lock of the target
+//! Steps start the executables directly. `cargo test --workspace` would wait for the lock of the target
 //! directory, which clippy holds for minutes.
 
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use crate::command::words;
 use crate::job::Job;
 use crate::outcome::Outcome;
 
-/// The build of `cargo test`, and the targets with `test = false`.
-const BUILD: &str = "cargo test --no-run --lib --bins --test * --features klamm-benches/programs \
+/// The build of `cargo test --workspace`, and the targets with `test = false`.
+const BUILD: &str = "cargo test --workspace --no-run --lib --bins --test * --features klamm-benches/programs \
     --message-format json-render-diagnostics";
 
 static EXECUTABLES: OnceLock<Vec<Executable>> = OnceLock::new();
@@ -24,7 +24,7 @@ struct Executable {
     path: PathBuf,
     /// The folder of its package, in which cargo would run it.
     folder: PathBuf,
-    /// Whether plain `cargo test` runs it.
+    /// Whether plain `cargo test --workspace` runs it.
     is_default: bool,
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn target(name: &str, arguments: &str) -> Command {
     command
 }
 
-/// Runs the test programs of plain `cargo test`, except these.
+/// Runs the test programs of plain `cargo test --workspace`, except these.
 pub(crate) fn run_all_except(job: &Job, names: &[&str]) -> Outcome {
     let mut outcome = Outcome::default();
     for executable in

@@ -53,7 +53,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("simulation", Always, Background, Target("simulation", ""))
         .what("brokers and clusters in virtual time, with faults")
         .after(BUILD),
-    step("doctests", Always, Background, Tests("cargo test --doc"))
+    step("doctests", Always, Background, Tests("cargo test --workspace --doc"))
         .what("the examples in the documentation")
         .after(BUILD),
     step("clippy", Always, Background, Check(CLIPPY))
@@ -65,7 +65,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("simulation-long", Full, Background, Function(long_simulation))
         .what("whole clusters with more seeds")
         .after(BUILD),
-    step("release", Full, Background, Check("cargo build --release --bin klamm"))
+    step("release", Full, Background, Check("cargo build --release"))
         .what("compiles the release binary"),
     step("unit", Always, Main, Function(unit_tests))
         .what("unit, property and fuzz tests, and simulations of one crate")
@@ -234,7 +234,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("costs", Full, Alone, Function(costs))
         .what("a message does not cost the release build more than before")
         .after(&["build", "release"])
-        .uses(&[UTIL_LINUX, VALGRIND, STRACE]),
+        .uses(&[UTIL_LINUX, VALGRIND, STRACE, IP]),
     step("arm64", Named, Main, Tests("python3 tests/deploy/arm64"))
         .what("a cross-compiled binary serves clients under qemu, beside one for x86-64; its packages")
         .after(BUILD)
@@ -245,7 +245,7 @@ pub(crate) const STEPS: &[Step] = &[
 
 /// `--all-targets` would leave out the targets with `test = false`. `--benches` includes the unit
 /// tests of libraries and binaries.
-const CLIPPY: &str = "cargo clippy --lib --bins --examples --benches --test * \
+const CLIPPY: &str = "cargo clippy --workspace --lib --bins --examples --benches --test * \
     --features klamm-benches/programs -- -D warnings";
 const CLIPPY_OF_OPENSSL: &str = "cargo clippy --manifest-path cli/openssl/Cargo.toml \
     --target-dir target/ci/openssl -- -D warnings";
@@ -370,7 +370,8 @@ fn costs(job: &Job) -> Outcome {
 /// Examples are included because cargo then chooses the same features of dependencies as for
 /// clippy, and does not check the dependencies again.
 fn documentation(job: &Job) -> Outcome {
-    let mut command = words("cargo doc --no-deps --document-private-items --lib --bins --examples");
+    let mut command =
+        words("cargo doc --workspace --no-deps --document-private-items --lib --bins --examples");
     command.args(["--features", "klamm-benches/programs"]);
     command.env(
         "RUSTDOCFLAGS",

@@ -171,7 +171,7 @@ fn verdict_of(output: &Output) -> Verdict {
 /// Exit status of the command `timeout` after the time limit.
 const TIMED_OUT: i32 = 124;
 
-/// `cargo test` for one target. It has its own build directory: Cargo identifies a crate by its
+/// `cargo test --workspace` for one target. It has its own build directory: Cargo identifies a crate by its
 /// path below the workspace root, which is equal in the copy and the workspace, so in a common
 /// directory it would take one for the other.
 fn cargo(tree: &Tree, target: &[&str]) -> Command {

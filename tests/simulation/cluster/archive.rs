@@ -6,7 +6,7 @@
 //! anybody noticing ([`tending`]), and retention of the whole log ([`removing`]). The invariants
 //! are in [`watch`].
 //!
-//! `KLAMM_CLUSTER_SEEDS=10000 cargo test --test simulation cluster::archive` runs that many seeds.
+//! `KLAMM_CLUSTER_SEEDS=10000 cargo test --workspace --test simulation cluster::archive` runs that many seeds.
 
 mod agreed;
 mod removing;

@@ -1,7 +1,7 @@
 //! Reads tables with a real query engine, DuckDB, which is installed from the Python package
 //! registry.
 //!
-//! The engine is installed once into the target directory. `cargo test` does not run these tests by
+//! The engine is installed once into the target directory. `cargo test --workspace` does not run these tests by
 //! default, because they need `python3`, and Java with Maven for Hive's parser. To run them: `cargo
 //! test -p klamm-table --test engines`.
 #![forbid(unsafe_code)]

@@ -9,9 +9,12 @@ mod closing;
 mod mapping;
 #[cfg(test)]
 pub(crate) mod suite;
+mod writeback;
 
 use std::fmt;
 use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,6 +24,7 @@ pub(crate) use closing::{ClosedBy, Closer};
 pub use mapping::Mapping;
 pub(crate) use mapping::Memory;
 use rustix::io::Errno;
+pub(crate) use writeback::start_writeback;
 
 /// The file system operations that a log needs.
 pub trait Disk: fmt::Debug + Send + Sync {
@@ -77,6 +81,10 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// Makes content and length durable (`fdatasync`). Must never be retried after an error.
     fn sync_data(&self) -> Result<(), DiskError>;
 
+    /// Starts to write a range to the disk, and does not wait for the end. This makes nothing durable,
+    /// but leaves less work for [`sync_data`](Self::sync_data), which also reports any failure.
+    fn start_writeback(&self, _range: Range<u64>) {}
+
     /// Sets the length. Also frees space that was allocated beyond it.
     fn truncate(&self, length: u64) -> Result<(), DiskError>;
 
@@ -91,6 +99,11 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// Maps the first `length` bytes for reading. `length` may exceed the file's length, as long as
     /// the caller reads only bytes that have been written.
     fn map_read_only(&self, length: usize) -> Result<Mapping, DiskError>;
+
+    /// The descriptor, for `sendfile`; `None` if the file is not one of the operating system.
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
 }
 
 /// Holds a file lock until it is dropped.

@@ -6,6 +6,8 @@
 
 use std::fs::{self, File};
 use std::io::{self, IoSlice, IoSliceMut};
+use std::ops::Range;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::disk::{
-    ClosedBy, Closer, DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, OpenMode,
+    self, ClosedBy, Closer, DirEntry, Disk, DiskError, DiskFile, DiskLock, Mapping, OpenMode,
     ReleasedHandle, Space,
 };
 
@@ -52,14 +54,20 @@ impl Disk for FileDisk {
     }
 
     fn open(&self, path: &Path, open: OpenMode) -> Result<Arc<dyn DiskFile>, DiskError> {
-        let file = fs::OpenOptions::new()
+        let mut options = fs::OpenOptions::new();
+        options
             .read(true)
             .write(true)
             .create(open != OpenMode::Existing)
             .truncate(open == OpenMode::Truncate)
-            .mode(MODE)
-            .open(path)
-            .map_err(|error| DiskError::new("open", path, error))?;
+            .mode(MODE);
+        // Otherwise each read after a write updates the access time, and so may wait for the file
+        // system's journal. Only the owner of a file may ask for this.
+        let opened = match options.clone().custom_flags(libc::O_NOATIME).open(path) {
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => options.open(path),
+            opened => opened,
+        };
+        let file = opened.map_err(|error| DiskError::new("open", path, error))?;
         Ok(Arc::new(OpenFile {
             file: ClosedBy::new(&self.closer, file),
             path: path.to_owned(),
@@ -218,6 +226,10 @@ impl DiskFile for OpenFile {
         rustix::fs::fdatasync(&*self.file).map_err(|error| self.fail("fdatasync", error))
     }
 
+    fn start_writeback(&self, range: Range<u64>) {
+        disk::start_writeback(&self.file, range);
+    }
+
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
         rustix::fs::ftruncate(&*self.file, length).map_err(|error| self.fail("truncate", error))
     }
@@ -244,6 +256,10 @@ impl DiskFile for OpenFile {
     fn map_read_only(&self, length: usize) -> Result<Mapping, DiskError> {
         Mapping::of_file(&self.file, length, self.file.closer())
             .map_err(|error| self.fail("map", error))
+    }
+
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        Some(self.file.as_fd())
     }
 }
 

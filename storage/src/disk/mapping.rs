@@ -1,4 +1,4 @@
-//! Read-only memory mappings of files. The crate's only unsafe code is here.
+//! Read-only memory mappings of files.
 
 use std::fmt;
 use std::io;
@@ -101,6 +101,15 @@ impl Mapping {
                 copy.into()
             }
         }
+    }
+
+    /// The position of a [`slice`](Self::slice) of this mapping; `None` for any other bytes.
+    pub(crate) fn position_of(&self, slice: &[u8]) -> Option<usize> {
+        let MappingKind::Mapped(all) = &self.inner else {
+            return None;
+        };
+        let position = slice.as_ptr().addr().checked_sub(all.as_ptr().addr())?;
+        (position + slice.len() <= all.len()).then_some(position)
     }
 
     /// Whether a range is in memory, so that reading it does not wait for the disk. Costs one

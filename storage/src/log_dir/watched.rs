@@ -2,6 +2,8 @@
 //! and counts the [running calls](DiskCalls), on any thread.
 
 use std::io::IoSlice;
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -99,6 +101,11 @@ impl DiskFile for WatchedFile {
         self.mark.note_failure(self.file.sync_data())
     }
 
+    fn start_writeback(&self, range: Range<u64>) {
+        let _call = self.calls.begin_long();
+        self.file.start_writeback(range);
+    }
+
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
         let _call = self.calls.begin_long();
         self.file.truncate(length)
@@ -116,5 +123,9 @@ impl DiskFile for WatchedFile {
 
     fn map_read_only(&self, length: usize) -> Result<Mapping, DiskError> {
         self.file.map_read_only(length)
+    }
+
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        self.file.descriptor()
     }
 }

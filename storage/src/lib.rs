@@ -24,6 +24,7 @@
 pub mod checkpoint;
 mod compaction;
 mod copy;
+mod deferred;
 pub mod disk;
 mod file_disk;
 pub mod inspect;
@@ -58,6 +59,7 @@ pub use log::{
     ExportTicket, Log, LogCheck, LogConfig, LogFiles, ManifestTicket, OfflineError, OpenLogError,
     PartRead, PartTicket, PatchError, PopulateDone, PopulateTicket, PrepareDone, PrepareTicket,
     ReadError, ReadResult, SwapDone, SwapTicket, SyncDone, SyncTicket, SyncedEnd, TimestampOffset,
+    WritebackTicket,
 };
 pub use log_dir::{
     Boot, BootKind, DeleteLogTicket, FirstLog, FoundPartition, LogCheckpoint, LogDir, LogDirError,

@@ -20,6 +20,7 @@ mod close;
 mod compact;
 mod copy;
 mod cursors;
+mod derived;
 mod export;
 mod files;
 mod finish;
@@ -40,6 +41,7 @@ mod sync;
 mod tail;
 mod types;
 mod write;
+mod writeback;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -79,6 +81,7 @@ pub use types::{
     OpenLogError, ReadError, ReadResult, TimestampOffset,
 };
 pub use write::{AppendDone, AppendTicket};
+pub use writeback::WritebackTicket;
 
 /// One partition on disk: a sequence of Raft entries, most of which are batches of records.
 ///
@@ -130,6 +133,7 @@ pub struct Log {
     snapshots: BTreeSet<Offset>,
     /// Bytes appended since the last producer snapshot.
     bytes_since_snapshot: u64,
+    deferred_snapshot: Option<derived::DeferredSnapshot>,
     next_index: LogIndex,
     durable: sync::SyncState,
     spare: Option<Spare>,
@@ -452,6 +456,11 @@ impl Log {
         self.epochs.end_offset_of(epoch, self.log_end_offset())
     }
 
+    /// Whether a [`SyncTicket`] is outstanding.
+    pub fn is_syncing(&self) -> bool {
+        self.durable.is_syncing()
+    }
+
     /// Number of appended records that no started sync covers.
     pub fn unsynced_records(&self) -> u64 {
         self.durable.unsynced_records()
@@ -459,9 +468,11 @@ impl Log {
 
     /// When the next sync is due according to `flush.ms` and `flush.messages`; `None` if there is
     /// nothing to sync. Must be called after each turn in which something was appended, because the
-    /// first call after an append starts the `flush.ms` period.
+    /// first call after an append starts the `flush.ms` period. Logs have different phases within that
+    /// period, so that their syncs do not all begin at once.
     pub fn sync_deadline(&mut self, now: Instant) -> Option<Instant> {
-        self.durable.deadline(now, &self.config)
+        let phase = sync::phase_of(self.place.group);
+        self.durable.deadline(now, &self.config, phase)
     }
 
     // ---- Helpers for the submodules ----

@@ -75,6 +75,10 @@ pub(crate) struct Segment {
     mapping: Option<Mapping>,
     mapping_key: MappingKey,
     allocated: u64,
+    /// Whether the disk has refused to allocate space before it was needed.
+    is_ahead_refused: bool,
+    /// The bytes before this position are on the disk, or on their way to it.
+    written_back: u64,
     offset_index: IndexFile<8>,
     time_index: IndexFile<12>,
     raft_index: IndexFile<8>,
@@ -166,6 +170,8 @@ impl Segment {
             mapping: None,
             mapping_key: mappings.new_key(),
             allocated: found.log.unwrap_or(0),
+            is_ahead_refused: false,
+            written_back: found.log.unwrap_or(0),
             offset_index: IndexFile::new(path("index"), found.offset_index.unwrap_or(0)),
             time_index: IndexFile::new(path("timeindex"), found.time_index.unwrap_or(0)),
             raft_index: IndexFile::new(path("raftindex"), found.raft_index.unwrap_or(0)),

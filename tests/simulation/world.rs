@@ -190,6 +190,7 @@ fn config(random: &mut Random) -> LogConfig {
     LogConfig {
         segment_bytes: 2_048 + random.below(8_192) as u32,
         index_interval_bytes: 512,
+        snapshot_bytes: 700,
         segment_index_bytes: 4_096,
         retention_bytes: if unlimited {
             -1

@@ -414,6 +414,7 @@ pub(crate) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         preallocate: topic.preallocate,
         producer_id_expiration_ms: i64::try_from(broker.producers.id_expiration.as_millis())
             .unwrap_or(i64::MAX),
+        ..LogConfig::default()
     }
 }
 

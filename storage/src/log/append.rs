@@ -109,13 +109,22 @@ impl Log {
     fn active_end(&mut self, runs: &[Run]) -> Result<ActiveEnd, DiskError> {
         let disk = self.disk();
         let position = self.active().length();
+        let mut space_ahead = None;
         if let Some(run) = runs.first().filter(|run| !run.rolls) {
             let end = position + run.bytes;
             self.allocate_active(end)
                 .or_else(|error| self.allocate_instead_of_spare(error, end))?;
+            if runs.len() == 1 {
+                let segment_bytes = u64::from(self.config.segment_bytes);
+                space_ahead = self.active().space_ahead(end, segment_bytes);
+            }
         }
         let file = self.active_mut().file(&*disk)?;
-        Ok(ActiveEnd { file, position })
+        Ok(ActiveEnd {
+            file,
+            position,
+            space_ahead,
+        })
     }
 
     fn rolling(&mut self, now: Timestamp) -> RollState {
@@ -142,7 +151,11 @@ impl Log {
             runs,
             new_segments,
             result,
+            allocated_ahead,
         } = done;
+        if let Some(allocated) = allocated_ahead {
+            self.active_mut().note_allocated_ahead(allocated.ok());
+        }
         let rolled = !new_segments.is_empty();
         match self.finish_append(&entries, runs, new_segments, result) {
             Ok(()) => Ok(AppendOutcome {
@@ -299,6 +312,7 @@ impl Log {
 
     /// Closes the active segment, makes `segment` the active one, and takes a producer snapshot.
     fn push_segment(&mut self, segment: Segment) -> Result<(), DiskError> {
+        self.settle_derived_files()?;
         let disk = self.disk();
         let active = self.active_mut();
         match active.seal(&*disk) {

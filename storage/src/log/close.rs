@@ -23,6 +23,7 @@ impl Log {
     }
 
     fn write_end(&mut self) -> Result<(), DiskError> {
+        self.settle_derived_files()?;
         let disk = self.disk();
         self.active_mut().seal(&*disk)?;
         self.take_snapshot()?;

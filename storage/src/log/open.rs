@@ -85,6 +85,7 @@ impl OpenLog {
             cleaned_to: self.cleaned_to,
             uncleanable: false,
             swapping: None,
+            deferred_snapshot: None,
             cursors: super::cursors::Cursors::default(),
             open_indexes: super::indexes::OpenIndexes::default(),
             tail,

@@ -77,6 +77,7 @@ impl Log {
             offset,
             index: LogIndex(index.0 - 1),
         });
+        self.settle_derived_files()?;
         let place = self.place.clone();
         while self.segments.len() > at + 1 {
             let mut segment = self.segments.pop().expect("more than one segment");

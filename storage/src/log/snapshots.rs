@@ -5,20 +5,17 @@
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use klamm_model::Offset;
 
 use super::read::Content;
 use super::{Log, LogLocation, ReadError};
-use crate::disk::{self, DiskError, OpenMode};
+use crate::disk::{self, DiskError, DiskFile, OpenMode};
 use crate::producer_state::{self, AbortedTransaction, ProducerState};
 use crate::segment::checksums::SnapshotChecksum;
-use crate::segment::file_name;
 use crate::segment::residency::WaitPolicy;
-
-/// A snapshot is taken after this many bytes even if no segment was closed. Limits how much an
-/// unclean start has to read.
-const SNAPSHOT_EVERY_BYTES: u64 = 64 << 20;
+use crate::segment::{Segment, file_name};
 
 /// Number of snapshots to keep, in addition to those at the start of segments.
 const SNAPSHOTS_KEPT: usize = 2;
@@ -43,6 +40,24 @@ fn path_of(place: &LogLocation, offset: Offset) -> PathBuf {
     place.directory.join(file_name(offset, "snapshot"))
 }
 
+/// Writes a snapshot, without syncing it.
+pub(super) fn write(
+    place: &LogLocation,
+    offset: Offset,
+    bytes: &[u8],
+) -> Result<Arc<dyn DiskFile>, DiskError> {
+    let file = place
+        .disk
+        .open(&path_of(place, offset), OpenMode::Truncate)?;
+    file.write_at(&mut [IoSlice::new(bytes)], 0)?;
+    Ok(file)
+}
+
+/// Removes a snapshot, if it exists.
+pub(super) fn remove(place: &LogLocation, offset: Offset) -> Result<(), DiskError> {
+    disk::if_exists(place.disk.remove_file(&path_of(place, offset))).map(drop)
+}
+
 fn read(place: &LogLocation, offset: Offset) -> Result<Vec<u8>, DiskError> {
     disk::read_small(&*place.disk, &path_of(place, offset), SNAPSHOT_BYTES_MAX)
 }
@@ -58,14 +73,6 @@ pub(super) fn read_whole(
 }
 
 impl Log {
-    pub(super) fn snapshot_if_due(&mut self) -> Result<(), DiskError> {
-        if self.bytes_since_snapshot >= SNAPSHOT_EVERY_BYTES {
-            self.take_snapshot()?;
-            self.save_checksums(self.segments.len() - 1)?;
-        }
-        Ok(())
-    }
-
     /// Saves the state of the producers at the log end offset. If the disk refuses the write, there
     /// is no snapshot, and the next recovery takes longer.
     pub(super) fn take_snapshot(&mut self) -> Result<(), DiskError> {
@@ -78,23 +85,17 @@ impl Log {
             Err(error) if error.is_refusal() => return Ok(()),
             Err(error) => return Err(error),
         }
-        let path = path_of(&self.place, offset);
-        let bytes = producer_state::encode(&self.producers);
-        let written = self
-            .place
-            .disk
-            .open(&path, OpenMode::Truncate)
-            .and_then(|file| {
-                file.write_at(&mut [IoSlice::new(&bytes)], 0)?;
-                Ok(file)
-            });
-        match written {
+        match write(
+            &self.place,
+            offset,
+            &producer_state::encode(&self.producers),
+        ) {
             Ok(file) => {
-                self.durable.add_file(file);
-                self.durable.directory_changed();
-                self.snapshots.insert(offset);
+                let outdated = self.snapshots_outdated_by_next();
+                self.note_snapshot(offset, file);
                 self.bytes_since_snapshot = 0;
-                self.remove_old_snapshots()
+                let mut outdated = outdated.into_iter();
+                outdated.try_for_each(|offset| self.remove_snapshot(offset))
             }
             // A torn snapshot has a wrong checksum and is removed at the next start.
             Err(error) if error.is_refusal() => Ok(()),
@@ -104,7 +105,7 @@ impl Log {
 
     /// Writes the aborted transactions that are only in memory. Recovery finds them in the batches
     /// otherwise, but reads only those after the last snapshot.
-    fn flush_aborted(&mut self) -> Result<(), DiskError> {
+    pub(super) fn flush_aborted(&mut self) -> Result<(), DiskError> {
         let disk = self.disk();
         let last = self.segments.len() - 1;
         for (at, segment) in self.segments.iter_mut().enumerate().rev() {
@@ -116,25 +117,33 @@ impl Log {
         Ok(())
     }
 
-    fn remove_old_snapshots(&mut self) -> Result<(), DiskError> {
-        let newest: Vec<Offset> = self.snapshots.iter().rev().copied().collect();
-        for offset in newest.into_iter().skip(SNAPSHOTS_KEPT) {
-            let at_segment = self
+    /// Call when a snapshot has been written. The next sync makes it durable.
+    pub(super) fn note_snapshot(&mut self, offset: Offset, file: Arc<dyn DiskFile>) {
+        self.durable.add_file(file);
+        self.durable.directory_changed();
+        self.snapshots.insert(offset);
+    }
+
+    /// The snapshots that are no longer needed once a newer one is written.
+    pub(super) fn snapshots_outdated_by_next(&self) -> Vec<Offset> {
+        let begins_segment = |offset: &Offset| {
+            let found = self
                 .segments
-                .binary_search_by_key(&offset, |segment| segment.base_offset());
-            if at_segment.is_err() {
-                self.remove_snapshot(offset)?;
-            }
-        }
-        Ok(())
+                .binary_search_by_key(offset, Segment::base_offset);
+            found.is_ok()
+        };
+        let older = self
+            .snapshots
+            .iter()
+            .rev()
+            .skip(SNAPSHOTS_KEPT - 1)
+            .copied();
+        older.filter(|offset| !begins_segment(offset)).collect()
     }
 
     pub(super) fn remove_snapshot(&mut self, offset: Offset) -> Result<(), DiskError> {
         self.snapshots.remove(&offset);
-        match self.place.disk.remove_file(&path_of(&self.place, offset)) {
-            Ok(()) | Err(DiskError::NotFound { .. }) => Ok(()),
-            Err(error) => Err(error),
-        }
+        remove(&self.place, offset)
     }
 
     /// The newest snapshot that was taken after a record of a segment, and no later record.

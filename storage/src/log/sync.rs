@@ -7,12 +7,16 @@ use std::time::Duration;
 use klamm_model::{Instant, LogIndex, Offset};
 
 use super::{Log, LogConfig, OfflineError};
+use crate::deferred::DeferredWrite;
 use crate::disk::{Disk, DiskError, DiskFile};
+use crate::journal::GroupId;
 use crate::segment::Segment;
 
 /// Syncs a log's files, on any thread.
 #[derive(Debug)]
 pub struct SyncTicket {
+    /// The writes of [derived files](super::derived).
+    writes: Vec<Box<dyn DeferredWrite>>,
     files: Vec<Arc<dyn DiskFile>>,
     directory: Option<(Arc<dyn Disk>, Arc<Path>)>,
     through: SyncedEnd,
@@ -29,6 +33,32 @@ pub struct SyncDone {
 /// Delay before a sync is retried that failed because no file descriptor was left.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// The number of moments within `flush.ms` at which syncs begin. More would spread the load better, but
+/// the file system could merge fewer fsyncs into one commit of its journal.
+const PHASES: u32 = 10;
+
+/// The phases are spread over at most this time, so that a long `flush.ms` stays long.
+const PHASES_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The phase of a log's syncs. Any ten consecutive partitions of a topic have different ones.
+pub(super) fn phase_of(group: GroupId) -> u32 {
+    // Has no common factor with `PHASES`, and keeps the partitions of a small topic apart.
+    const STRIDE: u32 = 3;
+    let first = u32::from(group.topic_id.as_bytes()[0]);
+    let partition = group.partition.0.unsigned_abs() % PHASES;
+    (first + partition * STRIDE) % PHASES
+}
+
+/// The last moment of a phase that is at most `wait` after `since`.
+fn last_moment_in_phase(since: Instant, wait: Duration, phase: u32) -> Instant {
+    let latest = (since + wait).since_start();
+    let period = wait.min(PHASES_TIME_MAX);
+    let shift = period - period * phase / PHASES;
+    let early_nanos = (latest + shift).as_nanos().checked_rem(period.as_nanos());
+    let early = Duration::from_nanos(early_nanos.unwrap_or(0) as u64);
+    Instant::after_start(latest - early)
+}
+
 /// The durable part of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncedEnd {
@@ -41,6 +71,12 @@ pub struct SyncedEnd {
 impl SyncTicket {
     /// Syncs the files. Blocks on the disk.
     pub fn run(self) -> SyncDone {
+        // The log learns of a failure when it settles the writes.
+        for write in &self.writes {
+            if !write.run() {
+                break;
+            }
+        }
         SyncDone {
             result: self.sync(),
             through: self.through,
@@ -99,6 +135,10 @@ impl SyncState {
         self.synced
     }
 
+    pub(super) fn is_syncing(&self) -> bool {
+        self.ticket_outstanding
+    }
+
     pub(super) fn unsynced_records(&self) -> u64 {
         self.records
     }
@@ -136,7 +176,12 @@ impl SyncState {
         }
     }
 
-    pub(super) fn deadline(&mut self, now: Instant, config: &LogConfig) -> Option<Instant> {
+    pub(super) fn deadline(
+        &mut self,
+        now: Instant,
+        config: &LogConfig,
+        phase: u32,
+    ) -> Option<Instant> {
         if self.records == 0 && !self.is_postponed {
             return None;
         }
@@ -149,8 +194,8 @@ impl SyncState {
         {
             return Some(since);
         }
-        let wait_ms = u64::try_from(config.flush_ms).unwrap_or(0);
-        Some(since + Duration::from_millis(wait_ms))
+        let wait = Duration::from_millis(u64::try_from(config.flush_ms).unwrap_or(0));
+        Some(last_moment_in_phase(since, wait, phase))
     }
 
     /// Handles a ticket that could not open its files. Nothing is lost, but everything still has to
@@ -209,7 +254,6 @@ impl Log {
     }
 
     fn collect_unsynced(&mut self) -> Result<SyncTicket, DiskError> {
-        self.snapshot_if_due()?;
         self.flush_indexes()?;
         let disk = self.disk();
         let mut files = Vec::new();
@@ -231,6 +275,8 @@ impl Log {
                 segment.close_files();
             }
         }
+        // This comes after the last step that can be refused, because a ticket has to follow.
+        let writes = self.defer_derived_files()?;
         files.append(&mut self.durable.extra_files);
         let directory = std::mem::take(&mut self.durable.directory_changed)
             .then(|| (disk, Arc::clone(&self.place.directory)));
@@ -241,24 +287,25 @@ impl Log {
         self.durable.bytes = 0;
         self.durable.since = None;
         Ok(SyncTicket {
+            writes,
             files,
             directory,
             through: self.end(),
         })
     }
 
-    /// Writes the buffered index entries. If the disk is full, those of the active segment stay in
-    /// memory, because recovery can rebuild them from the batches. Closed segments are not read by
-    /// recovery, so their index entries must be written before anything counts as synced.
+    /// Writes the index entries that a full disk has kept in memory. Closed segments are not read by
+    /// recovery, so theirs must be written before anything counts as synced. Those of the active segment
+    /// can wait, because recovery can rebuild them from the batches.
     fn flush_indexes(&mut self) -> Result<(), DiskError> {
         let disk = self.disk();
-        let last = self.segments.len() - 1;
-        for (at, segment) in self.segments.iter_mut().enumerate().rev() {
-            match segment.flush_indexes(&*disk) {
-                Err(error) if error.is_refusal() && at == last => {}
-                result => result?,
-            }
-            if at < last && !segment.is_unsynced() {
+        match self.active_mut().transactions().flush(&*disk) {
+            Err(error) if error.is_refusal() => {}
+            result => result?,
+        }
+        for closed in self.segments.iter_mut().rev().skip(1) {
+            closed.flush_indexes(&*disk)?;
+            if !closed.is_unsynced() {
                 break;
             }
         }
@@ -276,6 +323,9 @@ impl Log {
     /// Processes the result of a ticket. After a failure the log is offline. Only if no file
     /// descriptor was left, the sync is retried later ([`sync_deadline`](Self::sync_deadline)).
     pub fn sync_done(&mut self, done: SyncDone) -> Result<SyncedEnd, OfflineError> {
+        if let Err(cause) = self.settle_derived_files() {
+            return Err(self.go_offline(cause));
+        }
         match done.result {
             Ok(()) => {
                 self.durable.done(done.through);
@@ -321,8 +371,39 @@ mod tests {
         };
         let mut durable = SyncState::new(start);
         durable.appended(1, 999);
-        assert_eq!(durable.deadline(at(10), &config), Some(at(1010)));
+        assert_eq!(durable.deadline(at(10), &config, 0), Some(at(1000)));
         durable.appended(1, 1);
-        assert_eq!(durable.deadline(at(20), &config), Some(at(10)));
+        assert_eq!(durable.deadline(at(20), &config, 0), Some(at(10)));
+    }
+
+    #[test]
+    fn a_sync_is_due_in_its_phase_and_never_after_flush_ms() {
+        let at = |ms| Instant::after_start(Duration::from_millis(ms));
+        let check = |since_ms, wait_ms, phase, expected_ms| {
+            let due = last_moment_in_phase(at(since_ms), Duration::from_millis(wait_ms), phase);
+            assert_eq!(due, at(expected_ms), "{since_ms} {wait_ms} {phase}");
+        };
+        check(0, 1_000, 3, 300);
+        check(299, 1_000, 3, 300);
+        check(300, 1_000, 3, 1_300);
+        check(301, 1_000, 3, 1_300);
+        check(301, 1_000, 0, 1_000);
+        check(301, 60_000, 9, 59_900);
+        check(301, 10, 5, 305);
+        check(301, 0, 5, 301);
+        let never = last_moment_in_phase(at(1), Duration::from_millis(i64::MAX as u64), 5);
+        assert!(never > at(1 << 40));
+    }
+
+    #[test]
+    fn ten_partitions_of_a_topic_have_all_phases() {
+        let phase = |partition| {
+            phase_of(GroupId {
+                topic_id: crate::testing::TOPIC_ID,
+                partition: klamm_model::PartitionIndex(partition),
+            })
+        };
+        let phases: std::collections::BTreeSet<_> = (25..35).map(phase).collect();
+        assert!(phases.into_iter().eq(0..PHASES));
     }
 }

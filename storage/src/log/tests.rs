@@ -13,6 +13,7 @@ mod cold;
 mod crashes;
 mod cuts;
 mod damage;
+mod derived;
 mod model;
 mod segments;
 
@@ -792,8 +793,9 @@ fn the_flush_settings_say_when_to_sync() {
     });
     assert_eq!(world.log.sync_deadline(at(5)), None);
     append(&mut world.log, vec![batch(0, &["a", "b"])]).unwrap();
-    assert_eq!(world.log.sync_deadline(at(10)), Some(at(1010)));
-    assert_eq!(world.log.sync_deadline(at(20)), Some(at(1010)));
+    // The phase of this log.
+    assert_eq!(world.log.sync_deadline(at(10)), Some(at(700)));
+    assert_eq!(world.log.sync_deadline(at(20)), Some(at(700)));
     append(&mut world.log, vec![batch(0, &["c"])]).unwrap();
     assert_eq!(world.log.sync_deadline(at(30)), Some(at(10)));
     world.log.sync().unwrap();

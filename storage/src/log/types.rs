@@ -41,6 +41,9 @@ pub struct LogConfig {
     pub flush_ms: i64,
     /// `klamm.flush.bytes`: largest number of unsynced bytes.
     pub flush_bytes: u64,
+    /// A sync takes a producer snapshot after this many bytes, even if no segment was closed. Limits how
+    /// much an unclean start has to read.
+    pub snapshot_bytes: u64,
     /// `producer.id.expiration.ms`.
     pub producer_id_expiration_ms: i64,
     /// `preallocate`: allocates `segment_bytes` for a new segment at once. Unlike in Kafka, the
@@ -64,6 +67,7 @@ impl Default for LogConfig {
             flush_messages: i64::MAX,
             flush_ms: 1000,
             flush_bytes: u64::MAX,
+            snapshot_bytes: 64 << 20,
             producer_id_expiration_ms: 24 * 3_600_000,
             preallocate: false,
         }

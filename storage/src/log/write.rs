@@ -2,6 +2,7 @@
 //! any thread.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_model::raft::DataEntry;
@@ -28,6 +29,9 @@ pub struct AppendTicket {
 pub(super) struct ActiveEnd {
     pub(super) file: Arc<dyn DiskFile>,
     pub(super) position: u64,
+    /// Space that later appends will need. Allocating it now spares [`Log::reserve`](super::Log::reserve)
+    /// the wait.
+    pub(super) space_ahead: Option<Range<u64>>,
 }
 
 /// State for creating new segments.
@@ -50,6 +54,8 @@ pub struct AppendDone {
     /// The new segments: one for each run that rolls, unless there was an error.
     pub(super) new_segments: Vec<Segment>,
     pub(super) result: Result<(), DiskError>,
+    /// The end of the space that was allocated for later appends; `None` if that was not tried.
+    pub(super) allocated_ahead: Option<Result<u64, DiskError>>,
 }
 
 impl AppendTicket {
@@ -58,11 +64,24 @@ impl AppendTicket {
         self.runs.iter().map(|run| run.bytes).sum()
     }
 
+    /// Whether the ticket creates files or allocates space. The file system may have to read the disk for
+    /// that, while a plain append only copies into the page cache.
+    pub fn changes_file_system(&self) -> bool {
+        self.rolling.is_some() || self.active.space_ahead.is_some()
+    }
+
     /// Writes the entries. Blocks on the disk.
     pub fn run(mut self) -> AppendDone {
         let mut new_segments = Vec::new();
         let result = self.write(&mut new_segments);
+        let space_ahead = self.active.space_ahead.filter(|_| result.is_ok());
+        let allocated_ahead = space_ahead.map(|space| {
+            let file = &self.active.file;
+            let allocated = file.allocate(space.start, space.end - space.start);
+            allocated.map(|()| space.end)
+        });
         AppendDone {
+            allocated_ahead,
             entries: self.entries,
             runs: self.runs,
             new_segments,

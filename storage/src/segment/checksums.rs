@@ -16,7 +16,7 @@
 //! beginning of each file. It is optional and normally not synced: an outdated one causes a rebuild.
 
 use std::io::IoSlice;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
@@ -94,6 +94,17 @@ impl Checksums {
             offsets_sum: None,
             snapshot: None,
         }
+    }
+
+    /// Overwrites the file in place, which needs no space once it exists.
+    pub(crate) fn write(
+        &self,
+        disk: &dyn Disk,
+        path: &Path,
+    ) -> Result<Arc<dyn DiskFile>, DiskError> {
+        let file = disk.open(path, OpenMode::Create)?;
+        file.write_at(&mut [IoSlice::new(&self.encode())], 0)?;
+        Ok(file)
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -184,15 +195,35 @@ impl Segment {
         Ok(Checksums::decode(&bytes).filter(|_| read == FILE_BYTES))
     }
 
-    /// Overwrites the file in place, which needs no space once it exists.
     fn write_checksums(
         &self,
         disk: &dyn Disk,
         checksums: &Checksums,
     ) -> Result<Arc<dyn DiskFile>, DiskError> {
-        let file = disk.open(&self.path_of(CHECKSUMS), OpenMode::Create)?;
-        file.write_at(&mut [IoSlice::new(&checksums.encode())], 0)?;
-        Ok(file)
+        checksums.write(disk, &self.checksums_path())
+    }
+
+    pub(crate) fn checksums_path(&self) -> PathBuf {
+        self.path_of(CHECKSUMS)
+    }
+
+    /// The checksums that the files have once the pending index entries are written.
+    pub(crate) fn checksums(
+        &mut self,
+        disk: &dyn Disk,
+        snapshot: Option<SnapshotChecksum>,
+    ) -> Result<Checksums, DiskError> {
+        Ok(Checksums {
+            log_bytes: self.length,
+            end_offset: self.end_offset,
+            max_time: self.max_time,
+            offset_index: self.offset_index.checksum_with_pending(),
+            time_index: self.time_index.checksum_with_pending(),
+            raft_index: self.raft_index.checksum_with_pending(),
+            transaction_index: self.transactions.checksum(disk)?,
+            offsets_sum: self.offsets_sum,
+            snapshot,
+        })
     }
 
     /// Writes pending index entries, and then the checksums of all files.
@@ -202,20 +233,15 @@ impl Segment {
         snapshot: Option<SnapshotChecksum>,
     ) -> Result<Checksums, DiskError> {
         self.flush_indexes(disk)?;
-        let checksums = Checksums {
-            log_bytes: self.length,
-            end_offset: self.end_offset,
-            max_time: self.max_time,
-            offset_index: self.offset_index.checksum(),
-            time_index: self.time_index.checksum(),
-            raft_index: self.raft_index.checksum(),
-            transaction_index: self.transactions.checksum(disk)?,
-            offsets_sum: self.offsets_sum,
-            snapshot,
-        };
+        let checksums = self.checksums(disk, snapshot)?;
         self.write_checksums(disk, &checksums)?;
-        self.snapshot = snapshot;
+        self.note_saved(&checksums);
         Ok(checksums)
+    }
+
+    /// Call when the `.checksums` file has been written.
+    pub(crate) fn note_saved(&mut self, checksums: &Checksums) {
+        self.snapshot = checksums.snapshot;
     }
 
     /// Removes the checksums before the segment is truncated: other batches will get the offsets

@@ -1,8 +1,10 @@
 //! An index file: fixed-size entries, appended at the end.
 //!
-//! New entries stay in memory until [`flush`](IndexFile::flush), so that an append needs only one
-//! write, that of the records. If they are lost, they can be rebuilt from the log. Stored entries
-//! are read from the file, because the page cache already keeps them in memory.
+//! New entries stay in memory until the next sync, so that an append needs only one write, that of
+//! the records. If they are lost, they can be rebuilt from the log. Stored entries are read from the
+//! file, because the page cache already keeps them in memory.
+
+mod search;
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -10,6 +12,7 @@ use std::sync::Arc;
 
 use super::checksums::FileChecksum;
 use super::residency::{ColdRange, TryLoadError, WaitPolicy};
+use crate::deferred::{Deferred, DeferredWrite};
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 
 /// An index of `N`-byte entries.
@@ -21,11 +24,23 @@ pub(crate) struct IndexFile<const N: usize> {
     /// Number of entries in the file.
     stored: usize,
     pending: Vec<[u8; N]>,
+    /// The write of the first pending entries, while a ticket has it.
+    deferred: Option<Deferred<WrittenEntries>>,
+    /// The last stored entry, if it is known. Appends need it, and must not wait for the disk.
+    last_stored: Option<[u8; N]>,
+    /// The result of the last search.
+    last_found: Option<search::FoundEntry<N>>,
     /// Whether the file has unsynced bytes.
     unsynced: bool,
     /// The checksum that the stored entries should have.
     checksum: FileChecksum,
     integrity: Integrity,
+}
+
+/// The result of a deferred write.
+struct WrittenEntries {
+    file: Arc<dyn DiskFile>,
+    count: usize,
 }
 
 /// Whether the stored entries have their checksum.
@@ -54,6 +69,9 @@ impl<const N: usize> IndexFile<N> {
             file: None,
             stored: length as usize / N,
             pending: Vec::new(),
+            deferred: None,
+            last_stored: None,
+            last_found: None,
             unsynced: false,
             checksum: FileChecksum::default(),
             integrity: Integrity::Intact,
@@ -62,7 +80,8 @@ impl<const N: usize> IndexFile<N> {
 
     /// Creates the file, or empties it.
     pub(crate) fn create(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
-        self.stored = 0;
+        self.settle()?;
+        self.cut_stored(0);
         self.checksum = FileChecksum::default();
         self.integrity = Integrity::Intact;
         self.pending.clear();
@@ -129,6 +148,9 @@ impl<const N: usize> IndexFile<N> {
         if let Some(pending) = at.checked_sub(self.stored) {
             return Ok(self.pending[pending]);
         }
+        if let Some(found) = self.last_found.filter(|found| found.at == at) {
+            return Ok(found.entry);
+        }
         let mut entry = [0; N];
         self.try_read(disk, &mut entry, (at * N) as u64, waiting)?;
         Ok(entry)
@@ -183,9 +205,11 @@ impl<const N: usize> IndexFile<N> {
         Ok(checksum)
     }
 
-    /// The checksum that the stored entries should have.
-    pub(super) fn checksum(&self) -> FileChecksum {
-        self.checksum
+    /// The checksum that the file will have when all entries are written.
+    pub(super) fn checksum_with_pending(&self) -> FileChecksum {
+        let mut checksum = self.checksum;
+        checksum.extend(self.pending.as_flattened());
+        checksum
     }
 
     /// Sets the checksum with which [`verify`](Self::verify) compares the file.
@@ -238,67 +262,91 @@ impl<const N: usize> IndexFile<N> {
             file.truncate(checksum.length)?;
             self.unsynced = true;
         }
-        self.stored = checksum.length as usize / N;
+        self.cut_stored(checksum.length as usize / N);
         self.checksum = checksum;
         Ok(true)
     }
 
     /// The last entry.
     pub(crate) fn last(&mut self, disk: &dyn Disk) -> Result<Option<[u8; N]>, DiskError> {
-        match self.len().checked_sub(1) {
-            Some(at) => self.entry(disk, at).map(Some),
-            None => Ok(None),
+        if let Some(last) = self.pending.last() {
+            return Ok(Some(*last));
         }
-    }
-
-    /// Number of entries at the beginning for which `before` is true, as with `partition_point` of
-    /// slices.
-    pub(crate) fn partition_point(
-        &mut self,
-        disk: &dyn Disk,
-        before: impl Fn(&[u8; N]) -> bool,
-    ) -> Result<usize, DiskError> {
-        Ok(self.try_partition_point(disk, WaitPolicy::Here, before)?)
-    }
-
-    /// Like [`partition_point`](Self::partition_point), for readers that may not block.
-    pub(crate) fn try_partition_point(
-        &mut self,
-        disk: &dyn Disk,
-        waiting: WaitPolicy,
-        before: impl Fn(&[u8; N]) -> bool,
-    ) -> Result<usize, TryLoadError> {
-        let (mut low, mut high) = (0, self.len());
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if before(&self.try_entry(disk, middle, waiting)?) {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
+        if self.last_stored.is_none() && self.stored > 0 {
+            self.last_stored = Some(self.entry(disk, self.stored - 1)?);
         }
-        Ok(low)
+        Ok(self.last_stored)
     }
 
     /// Writes the entries in memory to the file.
     pub(crate) fn flush(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
+        self.settle()?;
         if self.pending.is_empty() {
             return Ok(());
         }
         let position = (self.stored * N) as u64;
-        let bytes = self.pending.as_flattened();
         let file = Self::open(&mut self.file, disk, &self.path)?;
-        file.write_at(&mut [IoSlice::new(bytes)], position)?;
-        self.checksum.extend(bytes);
-        self.stored += self.pending.len();
-        self.pending.clear();
+        file.write_at(&mut [IoSlice::new(self.pending.as_flattened())], position)?;
+        self.note_stored(self.pending.len());
+        Ok(())
+    }
+
+    /// Like [`flush`](Self::flush), but leaves the write to a ticket. The entries stay in memory until
+    /// [`settle`](Self::settle).
+    pub(super) fn defer_flush(
+        &mut self,
+        disk: &Arc<dyn Disk>,
+        writes: &mut Vec<Box<dyn DeferredWrite>>,
+    ) {
+        assert!(self.deferred.is_none(), "one sync at a time");
+        if self.pending.is_empty() {
+            return;
+        }
+        let disk = Arc::clone(disk);
+        let path = self.path.clone();
+        let mut file = self.file.clone();
+        let position = (self.stored * N) as u64;
+        let entries = self.pending.clone();
+        self.deferred = Some(Deferred::new(writes, move || {
+            let file = Arc::clone(Self::open(&mut file, &*disk, &path)?);
+            file.write_at(&mut [IoSlice::new(entries.as_flattened())], position)?;
+            let count = entries.len();
+            Ok(WrittenEntries { file, count })
+        }));
+    }
+
+    /// Takes in the result of a deferred flush, or cancels it.
+    pub(super) fn settle(&mut self) -> Result<(), DiskError> {
+        if let Some(deferred) = self.deferred.take()
+            && let Some(written) = deferred.settle()?
+        {
+            self.file.get_or_insert(written.file);
+            self.note_stored(written.count);
+        }
+        Ok(())
+    }
+
+    /// Call when the first `count` pending entries have been written.
+    fn note_stored(&mut self, count: usize) {
+        let written = &self.pending[..count];
+        self.checksum.extend(written.as_flattened());
+        self.last_stored = written.last().copied();
+        self.stored += count;
+        self.pending.drain(..count);
         self.pending.shrink_to(PENDING_KEPT);
         self.unsynced = true;
-        Ok(())
+    }
+
+    /// Call when the file has lost all but its first `count` entries.
+    fn cut_stored(&mut self, count: usize) {
+        self.stored = count;
+        self.last_stored = None;
+        self.last_found = None;
     }
 
     /// Keeps the first `count` entries. The caller has [verified](Self::verify) the file.
     pub(crate) fn truncate(&mut self, disk: &dyn Disk, count: usize) -> Result<(), DiskError> {
+        self.settle()?;
         if let Some(pending) = count.checked_sub(self.stored) {
             self.pending.truncate(pending);
             return Ok(());
@@ -306,7 +354,7 @@ impl<const N: usize> IndexFile<N> {
         self.pending.clear();
         let length = (count * N) as u64;
         Self::open(&mut self.file, disk, &self.path)?.truncate(length)?;
-        self.stored = count;
+        self.cut_stored(count);
         self.unsynced = true;
         self.adopt(disk)
     }

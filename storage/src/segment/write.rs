@@ -1,5 +1,6 @@
 //! Appending to a segment, truncating it, and collecting its unsynced files.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_model::record_batch::BatchHeader;
@@ -8,6 +9,7 @@ use klamm_model::{LogIndex, Offset, Timestamp};
 use super::entry::{pair, parse_pair, parse_time};
 use super::mappings::Mappings;
 use super::{Segment, TimeMark};
+use crate::deferred::DeferredWrite;
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 
 /// Smallest amount of space to allocate. It is small so that hundreds of little-used topics do not
@@ -16,6 +18,13 @@ const ALLOCATE_BYTES_MIN: u64 = 64 << 10;
 
 /// Largest step in which space is allocated.
 const ALLOCATE_BYTES_MAX: u64 = 16 << 20;
+
+/// Writeback is started for at least this many bytes.
+const WRITEBACK_BYTES_MIN: u64 = 256 << 10;
+
+/// Writeback ends at a multiple of this. It locks the pages that it writes, and the next append must not
+/// wait for the last one. The kernel keeps the pages of a write together, in groups of up to its size.
+const WRITEBACK_ALIGNMENT_BYTES: u64 = 64 << 10;
 
 impl Segment {
     /// The open `.log` file.
@@ -53,7 +62,35 @@ impl Segment {
         let file = self.file(disk)?;
         file.allocate(self.length, target - self.length)?;
         self.allocated = target;
+        self.is_ahead_refused = false;
         Ok(())
+    }
+
+    /// The next step of space, if an append up to `end` leaves less than a quarter of the last one.
+    pub(crate) fn space_ahead(&self, end: u64, segment_bytes: u64) -> Option<Range<u64>> {
+        let left = self.allocated.saturating_sub(end);
+        if left >= allocation_step(self.allocated) / 4 || self.is_ahead_refused {
+            return None;
+        }
+        let target = allocation_target(self.allocated, end, segment_bytes, false);
+        (target > self.allocated).then_some(self.allocated..target)
+    }
+
+    /// Takes in the result of allocating [`space_ahead`](Self::space_ahead): its end, or `None` after
+    /// an error. Then [`allocate`](Self::allocate) tries again when the space is needed.
+    pub(crate) fn note_allocated_ahead(&mut self, end: Option<u64>) {
+        self.allocated = self.allocated.max(end.unwrap_or(0));
+        self.is_ahead_refused = end.is_none();
+    }
+
+    /// The bytes whose writeback should start now, if there are enough. They are returned once.
+    pub(crate) fn take_writeback(&mut self) -> Option<(Arc<dyn DiskFile>, Range<u64>)> {
+        let end = self.length - self.length % WRITEBACK_ALIGNMENT_BYTES;
+        if end < self.written_back + WRITEBACK_BYTES_MIN {
+            return None;
+        }
+        let start = std::mem::replace(&mut self.written_back, end);
+        Some((self.file.clone()?, start..end))
     }
 
     /// Updates length, end offset and indexes for a batch that was written at the end.
@@ -147,6 +184,7 @@ impl Segment {
         if self.unsynced {
             files.push(self.file(disk)?);
             self.unsynced = false;
+            self.written_back = self.length;
         }
         files.extend(self.transactions.take_unsynced(disk)?);
         if with_indexes {
@@ -167,6 +205,24 @@ impl Segment {
         self.offset_index.flush(disk)?;
         self.time_index.flush(disk)?;
         self.raft_index.flush(disk)
+    }
+
+    /// Like [`flush_indexes`](Self::flush_indexes), but leaves the three large indexes to a ticket.
+    pub(crate) fn defer_indexes(
+        &mut self,
+        disk: &Arc<dyn Disk>,
+        writes: &mut Vec<Box<dyn DeferredWrite>>,
+    ) {
+        self.offset_index.defer_flush(disk, writes);
+        self.time_index.defer_flush(disk, writes);
+        self.raft_index.defer_flush(disk, writes);
+    }
+
+    /// Takes in the results of [`defer_indexes`](Self::defer_indexes), or cancels the writes.
+    pub(crate) fn settle_indexes(&mut self) -> Result<(), DiskError> {
+        self.offset_index.settle()?;
+        self.time_index.settle()?;
+        self.raft_index.settle()
     }
 
     /// Closes the segment: adds the last entry of the time index and frees unused space.
@@ -239,6 +295,7 @@ impl Segment {
         file.sync_data()?;
         self.length = position;
         self.allocated = position;
+        self.written_back = position;
         self.end_offset = offset;
         self.verified.truncate(position);
         self.offsets_sum = None;
@@ -315,7 +372,12 @@ pub(crate) fn allocation_target(
     if preallocate {
         return segment_bytes.max(end);
     }
-    let step = allocated.clamp(ALLOCATE_BYTES_MIN, ALLOCATE_BYTES_MAX);
     // Limited to the size of a segment, unless a single batch is larger.
-    (allocated + step).min(segment_bytes).max(end)
+    (allocated + allocation_step(allocated))
+        .min(segment_bytes)
+        .max(end)
+}
+
+fn allocation_step(allocated: u64) -> u64 {
+    allocated.clamp(ALLOCATE_BYTES_MIN, ALLOCATE_BYTES_MAX)
 }

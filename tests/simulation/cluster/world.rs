@@ -122,6 +122,7 @@ impl<'a> World<'a> {
             config: LogConfig {
                 segment_bytes: 1_024 + random.below(4_096) as u32,
                 index_interval_bytes: 256,
+                snapshot_bytes: 500,
                 segment_index_bytes: 4_096,
                 flush_messages: if random.one_in(4) { 1 } else { i64::MAX },
                 ..LogConfig::default()

@@ -7,19 +7,20 @@
 pub mod acks;
 mod damage;
 pub mod errors;
+mod flushing;
 pub mod holders;
 mod in_sync;
 mod link;
 pub mod load;
 pub(crate) mod replicas;
 mod waiters;
+mod work;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use klamm_metadata::{MirrorLink, TopicConfig};
 use klamm_model::{
@@ -35,11 +36,13 @@ use tokio::sync::Notify;
 use self::acks::{AckPoint, AckTarget, Acks};
 use self::damage::DamageState;
 pub use self::damage::WHOLE_LOG;
+use self::flushing::Flushing;
 use self::holders::Holders;
 use self::in_sync::InSyncTracker;
 use self::load::Load;
 use self::waiters::Waiters;
 pub use self::waiters::{News, Waiter};
+pub use self::work::Work;
 use crate::counters::traffic::TopicTraffic;
 use crate::writer::Writer;
 
@@ -87,7 +90,7 @@ pub struct Partition {
     touched: Cell<bool>,
     /// Whether the replica's clock is running.
     ticks: Cell<bool>,
-    unsynced: Cell<bool>,
+    pub(crate) flushing: Flushing,
     /// Change of leadership since the last call of `take_leadership`.
     leadership: Cell<Option<Leadership>>,
     /// Whether the replica has caught up after a loss of power since the last call of
@@ -104,16 +107,6 @@ pub struct Partition {
     /// Whether a running fsync of the journal will report to the driver.
     is_in_journal_sync: Cell<bool>,
     outcomes: RefCell<Vec<Outcome>>,
-}
-
-/// Work that uses a partition's files. Dropping this ends it.
-pub struct Work(Rc<Partition>);
-
-impl Drop for Work {
-    fn drop(&mut self) {
-        self.0.works.set(self.0.works.get() - 1);
-        self.0.stirred.notify_waiters();
-    }
 }
 
 /// Change of a replica's leadership.
@@ -156,7 +149,7 @@ impl Partition {
             has_left: Cell::new(false),
             touched: Cell::new(false),
             ticks: Cell::new(false),
-            unsynced: Cell::new(false),
+            flushing: Flushing::default(),
             leadership: Cell::new(None),
             recovered: Cell::new(false),
             copy_wanted: Cell::default(),
@@ -273,16 +266,6 @@ impl Partition {
     /// Marks the replica's clock as stopped.
     pub(crate) fn end_ticking(&self) {
         self.ticks.set(false);
-    }
-
-    /// Marks the partition as waiting for the flusher. Returns `false` if it was marked already.
-    pub(crate) fn note_unsynced(&self) -> bool {
-        !self.unsynced.replace(true)
-    }
-
-    /// Called when the flusher is done with the partition.
-    pub(crate) fn forget_unsynced(&self) {
-        self.unsynced.set(false);
     }
 
     /// Changes the topic's settings.
@@ -519,41 +502,6 @@ impl Partition {
     /// Saves the log start offset that a broker has reported for its replica.
     pub(crate) fn note_start_told(&self, broker: BrokerId, offset: Offset) {
         self.starts_told.borrow_mut().insert(broker, offset);
-    }
-
-    // ---- Work on the partition's files ----
-
-    /// Registers work on another thread that uses the partition's files, until the result is
-    /// dropped.
-    pub fn begin_work(self: &Rc<Self>) -> Work {
-        self.works.set(self.works.get() + 1);
-        Work(self.clone())
-    }
-
-    /// Waits for `time`, or until the partition is closed or its archive state has changed.
-    pub async fn linger(&self, time: Duration) {
-        let stirred = self.stirred.notified();
-        if !self.is_deleted() {
-            tokio::time::timeout(time, stirred).await.ok();
-        }
-    }
-
-    /// Whether no other thread works for the partition at the moment.
-    pub(crate) fn is_quiet(&self) -> bool {
-        let driver = self.driver();
-        let needs_journal = driver.awaits_journal() || self.is_in_journal_sync.get();
-        self.works.get() == 0 && !driver.is_writing() && !needs_journal
-    }
-
-    /// Waits until nothing uses the files of a closed partition.
-    pub async fn at_rest(&self) {
-        loop {
-            let stirred = self.stirred.notified();
-            if self.works.get() == 0 && !self.driver().is_writing() {
-                return;
-            }
-            stirred.await;
-        }
     }
 
     /// Answers all requests that wait for an acknowledgement with `error`.

@@ -27,6 +27,7 @@ mod ticks;
 pub mod topics;
 mod turns;
 pub mod withdrawal;
+mod writing;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -52,6 +53,7 @@ use self::hosting::HostingState;
 use self::journals::Journals;
 use self::links::Links;
 use self::lost_cluster::LostCluster;
+use self::syncing::Syncs;
 use self::ticks::Ticks;
 use self::topics::Topics;
 use crate::background::Background;
@@ -142,7 +144,7 @@ pub struct Shard {
     touched: RefCell<Vec<Rc<Partition>>>,
     /// Notified when a write on another thread has finished.
     written: Notify,
-    unsynced: RefCell<Vec<Rc<Partition>>>,
+    syncs: Syncs,
     /// Held while the files of one deleted partition are removed.
     removing_files: Mutex<()>,
     pub(crate) ticks: Ticks,
@@ -191,6 +193,7 @@ impl Shard {
             metadata: parts.metadata,
             peers: parts.peers,
             journals: Journals::of(&parts.log_dirs),
+            syncs: Syncs::of(&parts.log_dirs),
             log_dirs: parts.log_dirs,
             disks: parts.disks,
             background: parts.background,
@@ -207,7 +210,6 @@ impl Shard {
             image: RefCell::default(),
             touched: RefCell::default(),
             written: Notify::new(),
-            unsynced: RefCell::default(),
             removing_files: Mutex::default(),
             ticks: Ticks::default(),
             hosting: HostingState::default(),

@@ -3,11 +3,13 @@
 //! A write to the page cache takes microseconds, less than handing it to another thread. But a
 //! filesystem can block a write for milliseconds, while it commits its journal or throttles dirty
 //! pages, and then all partitions and connections of the data plane would have to wait. So by
-//! default the data plane writes. When it has been blocked for longer than handing over would cost,
-//! the directory's thread takes over for a while. It also gets large writes, if there are other cores.
+//! default the data plane writes, and the directory's thread takes:
+//!
+//! - writes that are likely to block, or would take long ([`shard::writing`](crate::shard));
+//! - all writes for a while, when the data plane has been blocked for longer than handing over would cost.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +23,9 @@ use crate::clock::Clock;
 use crate::counters::Counters;
 use crate::process::thread_queue_time;
 
-/// From this size on, copying into the page cache takes longer than handing the write over.
-pub(crate) const BULK_BYTES_MIN: u64 = 128 << 10;
+/// After this time, the directory's thread reports the writes that it has finished. On a slow disk,
+/// their producers must not wait for all the others.
+const JOB_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// The threads of one log directory. Each directory has its own, so that a disk that hangs cannot occupy
 /// those that the others need.
@@ -82,38 +85,51 @@ impl Writer {
 
     /// Writes on this thread. Also returns when the write ended.
     pub(crate) fn write_inline(&self, ticket: AppendTicket) -> (AppendDone, Instant) {
-        let (done, timing, end) = WriteTiming::measure(self.clock, ticket);
-        self.note(end, timing);
-        (done, end)
+        let counts_sleeps = self.stalls.borrow().is_suspicious;
+        let (done, timing) = WriteTiming::measure(self.clock, ticket, counts_sleeps);
+        self.note(timing);
+        (done, timing.end)
     }
 
-    /// Writes on the directory's thread. The write starts before the future is awaited.
-    pub(crate) fn write_offloaded(
-        self: Rc<Self>,
-        ticket: AppendTicket,
-        calls: Arc<DiskCalls>,
-    ) -> impl Future<Output = AppendDone> + 'static {
+    /// Runs the first `tickets` on the directory's thread, at least one, and returns their results.
+    pub(crate) async fn write_offloaded(
+        &self,
+        tickets: &mut VecDeque<AppendTicket>,
+        calls: &DiskCalls,
+    ) -> Vec<AppendDone> {
         let clock = self.clock;
-        let written = self
-            .threads
-            .writing
-            .start_work(move || WriteTiming::measure(clock, ticket));
-        async move {
-            // The time in the queue counts: a disk on which each write takes 200 ms stalls a hundred
-            // partitions for 20 s.
-            let _call = calls.begin_short();
-            let (done, timing, end) = written.await;
-            self.note(end, timing);
+        let counts_sleeps = self.stalls.borrow().is_suspicious;
+        let mut waiting = std::mem::take(tickets);
+        // The time in the queue counts: a disk on which each write takes 200 ms stalls a hundred
+        // partitions for 20 s.
+        let _call = calls.begin_short();
+        let job = move || {
+            let deadline = clock.now() + JOB_TIME_MAX;
+            let mut written = Vec::with_capacity(waiting.len());
+            while let Some(ticket) = waiting.pop_front() {
+                let (done, timing) = WriteTiming::measure(clock, ticket, counts_sleeps);
+                written.push((done, timing));
+                if timing.end >= deadline {
+                    break;
+                }
+            }
+            (written, waiting)
+        };
+        let (written, rest) = self.threads.writing.run(job).await;
+        *tickets = rest;
+        let results = written.into_iter().map(|(done, timing)| {
+            self.note(timing);
             done
-        }
+        });
+        results.collect()
     }
 
-    fn note(&self, now: Instant, timing: WriteTiming) {
+    fn note(&self, timing: WriteTiming) {
         self.counters.write_times.observe_time(timing.took);
         if timing.is_stall() {
             self.counters.write_stalls.add(1);
         }
-        if self.stalls.borrow_mut().record(now, timing) {
+        if self.stalls.borrow_mut().record(timing) {
             tracing::debug!(
                 took = ?timing.took, queued = ?timing.queued,
                 "a write was slow; a separate thread takes over writing for a while"
@@ -126,11 +142,12 @@ impl Writer {
 /// which would also happen on another thread. Only the rest is due to the filesystem.
 #[derive(Clone, Copy, Debug)]
 struct WriteTiming {
+    end: Instant,
     took: Duration,
     /// Time during which the thread was ready to run but waited for a processor.
     queued: Duration,
     /// Whether the thread slept during the write. If not, missing time was lost elsewhere, for
-    /// example to other virtual machines.
+    /// example to other virtual machines. `false` if sleeps were not counted.
     slept: bool,
 }
 
@@ -139,27 +156,29 @@ struct WriteTiming {
 const STALL: Duration = Duration::from_micros(500);
 
 impl WriteTiming {
-    /// Performs a write and measures it. Also returns when the write ended.
-    fn measure(clock: Clock, ticket: AppendTicket) -> (AppendDone, Self, Instant) {
+    /// Performs a write and measures it. Counting sleeps costs a system call.
+    fn measure(clock: Clock, ticket: AppendTicket, counts_sleeps: bool) -> (AppendDone, Self) {
         let begun = clock.now();
         let queued_before = recent_queue_time(begun);
-        let sleeps_before = sleeps_of_this_thread();
+        let sleeps_before = counts_sleeps.then(sleeps_of_this_thread);
         let done = ticket.run();
         let end = clock.now();
-        let took = end.since(begun);
-        let timing = match took > STALL {
-            true => Self {
-                took,
-                queued: thread_queue_time().saturating_sub(queued_before),
-                slept: sleeps_of_this_thread() != sleeps_before,
-            },
-            false => Self {
-                took,
-                queued: Duration::ZERO,
-                slept: false,
-            },
+        let mut timing = Self {
+            end,
+            took: end.since(begun),
+            queued: Duration::ZERO,
+            slept: false,
         };
-        (done, timing, end)
+        if timing.took > STALL {
+            timing.queued = thread_queue_time().saturating_sub(queued_before);
+            timing.slept = sleeps_before.is_some_and(|before| sleeps_of_this_thread() != before);
+        }
+        (done, timing)
+    }
+
+    /// Whether the write would count as blocked if the thread has slept.
+    fn is_slow(self) -> bool {
+        self.took.saturating_sub(self.queued) > STALL
     }
 
     /// How long the filesystem blocked the write.
@@ -211,7 +230,13 @@ struct StallDetector {
     blocked: Duration,
     updated_at: Instant,
     until: Option<Instant>,
+    /// Whether a write was slow lately. Only then is it worth a system call for each write to find out why.
+    is_suspicious: bool,
+    last_slow_at: Instant,
 }
+
+/// How long sleeps are counted after a slow write.
+const SUSPICION: Duration = Duration::from_secs(10);
 
 /// With more than this in the bucket, the directory's thread takes over.
 const BLOCKED_MAX: Duration = Duration::from_millis(10);
@@ -229,7 +254,14 @@ impl StallDetector {
 
     /// Updates the bucket after a write. Returns whether the directory's thread takes over because
     /// of it.
-    fn record(&mut self, now: Instant, timing: WriteTiming) -> bool {
+    fn record(&mut self, timing: WriteTiming) -> bool {
+        let now = timing.end;
+        if timing.is_slow() {
+            self.is_suspicious = true;
+            self.last_slow_at = now;
+        } else if self.is_suspicious && now.since(self.last_slow_at) > SUSPICION {
+            self.is_suspicious = false;
+        }
         if !timing.is_stall() {
             return false;
         }
@@ -253,10 +285,28 @@ mod tests {
 
     fn timing(took: Duration, slept: bool) -> WriteTiming {
         WriteTiming {
+            end: Instant::START,
             took,
             queued: Duration::ZERO,
             slept,
         }
+    }
+
+    fn record(stalls: &mut StallDetector, end: Instant, timing: WriteTiming) -> bool {
+        stalls.record(WriteTiming { end, ..timing })
+    }
+
+    #[test]
+    fn sleeps_are_counted_only_for_a_while_after_a_slow_write() {
+        let mut stalls = StallDetector::default();
+        let mut is_suspicious_after = |ms, took| {
+            record(&mut stalls, at(ms), timing(took, false));
+            stalls.is_suspicious
+        };
+        assert!(!is_suspicious_after(1, STALL));
+        assert!(is_suspicious_after(2, 2 * STALL));
+        assert!(is_suspicious_after(10_002, STALL));
+        assert!(!is_suspicious_after(10_003, STALL));
     }
 
     fn at(ms: u64) -> Instant {
@@ -267,11 +317,14 @@ mod tests {
     fn a_write_that_was_blocked_for_long_offloads_writes_for_a_while() {
         let slow_write = timing(BLOCKED_MAX + STALL, true);
         let mut stalls = StallDetector::default();
-        assert!(!stalls.record(at(0), timing(STALL, true)));
+        assert!(!record(&mut stalls, at(0), timing(STALL, true)));
         assert!(!stalls.is_offloading(at(0)));
-        assert!(stalls.record(at(1), slow_write));
+        assert!(record(&mut stalls, at(1), slow_write));
         assert!(stalls.is_offloading(at(2)));
-        assert!(!stalls.record(at(9_000), slow_write), "it does already");
+        assert!(
+            !record(&mut stalls, at(9_000), slow_write),
+            "it does already"
+        );
         assert!(stalls.is_offloading(at(18_999)));
         assert!(!stalls.is_offloading(at(19_000)));
     }
@@ -281,18 +334,27 @@ mod tests {
         let mut stalls = StallDetector::default();
         let each_second = (0..1_000).map(|second| at(second * 1_000));
         for now in each_second {
-            assert!(!stalls.record(now, timing(Duration::from_millis(4), true)));
+            assert!(!record(
+                &mut stalls,
+                now,
+                timing(Duration::from_millis(4), true)
+            ));
         }
-        assert!(
-            (1..20)
-                .any(|ms| stalls.record(at(1_000_000 + ms), timing(Duration::from_millis(1), true)))
-        );
+        assert!((1..20).any(|ms| record(
+            &mut stalls,
+            at(1_000_000 + ms),
+            timing(Duration::from_millis(1), true)
+        )));
     }
 
     #[test]
     fn a_write_without_sleep_was_not_blocked() {
         let mut stalls = StallDetector::default();
-        assert!(!stalls.record(at(1), timing(Duration::from_millis(40), false)));
+        assert!(!record(
+            &mut stalls,
+            at(1),
+            timing(Duration::from_millis(40), false)
+        ));
         assert!(!stalls.is_offloading(at(1)));
     }
 
@@ -300,17 +362,22 @@ mod tests {
     fn waiting_for_a_processor_does_not_count_as_blocked() {
         let ms = Duration::from_millis;
         let write = |took, queued| WriteTiming {
+            end: Instant::START,
             took,
             queued,
             slept: true,
         };
         let mut stalls = StallDetector::default();
         for at_ms in 1..1_000 {
-            assert!(!stalls.record(at(at_ms), write(ms(40), ms(40) - STALL)));
+            assert!(!record(
+                &mut stalls,
+                at(at_ms),
+                write(ms(40), ms(40) - STALL)
+            ));
         }
         assert!(!stalls.is_offloading(at(1_000)));
         assert!(
-            stalls.record(at(1_001), write(ms(40), ms(20))),
+            record(&mut stalls, at(1_001), write(ms(40), ms(20))),
             "the rest is"
         );
     }

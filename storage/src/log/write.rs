@@ -59,11 +59,6 @@ pub struct AppendDone {
 }
 
 impl AppendTicket {
-    /// Total size of the batches.
-    pub fn size_bytes(&self) -> u64 {
-        self.runs.iter().map(|run| run.bytes).sum()
-    }
-
     /// Whether the ticket creates files or allocates space. The file system may have to read the disk for
     /// that, while a plain append only copies into the page cache.
     pub fn changes_file_system(&self) -> bool {

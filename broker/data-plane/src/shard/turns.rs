@@ -9,18 +9,15 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use klamm_model::{Instant, Offset, RecordBatch, Timestamp};
+use klamm_model::{Offset, RecordBatch};
 use klamm_partition::{AppendOrigin, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
-use klamm_storage::AppendDone;
 use tokio::sync::oneshot;
 
 use super::Shard;
 use crate::counters::meter::Marks;
 use crate::partition::acks::AckTarget;
 use crate::partition::{AckWhen, Partition};
-use crate::tasks;
-use crate::writer::BULK_BYTES_MIN;
 
 impl Shard {
     /// Stages a batch. Its outcome is reported to `target`, if there is one, unless this returns an
@@ -121,18 +118,15 @@ impl Shard {
         if touched.is_empty() {
             return self.net.meter.end_idle();
         }
-        let (staged, wall) = (self.clock.now(), self.clock.wall());
-        let mut written = staged;
+        let staged = self.clock.now();
+        let wall = self.clock.wall();
         // Send first, so that followers write at the same time as this broker.
         for partition in &touched {
-            partition.turn(written, wall);
+            partition.turn(staged, wall);
             self.send_outgoing(partition);
         }
         self.peers.flush();
-        for partition in &touched {
-            written = self.write(partition, written, wall);
-            self.send_outgoing(partition);
-        }
+        let written = self.write_all(&touched, staged, wall);
         self.settle(&touched);
         self.peers.flush();
         let now = self.clock.now();
@@ -142,91 +136,13 @@ impl Shard {
             self.report_leadership(partition);
             self.sync_journal_when_due(partition);
             self.sync_when_due(partition, now);
+            Self::write_back_when_due(partition);
             Self::prepare_when_due(partition);
         }
         // Reuses the allocation.
         touched.clear();
         touched.append(&mut self.touched.borrow_mut());
         self.touched.replace(touched);
-    }
-
-    /// Writes the pending entries of the partition's replica, or hands them to another thread.
-    /// Returns the time afterwards.
-    fn write(
-        self: &Rc<Self>,
-        partition: &Rc<Partition>,
-        mut now: Instant,
-        wall: Timestamp,
-    ) -> Instant {
-        while let Some(ticket) = partition.begin_write(now, wall) {
-            let writer = partition.writer();
-            let is_bulk = ticket.size_bytes() >= BULK_BYTES_MIN && self.net.workers.exist();
-            if writer.is_offloading(now) || (is_bulk && writer.may_offload()) {
-                let written = writer
-                    .clone()
-                    .write_offloaded(ticket, partition.disk_calls());
-                self.await_offloaded_write(partition.clone(), written);
-                break;
-            }
-            let done;
-            (done, now) = writer.write_inline(ticket);
-            self.write_finished(partition, now, done);
-        }
-        now
-    }
-
-    fn write_finished(&self, partition: &Partition, now: Instant, done: AppendDone) {
-        let rolled = partition.write_finished(now, done);
-        self.counters().segments_rolled.add(u64::from(rolled));
-    }
-
-    /// Waits for a write on another thread. Requests that depend on it are answered in the next
-    /// turn.
-    fn await_offloaded_write(
-        self: &Rc<Self>,
-        partition: Rc<Partition>,
-        written: impl Future<Output = AppendDone> + 'static,
-    ) {
-        let shard = self.clone();
-        let work = partition.begin_work();
-        tasks::spawn(async move {
-            let done = written.await;
-            drop(work);
-            shard.write_finished(&partition, shard.clock.now(), done);
-            shard.touch(&partition);
-            shard.written.notify_waiters();
-        });
-    }
-
-    /// Waits until no write to any of these partitions is in progress.
-    pub async fn finish_writes(self: &Rc<Self>, partitions: &[Rc<Partition>]) {
-        loop {
-            // Entries that have just arrived wait for a turn, and only offloaded writes notify.
-            self.turn();
-            if !partitions.iter().any(|one| one.driver().is_writing()) {
-                return;
-            }
-            self.written.notified().await;
-        }
-    }
-
-    /// Prepares the next segment in the background when the active one is nearly full, so that a
-    /// roll on the data plane neither creates, allocates nor maps a file.
-    fn prepare_when_due(partition: &Rc<Partition>) {
-        let Some(ticket) = partition.driver_mut().log_mut().prepare() else {
-            return;
-        };
-        let partition = partition.clone();
-        let work = partition.begin_work();
-        tasks::spawn(async move {
-            let prepared = partition
-                .writer()
-                .background()
-                .run(move || ticket.run())
-                .await;
-            drop(work);
-            partition.driver_mut().log_mut().prepared(prepared);
-        });
     }
 
     /// Answers waiting consumers, then producers, with one write per socket.

@@ -142,6 +142,11 @@ impl PartitionDriver {
         self.offline.is_none() && self.writes.are_ready()
     }
 
+    /// The size of the write that [`begin_write`](Self::begin_write) would return; `None` if there is none.
+    pub fn next_write_bytes(&self) -> Option<u64> {
+        self.wants_write().then(|| self.writes.bytes())
+    }
+
     /// Whether entries are being written. The log must not be closed meanwhile. Entries that wait
     /// for room on a full disk do not count.
     pub fn is_writing(&self) -> bool {

@@ -56,10 +56,10 @@ pub use leader_epochs::{EpochEntry, LeaderEpochs};
 pub use log::{
     AppendDone, AppendError, AppendOutcome, AppendRefused, AppendTicket, Attempt, CleanableRange,
     CompactionRule, Damage, DeleteTicket, EntryInfo, Export, ExportError, ExportReader,
-    ExportTicket, Log, LogCheck, LogConfig, LogFiles, ManifestTicket, OfflineError, OpenLogError,
-    PartRead, PartTicket, PatchError, PopulateDone, PopulateTicket, PrepareDone, PrepareTicket,
-    ReadError, ReadResult, SwapDone, SwapTicket, SyncDone, SyncTicket, SyncedEnd, TimestampOffset,
-    WritebackTicket,
+    ExportTicket, FileRange, Log, LogCheck, LogConfig, LogFiles, ManifestTicket, OfflineError,
+    OpenLogError, PartRead, PartTicket, PatchError, PopulateDone, PopulateTicket, PrepareDone,
+    PrepareTicket, ReadError, ReadResult, SwapDone, SwapTicket, SyncDone, SyncTicket, SyncedEnd,
+    TimestampOffset, WritebackTicket,
 };
 pub use log_dir::{
     Boot, BootKind, DeleteLogTicket, FirstLog, FoundPartition, LogCheckpoint, LogDir, LogDirError,

@@ -21,6 +21,7 @@ mod compact;
 mod copy;
 mod cursors;
 mod derived;
+mod entries;
 mod export;
 mod files;
 mod finish;
@@ -34,12 +35,14 @@ mod read;
 mod recover;
 mod removal;
 mod repair;
+mod sending;
 mod snapshots;
 mod spare;
 mod swap;
 mod sync;
 mod tail;
 mod types;
+mod verify;
 mod write;
 mod writeback;
 
@@ -72,6 +75,7 @@ pub use populate::{Attempt, PopulateDone, PopulateTicket};
 pub(crate) use read::has_expected_epoch;
 pub use removal::DeleteTicket;
 pub use repair::{PatchDone, PatchError, PatchTicket};
+pub use sending::FileRange;
 pub use spare::{PrepareDone, PrepareTicket};
 pub use swap::{SwapDone, SwapTicket};
 pub use sync::{SyncDone, SyncTicket, SyncedEnd};
@@ -154,6 +158,7 @@ pub struct Log {
     cursors: cursors::Cursors,
     open_indexes: indexes::OpenIndexes,
     tail: tail::Tail,
+    just_loaded: Option<verify::JustLoaded>,
     losses: losses::Losses,
     known_damage: repair::KnownDamage,
     /// Number of times that the end of the log was truncated.

@@ -12,6 +12,7 @@
 //! The first four are Kafka's formats (`LogSegment`, `OffsetIndex`, `TimeIndex`, `AbortedTxn`).
 //! `.raftindex` is Klamm's own and has an entry for each entry of `.index`. Numbers are big-endian.
 
+pub(crate) mod buffered;
 pub(crate) mod checksums;
 mod entry;
 pub(crate) mod index_file;
@@ -412,6 +413,7 @@ impl Segment {
 
     pub(crate) fn remove_hole(&mut self, hole: Hole) {
         self.holes.retain(|other| *other != hole);
+        self.verified.has_failed = false;
     }
 
     pub(crate) fn forget_holes(&mut self) {
@@ -420,6 +422,12 @@ impl Segment {
 
     pub(crate) fn offsets_sum(&self) -> Option<u64> {
         self.offsets_sum
+    }
+
+    /// Call before batches are loaded: the disk may return other bytes than it was given. This applies to
+    /// the whole segment, because the system reads ahead.
+    pub(crate) fn forget_verified(&mut self) {
+        self.verified.truncate(0);
     }
 
     pub(crate) fn verified(&mut self) -> &mut VerifiedRanges {

@@ -1,11 +1,9 @@
 //! Threads for blocking work: fsyncs, deleting files, reading cold data, and writes that would hold
 //! up the data plane.
 
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 
+use futures_util::future::join_all;
 use klamm_storage::{DiskCalls, PopulateDone, PopulateTicket};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Semaphore;
@@ -39,6 +37,7 @@ pub struct Background {
     /// Allows half of the threads to populate data. Producers wait for fsyncs, which must not queue
     /// behind consumers of old records, or behind reads from a slowly failing disk.
     populating: Semaphore,
+    populating_max: usize,
 }
 
 impl Background {
@@ -69,10 +68,12 @@ impl Background {
 
     /// Uses the blocking threads of an existing runtime.
     pub fn on(handle: Handle, name: &'static str, threads_max: usize) -> Self {
+        let populating_max = threads_max.div_ceil(2);
         Self {
             name,
             handle,
-            populating: Semaphore::new(threads_max.div_ceil(2)),
+            populating: Semaphore::new(populating_max),
+            populating_max,
         }
     }
 
@@ -81,43 +82,32 @@ impl Background {
         self.start_work(work).await
     }
 
-    /// Loads the cold data of several reads into memory at the same time, and returns the results
-    /// in the same order. The caller passes them on to the logs.
+    /// Loads the cold data of several reads into memory, and returns the results in the same order. The
+    /// caller passes them on to the logs.
     pub async fn populate_all(&self, tickets: Vec<PopulateTicket>) -> Vec<PopulateDone> {
-        let mut running: Vec<_> = tickets
-            .into_iter()
-            .map(|ticket| JoinedFuture::Pending(Box::pin(self.populate(ticket))))
-            .collect();
-        poll_fn(|context| {
-            let mut all_done = true;
-            for one in &mut running {
-                if let JoinedFuture::Pending(future) = one {
-                    match future.as_mut().poll(context) {
-                        Poll::Ready(populated) => *one = JoinedFuture::Done(populated),
-                        Poll::Pending => all_done = false,
-                    }
-                }
-            }
-            if all_done {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
-        let done = running.into_iter().map(|one| match one {
-            JoinedFuture::Done(populated) => populated,
-            JoinedFuture::Pending(_) => unreachable!("all were awaited"),
-        });
-        done.collect()
+        // One job for each thread: a handover for each ticket would cost the data plane more than the reads.
+        let per_job = tickets.len().div_ceil(self.populating_max);
+        let mut tickets = tickets.into_iter().peekable();
+        let mut jobs = Vec::new();
+        while tickets.peek().is_some() {
+            let job: Vec<_> = tickets.by_ref().take(per_job).collect();
+            let run_all = move || job.into_iter().map(PopulateTicket::run).collect::<Vec<_>>();
+            jobs.push(self.run_populating(run_all));
+        }
+        join_all(jobs).await.into_iter().flatten().collect()
     }
 
     /// Loads the cold data of a read into memory. The caller passes the result on to the log.
     pub async fn populate(&self, ticket: PopulateTicket) -> PopulateDone {
-        let permit = self.populating.acquire().await;
-        let populated = self.run(move || ticket.run()).await;
-        drop(permit);
-        populated
+        self.run_populating(move || ticket.run()).await
+    }
+
+    async fn run_populating<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let _permit = self.populating.acquire().await;
+        self.run(work).await
     }
 
     /// Like [`run`](Self::run), but `work` starts before the future is awaited, so that several can
@@ -168,10 +158,4 @@ impl Background {
             }
         }
     }
-}
-
-/// One of several futures that are awaited together.
-enum JoinedFuture<F> {
-    Pending(Pin<Box<F>>),
-    Done(PopulateDone),
 }

@@ -1,14 +1,15 @@
 //! Reads a segment that is being compacted.
 
+use std::sync::Arc;
+
 use klamm_model::{Offset, RecordBatch};
 
 use super::CompactionError;
-use crate::DiskError;
-use crate::disk::OpenMode;
+use crate::disk::{DiskError, DiskFile, OpenMode};
 use crate::log::{Damage, LogLocation};
+use crate::segment::buffered::BufferedSegment;
 use crate::segment::file_name;
-use crate::segment::residency::{TryLoadError, WaitPolicy};
-use crate::segment::walk::WrittenBytes;
+use crate::segment::walk::Extent;
 
 /// A segment as it was when the compaction began.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,12 +31,14 @@ impl Source {
         place: &LogLocation,
         mut each: impl FnMut(&RecordBatch) -> Result<(), CompactionError>,
     ) -> Result<(), CompactionError> {
-        let written = self.open(place)?;
-        let (mut position, mut expected) = (0, self.base_offset);
+        let file = self.open(place).map_err(unreadable)?;
+        let mut written = BufferedSegment::new(&*file, self.length);
+        let mut position = 0;
+        let mut expected = self.base_offset;
         while position < self.length {
             let batch = self
-                .batch(&written, position, expected)
-                .map_err(load_failed)?;
+                .batch(&mut written, position, expected)
+                .map_err(unreadable)?;
             let Some(batch) = batch else {
                 return Err(CompactionError::Damaged(Damage {
                     file: place.directory.join(file_name(self.base_offset, "log")),
@@ -53,37 +56,32 @@ impl Source {
 
     fn batch(
         &self,
-        written: &WrittenBytes,
+        written: &mut BufferedSegment<'_>,
         position: u64,
         expected: Offset,
-    ) -> Result<Option<RecordBatch>, TryLoadError> {
-        match written.header(position, expected)? {
-            Some(header) => written.batch(position, &header),
-            None => Ok(None),
+    ) -> Result<Option<RecordBatch>, DiskError> {
+        let extent = Extent {
+            base_offset: self.base_offset,
+            length: self.length,
+            sparse_end: self.is_sparse.then_some(self.end_offset),
+        };
+        match written.header(position)? {
+            Some(header) if extent.continues(position, expected, &header) => {
+                written.batch(position, &header)
+            }
+            _ => Ok(None),
         }
     }
 
-    fn open(&self, place: &LogLocation) -> Result<WrittenBytes, CompactionError> {
+    fn open(&self, place: &LogLocation) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = place.directory.join(file_name(self.base_offset, "log"));
-        let mapping = place.disk.open(&path, OpenMode::Existing).and_then(|file| {
-            match file.length()? < self.length {
-                // A new segment with the same name has replaced it.
-                true => Err(DiskError::NotFound { path: path.clone() }),
-                false => file.map_read_only(self.length as usize),
-            }
-        });
-        let mapping = mapping.map_err(unreadable)?;
-        let at = (place.directory.clone(), self.base_offset);
-        let written = WrittenBytes::new(mapping, self.length, self.length, WaitPolicy::Here, at);
-        Ok(match self.is_sparse {
-            true => written.sparse(self.end_offset),
-            false => written,
-        })
+        let file = place.disk.open(&path, OpenMode::Existing)?;
+        match file.length()? < self.length {
+            // A new segment with the same name has replaced it.
+            true => Err(DiskError::NotFound { path }),
+            false => Ok(file),
+        }
     }
-}
-
-fn load_failed(error: TryLoadError) -> CompactionError {
-    unreadable(DiskError::from(error))
 }
 
 fn unreadable(error: DiskError) -> CompactionError {

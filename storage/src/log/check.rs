@@ -177,8 +177,7 @@ impl Log {
     /// The place of a segment in the list, unless it has been deleted, truncated or compacted, or is
     /// being replaced.
     pub(super) fn unchanged_segment(&self, base: Offset, generation: u64) -> Option<usize> {
-        let swapping = self.swapping.as_ref();
-        if self.offline.is_some() || swapping.is_some_and(|range| range.contains(&base)) {
+        if self.offline.is_some() || self.is_being_replaced(base) {
             return None;
         }
         let at = self

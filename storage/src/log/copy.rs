@@ -179,8 +179,7 @@ impl Log {
     fn still_has(&self, listed: &CopiedSegment) -> Result<bool, OfflineError> {
         self.online()?;
         let base_offset = listed.base_offset;
-        let swapping = self.swapping.as_ref();
-        if swapping.is_some_and(|range| range.contains(&base_offset)) {
+        if self.is_being_replaced(base_offset) {
             return Ok(false);
         }
         let at = self

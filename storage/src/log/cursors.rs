@@ -1,5 +1,7 @@
 //! Remembers where readers stopped. Most continue there, and then need no index lookup.
 
+use std::ops::RangeInclusive;
+
 use klamm_model::Offset;
 
 /// The positions where recent readers stopped.
@@ -26,6 +28,21 @@ impl Cursors {
             .flatten()
             .find(|cursor| cursor.segment == segment && cursor.offset == offset)
             .map(|cursor| cursor.position)
+    }
+
+    /// The position and offset of the last cursor within `positions` whose offset is at most `upper`.
+    pub(super) fn last_within(
+        &self,
+        segment: Offset,
+        positions: RangeInclusive<u64>,
+        upper: Offset,
+    ) -> Option<(u64, Offset)> {
+        let known = self.recent.iter().flatten();
+        known
+            .filter(|cursor| cursor.segment == segment && cursor.offset <= upper)
+            .filter(|cursor| positions.contains(&cursor.position))
+            .map(|cursor| (cursor.position, cursor.offset))
+            .max()
     }
 
     /// Remembers where a reader stopped. Replaces the oldest cursor.

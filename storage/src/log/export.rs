@@ -15,14 +15,14 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use klamm_model::record_batch::BatchHeader;
+use bytes::Bytes;
 use klamm_model::{Offset, RecordBatch};
 
 use super::populate::TryReadError;
 use super::{Attempt, Damage, Log, LogLocation, OfflineError, ReadError, snapshots};
 use crate::disk::{DiskError, DiskFile, OpenMode};
 use crate::producer_state::AbortedTransaction;
+use crate::segment::buffered::BufferedSegment;
 use crate::segment::residency::WaitPolicy;
 use crate::segment::{Segment, file_name};
 
@@ -271,7 +271,7 @@ impl OpenPiece {
         let Self { piece, path, file } = self;
         let mut written = BufferedSegment::new(&*file, piece.length);
         let (mut position, mut expected) =
-            written.begin(&piece).map_err(ExportError::Unreadable)?;
+            piece.begin(&mut written).map_err(ExportError::Unreadable)?;
         let mut begin = None;
         while expected < piece.end_offset.min(range_end) {
             let damaged = || damaged(&path, position, expected, &piece);
@@ -287,9 +287,9 @@ impl OpenPiece {
             }
             let end = position + header.size_bytes() as u64;
             if header.last_offset() >= *next {
-                let bytes = written.slice(position, end);
-                let mut bytes = bytes.map_err(ExportError::Unreadable)?;
-                each(RecordBatch::parse(&mut bytes).map_err(|_| damaged())?);
+                let batch = written.batch(position, &header);
+                let batch = batch.map_err(ExportError::Unreadable)?;
+                each(batch.ok_or_else(damaged)?);
                 begin = begin.or(Some(position));
                 *next = header.last_offset().plus(1);
             }
@@ -303,74 +303,17 @@ impl OpenPiece {
     }
 }
 
-/// Reads the written bytes of a segment through a buffer.
-struct BufferedSegment<'a> {
-    file: &'a dyn DiskFile,
-    length: u64,
-    /// Position of `bytes` in the file.
-    position: u64,
-    bytes: Bytes,
-}
-
-/// Minimum number of bytes per read.
-const PIECE_BYTES: u64 = 1 << 20;
-
-impl<'a> BufferedSegment<'a> {
-    fn new(file: &'a dyn DiskFile, length: u64) -> Self {
-        Self {
-            file,
-            length,
-            position: 0,
-            bytes: Bytes::new(),
-        }
-    }
-
+impl SegmentPiece {
     /// The position and offset to start at: those of the indexed batch, if the index is right, or
     /// the start of the segment.
-    fn begin(&mut self, piece: &SegmentPiece) -> Result<(u64, Offset), DiskError> {
-        if let Some((position, ends_with)) = piece.hint
-            && let Some(header) = self.header(position)?
+    fn begin(&self, written: &mut BufferedSegment<'_>) -> Result<(u64, Offset), DiskError> {
+        if let Some((position, ends_with)) = self.hint
+            && let Some(header) = written.header(position)?
             && header.last_offset() == ends_with
         {
             return Ok((position, header.base_offset()));
         }
-        Ok((0, piece.base_offset))
-    }
-
-    /// The header at a position; `None` unless the written bytes contain the whole batch.
-    fn header(&mut self, position: u64) -> Result<Option<BatchHeader>, DiskError> {
-        let end = position + BatchHeader::SIZE_BYTES as u64;
-        if end > self.length {
-            return Ok(None);
-        }
-        let header = BatchHeader::peek(&self.slice(position, end)?).ok();
-        Ok(header.filter(|header| position + header.size_bytes() as u64 <= self.length))
-    }
-
-    fn slice(&mut self, start: u64, end: u64) -> Result<Bytes, DiskError> {
-        let held = self.position..self.position + self.bytes.len() as u64;
-        if start < held.start || end > held.end {
-            let length = (end - start).max(PIECE_BYTES.min(self.length - start));
-            let mut bytes = reuse_buffer(std::mem::take(&mut self.bytes), length as usize);
-            let read = self.file.read_at(&mut bytes, start)?;
-            // If the file is shorter than it was, zeros are not a valid batch.
-            bytes[read..].fill(0);
-            (self.position, self.bytes) = (start, bytes.freeze());
-        }
-        let from = (start - self.position) as usize;
-        Ok(self.bytes.slice(from..from + (end - start) as usize))
-    }
-}
-
-/// A buffer of `length` bytes. Reuses the previous one if nobody else refers to it, because a new
-/// buffer would be zeroed twice, by the kernel and here.
-fn reuse_buffer(spent: Bytes, length: usize) -> BytesMut {
-    match spent.try_into_mut() {
-        Ok(mut buffer) => {
-            buffer.resize(length, 0);
-            buffer
-        }
-        Err(_) => BytesMut::zeroed(length),
+        Ok((0, self.base_offset))
     }
 }
 

@@ -1,11 +1,13 @@
-//! Saves the checksums of index files, and limits how many closed segments have them open. Every
+//! Saves the checksums of index files, and limits how many closed segments have open files. Every
 //! reader of old records opens those of the segment that it reads, and a broker has far more
 //! segments than file descriptors.
+
+use std::sync::Arc;
 
 use klamm_model::Offset;
 
 use super::Log;
-use crate::disk::DiskError;
+use crate::disk::{DiskError, DiskFile};
 use crate::segment::Segment;
 
 /// The closed segments whose index files were opened last.
@@ -15,9 +17,10 @@ pub(super) struct OpenIndexes {
     next: usize,
 }
 
-/// Enough for several consumers of old records, which read one index each. Together with the active
-/// segment they stay within the ten open files that setups reserve for a partition.
-const SEGMENTS: usize = 4;
+/// Enough for several consumers of old records, which open the `.log` file and one index each.
+/// Together with the active segment they stay within the ten open files that setups reserve for a
+/// partition.
+const SEGMENTS: usize = 3;
 
 impl OpenIndexes {
     /// Notes that the index files of `segment` are needed. Returns the segment whose files have to
@@ -71,6 +74,22 @@ impl Log {
         &mut self.segments[at]
     }
 
+    /// The `.log` file of a segment; `None` if it cannot be opened now. Its mapping works all the same.
+    pub(super) fn open_for_reading(&mut self, at: usize) -> Option<Arc<dyn DiskFile>> {
+        // During a swap, the name may already belong to the compacted copy.
+        if self.is_being_replaced(self.segments[at].base_offset()) {
+            return None;
+        }
+        let disk = self.disk();
+        self.indexed(at).file(&*disk).ok()
+    }
+
+    /// Whether a compacted copy is replacing the segment with this base offset.
+    pub(super) fn is_being_replaced(&self, base: Offset) -> bool {
+        let swapping = self.swapping.as_ref();
+        swapping.is_some_and(|range| range.contains(&base))
+    }
+
     fn close_indexes(&mut self, base: Offset) {
         let found = self
             .segments
@@ -78,10 +97,8 @@ impl Log {
         let Some(at) = found.ok().filter(|at| at + 1 < self.segments.len()) else {
             return; // removed, or the active segment again after a truncation
         };
-        let swapping = self.swapping.as_ref();
-        let is_pinned = swapping.is_some_and(|range| range.contains(&base));
         // The next sync and the end of the swap close these files.
-        if !is_pinned && !self.segments[at].is_unsynced() {
+        if !self.is_being_replaced(base) && !self.segments[at].is_unsynced() {
             self.segments[at].close_files();
         }
     }

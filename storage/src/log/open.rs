@@ -86,6 +86,7 @@ impl OpenLog {
             uncleanable: false,
             swapping: None,
             deferred_snapshot: None,
+            just_loaded: None,
             cursors: super::cursors::Cursors::default(),
             open_indexes: super::indexes::OpenIndexes::default(),
             tail,

@@ -1,8 +1,9 @@
-//! Reads that do not block on the disk. If bytes are not in memory, the caller gets a ticket that
-//! loads them.
+//! Reads that do not block on the disk. If bytes are not in memory, or not
+//! [verified](super::verify), the caller gets a ticket that loads them.
 
 use std::sync::Arc;
 
+use super::verify::{Verification, VerifiedBatches};
 use super::{Log, OfflineError, ReadError};
 use crate::disk::{DiskCalls, DiskError};
 use crate::segment::residency::{ColdRange, TryLoadError};
@@ -13,9 +14,9 @@ use crate::segment::residency::{ColdRange, TryLoadError};
 pub enum Attempt<T> {
     /// The read has succeeded.
     Done(T),
-    /// Some of the bytes are not in memory. Run the ticket, pass the result to [`Log::populated`],
-    /// then repeat the read. It may return `ColdRange` again, for other bytes or because the system has
-    /// evicted them.
+    /// Some of the bytes are not in memory, or not verified. Run the ticket, pass the result to
+    /// [`Log::populated`], then repeat the read. It may return `Cold` again, for other bytes or because
+    /// the system has evicted them.
     Cold(PopulateTicket),
 }
 
@@ -23,16 +24,22 @@ pub enum Attempt<T> {
 #[derive(Clone, Debug)]
 #[must_use = "nothing is loaded until the ticket runs"]
 pub struct PopulateTicket {
-    cold: ColdRange,
+    work: Work,
     calls: Arc<DiskCalls>,
     truncations: u64,
+}
+
+#[derive(Clone, Debug)]
+enum Work {
+    Load(ColdRange),
+    LoadAndVerify(Box<Verification>),
 }
 
 /// The result of a [`PopulateTicket`], to be passed to [`Log::populated`].
 #[derive(Debug)]
 #[must_use = "pass it to Log::populated"]
 pub struct PopulateDone {
-    result: Result<(), DiskError>,
+    result: Result<Option<VerifiedBatches>, DiskError>,
     truncations: u64,
 }
 
@@ -40,14 +47,21 @@ impl PopulateTicket {
     /// Largest number of bytes that the ticket loads: the bytes to return and to search, or an
     /// index file.
     pub fn size_bytes(&self) -> usize {
-        self.cold.size_bytes()
+        match &self.work {
+            Work::Load(cold) => cold.size_bytes(),
+            Work::LoadAndVerify(verification) => verification.size_bytes(),
+        }
     }
 
     /// Loads the bytes. Blocks on the disk.
     pub fn run(self) -> PopulateDone {
         let _call = self.calls.begin_short();
+        let result = match self.work {
+            Work::Load(cold) => cold.populate().map(|()| None),
+            Work::LoadAndVerify(verification) => verification.run().map(Some),
+        };
         PopulateDone {
-            result: self.cold.populate(),
+            result,
             truncations: self.truncations,
         }
     }
@@ -59,6 +73,8 @@ pub(super) enum TryReadError {
     /// Some bytes are not in memory. Only for readers that do not
     /// [wait](crate::segment::residency::WaitPolicy).
     Cold(ColdRange),
+    /// Batches have to be loaded or verified. Only for the same readers.
+    Unverified(Box<Verification>),
     Failed(ReadError),
 }
 
@@ -89,6 +105,7 @@ impl From<TryReadError> for ReadError {
         match error {
             TryReadError::Failed(error) => error,
             TryReadError::Cold(cold) => Self::Unreadable(TryLoadError::Cold(cold).into()),
+            TryReadError::Unverified(_) => unreachable!("these readers verify batches themselves"),
         }
     }
 }
@@ -104,12 +121,15 @@ impl Log {
         match populated.result {
             // The log was truncated meanwhile, so the bytes may no longer exist. The repeated read
             // decides.
-            Err(_) if populated.truncations != self.truncations => Ok(()),
-            result => result.map_err(|error| {
+            _ if populated.truncations != self.truncations => {}
+            Ok(None) => {}
+            Ok(Some(verified)) => self.note_verified(verified),
+            Err(error) => {
                 self.known_damage.has_failed_read = true;
-                ReadError::Unreadable(error)
-            }),
+                return Err(ReadError::Unreadable(error));
+            }
         }
+        Ok(())
     }
 
     /// Converts the result of a search into that of a read that does not block.
@@ -117,22 +137,22 @@ impl Log {
         &mut self,
         result: Result<T, TryReadError>,
     ) -> Result<Attempt<T>, ReadError> {
-        match result {
-            Ok(done) => Ok(Attempt::Done(done)),
+        let work = match result {
+            Ok(done) => return Ok(Attempt::Done(done)),
+            Err(TryReadError::Failed(error)) => return Err(error),
+            Err(TryReadError::Unverified(verification)) => Work::LoadAndVerify(verification),
             Err(TryReadError::Cold(cold)) => {
-                // The disk may return other bytes than it was given. This applies to the whole segment,
-                // because the system reads ahead.
                 if let Some(base_offset) = cold.segment() {
                     let at = self.segment_of(base_offset);
-                    self.segments[at].verified().truncate(0);
+                    self.segments[at].forget_verified();
                 }
-                Ok(Attempt::Cold(PopulateTicket {
-                    cold,
-                    calls: Arc::clone(&self.place.calls),
-                    truncations: self.truncations,
-                }))
+                Work::Load(cold)
             }
-            Err(TryReadError::Failed(error)) => Err(error),
-        }
+        };
+        Ok(Attempt::Cold(PopulateTicket {
+            work,
+            calls: Arc::clone(&self.place.calls),
+            truncations: self.truncations,
+        }))
     }
 }

@@ -10,6 +10,7 @@ use klamm_model::Offset;
 use klamm_model::record_batch::BatchHeader;
 
 use super::populate::TryReadError;
+use super::verify::WantedBatches;
 use super::{Attempt, Damage, Log, OfflineError, ReadError, ReadResult};
 use crate::disk::DiskError;
 use crate::segment::residency::{TryLoadError, WaitPolicy};
@@ -30,6 +31,41 @@ impl LocatedBatch {
 
     pub(super) fn next_offset(&self) -> Offset {
         self.header.last_offset().plus(1)
+    }
+}
+
+/// Where the search for a batch begins.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SeekStart {
+    pub(super) position: u64,
+    batch: ExpectedBatch,
+}
+
+/// What is known about the batch at a [`SeekStart`].
+#[derive(Clone, Copy, Debug)]
+enum ExpectedBatch {
+    /// It is the next one from this offset on: a reader has stopped here, or the segment begins here.
+    From(Offset),
+    /// An index entry claims that it ends with this offset.
+    EndsWith(Offset),
+}
+
+impl SeekStart {
+    /// The start that an index gives: a position, and the last offset of the batch there. That is `None` at
+    /// the beginning of the segment, whose first offset is `base`.
+    pub(super) fn of_index(position: u64, ends_with: Option<Offset>, base: Offset) -> Self {
+        let batch = ends_with.map_or(ExpectedBatch::From(base), ExpectedBatch::EndsWith);
+        Self { position, batch }
+    }
+
+    /// The offset at which this batch has to begin; `None` if it contradicts the index.
+    pub(super) fn base_offset_for(&self, header: &BatchHeader) -> Option<Offset> {
+        match self.batch {
+            ExpectedBatch::From(offset) => Some(offset),
+            ExpectedBatch::EndsWith(last) => {
+                (header.last_offset() == last).then(|| header.base_offset())
+            }
+        }
     }
 }
 
@@ -103,9 +139,19 @@ impl Log {
         }
         let at = self.segment_of(from);
         let written = self.written(at, waiting)?.for_returning();
-        let margin_bytes = u64::from(self.config.index_interval_bytes) + MARGIN_BYTES;
-        let wanted_bytes = (max_bytes as u64).saturating_add(margin_bytes);
-        let start = self.start_of_seek(at, &written, from, wanted_bytes)?;
+        let start = self.start_of_seek(at, &written, from)?;
+        let wanted = WantedBatches {
+            start,
+            from,
+            max_bytes: max_bytes as u64,
+            touched_end: (start.position + self.margin_bytes()).saturating_add(max_bytes as u64),
+            ahead_bytes: 0,
+        };
+        // All of it at once, so that the reader waits for the disk once, and not again further on.
+        match waiting {
+            WaitPolicy::Here => written.ensure_resident(start.position, wanted.touched_end)?,
+            WaitPolicy::Elsewhere => self.check_verified(at, &written, wanted)?,
+        }
         let Some(first) = self.walk_to(at, &written, start, from)? else {
             // Only a hole at the end of a segment extends beyond its last batch.
             return Ok(nothing);
@@ -124,6 +170,11 @@ impl Log {
         })
     }
 
+    /// How many bytes a read may touch besides those that it returns.
+    pub(super) fn margin_bytes(&self) -> u64 {
+        u64::from(self.config.index_interval_bytes) + MARGIN_BYTES
+    }
+
     /// The end of the batches that can be read together with `first`.
     fn extend(
         &mut self,
@@ -135,7 +186,13 @@ impl Log {
     ) -> Result<(u64, Offset), TryReadError> {
         let limit = first.position.saturating_add(max_bytes as u64);
         let (mut position, mut next) = (first.end_position(), first.next_offset());
-        if let Some(jump) = self.jump(at, written, first.position, limit, upper)? {
+        let base = self.segments[at].base_offset();
+        if let Some(cursor) = self.cursors.last_within(base, position..=limit, upper)
+            && self.may_skip(at, written, position..cursor.0)
+        {
+            (position, next) = cursor;
+        }
+        if let Some(jump) = self.jump(at, written, position, limit, upper)? {
             (position, next) = jump;
         }
         while next < upper && position < limit {
@@ -157,6 +214,14 @@ impl Log {
         Ok((position, next))
     }
 
+    /// Whether these bytes are known to be valid batches.
+    fn may_skip(&mut self, at: usize, written: &WrittenBytes, bytes: Range<u64>) -> bool {
+        let segment = &mut self.segments[at];
+        !written.may_be_reloaded(bytes.start)
+            && segment.holes().is_empty()
+            && segment.verified().contains(bytes.start, bytes.end)
+    }
+
     /// Skips batches whose checksums have already been verified. Uses the last index entry before
     /// `limit`.
     fn jump(
@@ -167,18 +232,14 @@ impl Log {
         limit: u64,
         upper: Offset,
     ) -> Result<Option<(u64, Offset)>, TryReadError> {
-        let disk = self.disk();
-        let segment = &mut self.segments[at];
         // The size of the verified range decides, not the size of the read: near the end of the
         // log, or for the first reader of a range, an index lookup costs more than walking over the
         // batches.
         let worth_it = start.saturating_add(JUMP_BYTES_MIN);
-        if limit < worth_it
-            || written.may_be_reloaded(start)
-            || !segment.verified().contains(start, worth_it)
-        {
+        if limit < worth_it || !self.may_skip(at, written, start..worth_it) {
             return Ok(None);
         }
+        let disk = self.disk();
         let segment = self.indexed(at);
         let (position, ends_with) =
             match segment.last_entry_before(&*disk, limit, written.waiting()) {
@@ -187,12 +248,7 @@ impl Log {
                 Err(TryLoadError::Cold(_)) => return Ok(None),
                 Err(TryLoadError::Failed(error)) => return Err(self.unreadable(error).into()),
             };
-        if ends_with.is_none() {
-            return Ok(None);
-        }
-        let segment = &mut self.segments[at];
-        let known = position > start && segment.verified().contains(start, position);
-        if !known || !segment.holes().is_empty() {
+        if position <= start || !self.may_skip(at, written, start..position) {
             return Ok(None);
         }
         let header = written.any_header(position)?;
@@ -271,38 +327,40 @@ impl Log {
         written: &WrittenBytes,
         target: Offset,
     ) -> Result<Option<LocatedBatch>, TryReadError> {
-        let start = self.start_of_seek(at, written, target, 0)?;
+        let start = self.start_of_seek(at, written, target)?;
         self.walk_to(at, written, start, target)
     }
 
-    /// The position and offset at which to start searching for the batch that contains `target`.
-    /// Also requests the `wanted_bytes` after it, so that the reader waits for the disk once, not
-    /// first here and then again further on.
+    /// Where to start searching for the batch that contains `target`.
     fn start_of_seek(
         &mut self,
         at: usize,
         written: &WrittenBytes,
         target: Offset,
-        wanted_bytes: u64,
-    ) -> Result<(u64, Offset), TryReadError> {
+    ) -> Result<SeekStart, TryReadError> {
         let base = self.segments[at].base_offset();
         if let Some(position) = self.cursors.find(base, target) {
-            written.ensure_resident(position, position.saturating_add(wanted_bytes))?;
-            return Ok((position, target));
+            let batch = ExpectedBatch::From(target);
+            return Ok(SeekStart { position, batch });
         }
         let (position, ends_with) = self.entry_before(at, written, target)?;
-        written.ensure_resident(position, position.saturating_add(wanted_bytes))?;
-        let checked = self.check_index_entry(at, written, position, ends_with)?;
-        Ok(checked.unwrap_or((0, base)))
+        Ok(SeekStart::of_index(position, ends_with, base))
     }
 
     fn walk_to(
         &mut self,
         at: usize,
         written: &WrittenBytes,
-        (mut position, mut expected): (u64, Offset),
+        start: SeekStart,
         target: Offset,
     ) -> Result<Option<LocatedBatch>, TryReadError> {
+        let (mut position, mut expected) = match start.batch {
+            ExpectedBatch::From(offset) => (start.position, offset),
+            ExpectedBatch::EndsWith(last) => {
+                let checked = self.check_index_entry(at, written, start.position, Some(last))?;
+                checked.unwrap_or((0, self.segments[at].base_offset()))
+            }
+        };
         loop {
             match self.content_at(at, written, position, expected)? {
                 Content::Batch(found) if found.header.last_offset() >= target => {

@@ -175,8 +175,10 @@ impl Log {
     pub(super) fn index_after(&mut self, at: usize) -> Result<Option<LogIndex>, OpenLogError> {
         let end = LogIndex(u64::MAX);
         let disk = self.disk();
-        let Some((position, index, ends_with)) =
-            self.indexed(at).position_before_index(&*disk, end)?
+        let Some((position, index, ends_with)) = self
+            .indexed(at)
+            .position_before_index(&*disk, end, WaitPolicy::Here)
+            .map_err(DiskError::from)?
         else {
             return Ok(None);
         };

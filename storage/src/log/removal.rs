@@ -47,7 +47,7 @@ impl Log {
         for at in self.segment_of_index(index)..self.segments.len() {
             let written = self.written(at, WaitPolicy::Here)?;
             match self
-                .seek_index(at, &written, index)
+                .seek_index(at, &written, index, None)
                 .map_err(ReadError::from)
             {
                 Ok(Some((_, found))) => {

@@ -62,16 +62,22 @@ impl Tail {
 
     /// Number of recently written bytes at the end of the log.
     pub(super) fn size_bytes(&self) -> u64 {
-        let passed = self
-            .all
-            .0
-            .load(Ordering::Relaxed)
-            .saturating_sub(self.since);
+        let passed = self.now().saturating_sub(self.since);
         match passed {
             _ if passed < HALF_BYTES => self.before + self.current,
             _ if passed < 2 * HALF_BYTES => self.current,
             _ => 0,
         }
+    }
+
+    /// The present moment, for [`is_recent`](Self::is_recent).
+    pub(super) fn now(&self) -> u64 {
+        self.all.0.load(Ordering::Relaxed)
+    }
+
+    /// Whether bytes that were in memory at that moment can be assumed to be there still.
+    pub(super) fn is_recent(&self, moment: u64) -> bool {
+        self.now() - moment < HALF_BYTES
     }
 
     /// Called when the log was truncated: the new end has yet to be written.

@@ -141,17 +141,20 @@ impl Segment {
         &mut self,
         disk: &dyn Disk,
         index: LogIndex,
-    ) -> Result<Option<(u64, LogIndex, Option<Offset>)>, DiskError> {
+        waiting: WaitPolicy,
+    ) -> Result<Option<(u64, LogIndex, Option<Offset>)>, TryLoadError> {
         let Some(base) = self.base_index else {
             return Ok(None);
         };
-        if !self.is_intact(disk, IndexKind::Raft, WaitPolicy::Here)? {
+        if !self.is_intact(disk, IndexKind::Raft, waiting)? {
             return Ok(Some((0, base, None)));
         }
-        let count = self.raft_index.partition_point(disk, |entry| {
-            base.0 + u64::from(parse_pair(entry).0) <= index.0
-        })?;
-        self.raft_entry(disk, base, count).map(Some)
+        let count = self
+            .raft_index
+            .try_partition_point(disk, waiting, |entry| {
+                base.0 + u64::from(parse_pair(entry).0) <= index.0
+            })?;
+        self.raft_entry(disk, base, count, waiting).map(Some)
     }
 
     fn raft_entry(
@@ -159,7 +162,8 @@ impl Segment {
         disk: &dyn Disk,
         base: LogIndex,
         count: usize,
-    ) -> Result<(u64, LogIndex, Option<Offset>), DiskError> {
+        waiting: WaitPolicy,
+    ) -> Result<(u64, LogIndex, Option<Offset>), TryLoadError> {
         // Both indexes have entries for the same batches. If they differ, one of them is damaged,
         // and the search begins at the start of the segment.
         let Some(at) = count
@@ -168,8 +172,8 @@ impl Segment {
         else {
             return Ok((0, base, None));
         };
-        let (relative, position) = parse_pair(&self.raft_index.entry(disk, at)?);
-        let (offset_position, ends_with) = self.index_entry(disk, at + 1, WaitPolicy::Here)?;
+        let (relative, position) = parse_pair(&self.raft_index.try_entry(disk, at, waiting)?);
+        let (offset_position, ends_with) = self.index_entry(disk, at + 1, waiting)?;
         if offset_position != u64::from(position) {
             return Ok((0, base, None));
         }
@@ -215,7 +219,9 @@ impl Segment {
         if self.raft_index.len() < count {
             return Ok(None);
         }
-        let (position, index, Some(ends_with)) = self.raft_entry(disk, base_index, count)? else {
+        let (position, index, Some(ends_with)) =
+            self.raft_entry(disk, base_index, count, WaitPolicy::Here)?
+        else {
             return Ok(None);
         };
         self.offset_index.truncate(disk, count)?;

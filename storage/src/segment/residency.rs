@@ -90,6 +90,14 @@ impl ColdRange {
         }
     }
 
+    /// The position after the last byte to load.
+    pub(crate) fn end(&self) -> u64 {
+        match &self.bytes {
+            Bytes::Mapped(_, _, range) => range.end as u64,
+            Bytes::OfFile(_, length) => *length,
+        }
+    }
+
     /// Number of bytes to load.
     pub(crate) fn size_bytes(&self) -> usize {
         match &self.bytes {

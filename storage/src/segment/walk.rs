@@ -16,17 +16,46 @@ use crate::disk::{DiskError, Mapping};
 #[derive(Clone, Debug)]
 pub(crate) struct WrittenBytes {
     mapping: Mapping,
-    length: u64,
+    extent: Extent,
     waiting: WaitPolicy,
     /// The range that is known to be in memory.
     resident: Cell<(u64, u64)>,
     /// See [`may_be_reloaded`](Self::may_be_reloaded).
     reloaded_before: u64,
     directory: Arc<Path>,
-    base_offset: Offset,
+}
+
+/// The bounds of a segment. They decide whether a batch belongs at its position, because no checksum
+/// covers its offsets.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Extent {
+    pub(crate) base_offset: Offset,
+    pub(crate) length: u64,
     /// End offset of a compacted segment, in which all batches except the last may be missing.
     /// `None` for other segments.
-    sparse_end: Option<Offset>,
+    pub(crate) sparse_end: Option<Offset>,
+}
+
+impl Extent {
+    /// Whether the segment can contain this batch. One that it cannot contain is damage, not a bug.
+    fn holds(&self, position: u64, header: &BatchHeader) -> bool {
+        let relative = header.last_offset().since(self.base_offset);
+        position + header.size_bytes() as u64 <= self.length
+            && (0..=i64::from(i32::MAX)).contains(&relative)
+    }
+
+    /// Whether this batch can follow one that ends before `expected`.
+    pub(crate) fn continues(&self, position: u64, expected: Offset, header: &BatchHeader) -> bool {
+        if !self.holds(position, header) {
+            return false;
+        }
+        let Some(end) = self.sparse_end else {
+            return header.base_offset() == expected;
+        };
+        let is_last = position + header.size_bytes() as u64 == self.length;
+        let next = header.last_offset().plus(1);
+        header.base_offset() >= expected && if is_last { next == end } else { next < end }
+    }
 }
 
 /// Smallest number of bytes that is checked and loaded at once, so that readers do not check for
@@ -53,19 +82,21 @@ impl WrittenBytes {
     ) -> Self {
         Self {
             mapping,
-            length,
+            extent: Extent {
+                base_offset,
+                length,
+                sparse_end: None,
+            },
             waiting,
             resident: Cell::new((resident_from.min(length), length)),
             reloaded_before: 0,
             directory,
-            base_offset,
-            sparse_end: None,
         }
     }
 
     /// Allows batches before `end` to be missing, except the last.
     pub(crate) fn sparse(mut self, end: Offset) -> Self {
-        self.sparse_end = Some(end);
+        self.extent.sparse_end = Some(end);
         self
     }
 
@@ -90,13 +121,27 @@ impl WrittenBytes {
 
     /// Number of written bytes.
     pub(crate) fn length(&self) -> u64 {
-        self.length
+        self.extent.length
+    }
+
+    pub(crate) fn extent(&self) -> Extent {
+        self.extent
+    }
+
+    /// The position of a [`slice`](Self::slice) of these bytes; `None` for any others.
+    pub(crate) fn position_of(&self, slice: &[u8]) -> Option<u64> {
+        self.mapping.position_of(slice).map(|at| at as u64)
+    }
+
+    /// Spares the check of a range that is known to be in memory.
+    pub(crate) fn assume_resident(&self, start: u64, end: u64) {
+        self.resident.set((start, end));
     }
 
     /// Ensures that a range is in memory. Ignores the part beyond the written bytes.
     pub(crate) fn ensure_resident(&self, start: u64, end: u64) -> Result<(), TryLoadError> {
         let (low, high) = self.resident.get();
-        let end = end.min(self.length);
+        let end = end.min(self.extent.length);
         if start >= end || low <= start && end <= high {
             return Ok(());
         }
@@ -104,7 +149,7 @@ impl WrittenBytes {
         let walked = if continues { high - low } else { 0 };
         let from = if continues { high } else { start };
         let ahead = walked.clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX);
-        let to = (from + ahead).min(self.length).max(end);
+        let to = (from + ahead).min(self.extent.length).max(end);
         self.try_load(from, to)?;
         let joins = continues || start < low && low <= to;
         self.resident.set(match joins {
@@ -122,14 +167,16 @@ impl WrittenBytes {
             }),
             WaitPolicy::Elsewhere if self.mapping.is_resident(range.clone()) => Ok(()),
             WaitPolicy::Elsewhere => {
-                let cold = ColdRange::mapped(self.path(), self.base_offset, &self.mapping, range);
+                let cold =
+                    ColdRange::mapped(self.path(), self.extent.base_offset, &self.mapping, range);
                 Err(TryLoadError::Cold(cold))
             }
         }
     }
 
     fn path(&self) -> PathBuf {
-        self.directory.join(file_name(self.base_offset, "log"))
+        self.directory
+            .join(file_name(self.extent.base_offset, "log"))
     }
 
     /// Shares a range of written bytes.
@@ -146,21 +193,12 @@ impl WrittenBytes {
         expected: Offset,
     ) -> Result<Option<BatchHeader>, TryLoadError> {
         let header = self.any_header(position)?;
-        Ok(header.filter(|header| self.follows(position, expected, header)))
-    }
-
-    fn follows(&self, position: u64, expected: Offset, header: &BatchHeader) -> bool {
-        let Some(end) = self.sparse_end else {
-            return header.base_offset() == expected;
-        };
-        let is_last = position + header.size_bytes() as u64 == self.length;
-        let next = header.last_offset().plus(1);
-        header.base_offset() >= expected && if is_last { next == end } else { next < end }
+        Ok(header.filter(|header| self.extent.continues(position, expected, header)))
     }
 
     /// Like [`header`](Self::header), for any base offset.
     pub(crate) fn any_header(&self, position: u64) -> Result<Option<BatchHeader>, TryLoadError> {
-        let left = self.length.saturating_sub(position);
+        let left = self.extent.length.saturating_sub(position);
         if left < BatchHeader::SIZE_BYTES as u64 {
             return Ok(None);
         }
@@ -170,12 +208,7 @@ impl WrittenBytes {
         let Ok(header) = BatchHeader::peek(&bytes) else {
             return Ok(None);
         };
-        // Offsets are not covered by a checksum. One that a segment cannot contain is damage, not a
-        // bug.
-        let relative = header.last_offset().since(self.base_offset);
-        let in_segment = (0..=i64::from(i32::MAX)).contains(&relative);
-        let fits = header.size_bytes() as u64 <= left && in_segment;
-        Ok(fits.then_some(header))
+        Ok(self.extent.holds(position, &header).then_some(header))
     }
 
     /// The batch at `position`; `None` if its checksum is wrong.
@@ -199,8 +232,8 @@ impl WrittenBytes {
     ) -> Result<Option<(u64, BatchHeader)>, TryLoadError> {
         let header_bytes = BatchHeader::SIZE_BYTES as u64;
         let mut start = position + 1;
-        while start + header_bytes <= self.length {
-            let stop = (start + SEARCH_BYTES).min(self.length - header_bytes + 1);
+        while start + header_bytes <= self.extent.length {
+            let stop = (start + SEARCH_BYTES).min(self.extent.length - header_bytes + 1);
             let bytes = self.slice(start, stop + header_bytes - 1)?;
             // Compares the magic byte first, because parsing a header is slow.
             let magic = |at: &usize| bytes[at + 16] == BatchHeader::MAGIC as u8;
@@ -225,6 +258,8 @@ impl WrittenBytes {
 pub(crate) struct VerifiedRanges {
     /// Disjoint ranges in ascending order.
     ranges: Vec<(u64, u64)>,
+    /// Whether a verification on another thread has stopped at an invalid batch.
+    pub(crate) has_failed: bool,
 }
 
 /// Number of ranges to remember, for readers at different positions.
@@ -235,6 +270,13 @@ impl VerifiedRanges {
         self.ranges
             .iter()
             .any(|range| range.0 <= start && end <= range.1)
+    }
+
+    /// The end of the verified bytes that follow `start`.
+    pub(crate) fn end_from(&self, start: u64) -> u64 {
+        let mut ranges = self.ranges.iter();
+        let around = ranges.find(|range| (range.0..range.1).contains(&start));
+        around.map_or(start, |range| range.1)
     }
 
     /// Adds a range. If there are too many, the shortest one is forgotten.

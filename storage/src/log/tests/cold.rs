@@ -315,3 +315,64 @@ fn batches_that_this_process_has_written_are_verified_when_they_come_from_the_di
         assert_eq!(world.log.damages().len(), 1, "{position}");
     }
 }
+
+/// A log of batches of 10 KB that an earlier process wrote. They are in memory, but not verified.
+fn restarted(damaged_position: Option<u64>) -> World {
+    let mut world = World::new(LogConfig::default());
+    let value = "x".repeat(10_000);
+    for _ in 0..200 {
+        append(&mut world.log, vec![batch(1, &[&value])]).unwrap();
+    }
+    let world = world.reopen_clean();
+    if let Some(position) = damaged_position {
+        assert!(world.disk.damage(&first_segment(&world), position, 1));
+    }
+    world
+}
+
+#[test]
+fn many_unverified_batches_are_verified_by_one_ticket_and_only_once() {
+    let mut world = restarted(None);
+    let log = &mut world.log;
+    assert_eq!(persist_read(log, 100, 30_000).unwrap(), (102, 0), "a few");
+    assert_eq!(persist_read(log, 0, 500_000).unwrap(), (49, 1));
+    assert_eq!(persist_read(log, 49, 500_000).unwrap(), (98, 1));
+    assert_eq!(persist_read(log, 7, 800_000).unwrap(), (86, 0));
+    assert_eq!(persist_read(log, 120, usize::MAX).unwrap(), (200, 1));
+}
+
+#[test]
+fn a_ticket_does_not_verify_damage_and_is_not_repeated_for_it() {
+    let batch_bytes = restarted(None).log.size_bytes() / 200;
+    const IN_BASE_OFFSET: u64 = 7;
+    const IN_LEADER_EPOCH: u64 = 15;
+    const IN_RECORDS: u64 = 5_000;
+    for position in [IN_BASE_OFFSET, IN_LEADER_EPOCH, IN_RECORDS] {
+        let mut world = restarted(Some(20 * batch_bytes + position));
+        let log = &mut world.log;
+        assert_eq!(
+            persist_read(log, 0, 500_000).unwrap(),
+            (20, 1),
+            "{position}"
+        );
+        let damaged = persist_read(log, 20, 500_000);
+        assert!(matches!(damaged, Err(ReadError::Corrupt(_))), "{position}");
+        assert_eq!(persist_read(log, 21, 500_000).unwrap().0, 70, "{position}");
+    }
+}
+
+#[test]
+fn entries_for_a_follower_are_the_same_without_blocking() {
+    let mut world = cold();
+    let last = world.log.last_index();
+    for first in (world.log.first_index().0..=last.0).map(LogIndex) {
+        let expected = world.log.read_entries(first, 5, 600).unwrap();
+        world.disk.evict();
+        let read = persist(&mut world.log, |log| log.try_read_entries(first, 5, 600));
+        let (entries, _) = read.unwrap();
+        assert!(
+            !entries.is_empty() && expected.starts_with(&entries),
+            "{first}"
+        );
+    }
+}

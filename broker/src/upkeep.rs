@@ -158,7 +158,7 @@ async fn open_missing(shard: Rc<Shard>) {
 /// How often replicas are ticked.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often replicas are ticked if this broker is alone. A replica that leads alone has no
-/// deadlines, so this is only for replicas whose election failed because the disk was full.
+/// deadlines, so this is only for expiring cached batches, and for elections that failed on a full disk.
 const TICK_INTERVAL_ALONE: Duration = Duration::from_millis(500);
 
 /// Marks log directories as recovered once their replicas have caught up on everything that a power

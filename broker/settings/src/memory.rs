@@ -84,7 +84,7 @@ impl MemoryBudget {
         self.share(RESPONSES).min(512 * MIB)
     }
 
-    /// Copies of recent entries, for followers that are a little behind.
+    /// Copies of recent entries, for followers and consumers that are a little behind.
     pub fn recent_entry_bytes(self) -> usize {
         self.share(RECENT_ENTRIES).min(64 * MIB)
     }

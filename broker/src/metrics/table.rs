@@ -565,7 +565,7 @@ const PROCESS: &[Metric] = &[
         to.add(&[], bytes as u64);
     })
     .unit(Unit::Bytes)
-    .says("Written batches that are kept in memory for followers that are a little behind."),
+    .says("Written batches that are kept in memory for followers and consumers that are a little behind."),
     gauge("process_open_fds", |from, to| {
         if let Some(files) = from.process.open_files {
             to.add(&[], files);

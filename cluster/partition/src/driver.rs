@@ -26,6 +26,7 @@ mod archive;
 mod effects;
 mod group;
 mod guarded;
+mod loading;
 mod opening;
 mod peers;
 mod recent;
@@ -38,18 +39,21 @@ mod types;
 mod watermarks;
 mod writes;
 
+use std::ops::Range;
+
 use klamm_model::archive::ArchiveState;
 use klamm_model::{Instant, LeaderEpoch, LogIndex, Offset, Timestamp};
 use klamm_replication::{Effect, Event, Members, Replica, ReplicaId};
 use klamm_storage::{AppendError, Log, LogConfig};
 
 use guarded::GuardedReplica;
+pub use loading::EntryLoad;
 pub(crate) use opening::restored;
 use opening::visible_when;
 pub use opening::{CopyFrom, DriverParams};
 pub use peers::OutgoingMessage;
 use peers::SendQueue;
-pub use recent::CacheBudget;
+pub use recent::{CacheBudget, RecentBatches};
 use staging::StagingArea;
 use steps::Steps;
 pub use times::{ByTime, LookupError};
@@ -163,12 +167,16 @@ impl PartitionDriver {
         self.replica.get().is_some_and(Replica::is_asleep)
     }
 
-    /// When [`tick`](Self::tick) is due; `None` for a leader without followers.
+    /// When [`tick`](Self::tick) is due; `None` for an idle leader without followers.
     pub fn next_deadline(&self) -> Option<Instant> {
         let replica = self.replica.get()?;
-        let retries = [self.steps.retry_at(), self.writes.retry_at()];
-        let deadlines = [replica.next_deadline()].into_iter().chain(retries);
-        deadlines.flatten().min()
+        let deadlines = [
+            replica.next_deadline(),
+            self.steps.retry_at(),
+            self.writes.retry_at(),
+            self.sending.recent.next_expiry(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Call at [`next_deadline`](Self::next_deadline).
@@ -176,7 +184,7 @@ impl PartitionDriver {
         self.writes.retry(now);
         self.step(now, Event::Tick, outcomes);
         self.release_entries();
-        self.sending.expire(now);
+        self.sending.recent.expire(now);
     }
 
     /// Reports that the disk has room again, and retries the writes that wait for it.
@@ -185,10 +193,10 @@ impl PartitionDriver {
         self.step(now, Event::Tick, outcomes);
     }
 
-    /// Lets the partition keep written entries in memory for followers that are a little behind.
+    /// Lets the partition keep written entries in memory for readers that are a little behind.
     /// Without a budget, they are read from the log. Call it once, before the first batch.
     pub fn set_cache_budget(&mut self, budget: CacheBudget) {
-        self.sending.set_budget(budget);
+        self.sending.recent.set_budget(budget);
     }
 
     /// Applies changed settings of the topic.
@@ -196,6 +204,26 @@ impl PartitionDriver {
         let rule = visible_when(&config);
         self.log.set_config(config);
         self.step(now, Event::VisibleWhen(rule), outcomes);
+    }
+
+    // ---- Consumers at the end of the log ----
+
+    /// Notes that a consumer has read all that it may. The next batches are then kept in memory.
+    pub fn note_consumer_at_end(&mut self) {
+        self.sending.recent.note_consumer();
+    }
+
+    /// Returns the same batches as [`Log::read`] does from a segment that is not compacted, without
+    /// touching the log's files. `None` if they are not in memory.
+    pub fn read_recent(
+        &self,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+        at_least_one: bool,
+    ) -> Option<RecentBatches> {
+        let end = offsets.end.min(self.log.segment_end(offsets.start));
+        let recent = &self.sending.recent;
+        recent.read_batches(offsets.start..end, bytes_max, at_least_one)
     }
 
     // ---- What is known ----

@@ -17,6 +17,7 @@ mod driver;
 pub mod unclean;
 
 pub use driver::{
-    AppendOrigin, ByTime, CacheBudget, CopyFrom, DriverParams, HoldingReport, Intake, LookupError,
-    OfflineReason, OpenError, Outcome, OutgoingMessage, PartitionDriver, StageError, StagedBatch,
+    AppendOrigin, ByTime, CacheBudget, CopyFrom, DriverParams, EntryLoad, HoldingReport, Intake,
+    LookupError, OfflineReason, OpenError, Outcome, OutgoingMessage, PartitionDriver,
+    RecentBatches, StageError, StagedBatch,
 };

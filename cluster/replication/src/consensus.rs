@@ -228,6 +228,28 @@ impl Consensus {
         }
     }
 
+    /// Called when an append that begins with `first` was not sent. raft-rs has counted it as in flight,
+    /// where it would fill the window for good. Only probing clears the window without lifting its limit.
+    pub(crate) fn pause_at(&mut self, peer: ReplicaId, first: LogIndex) {
+        let Some(progress) = self.progress(peer) else {
+            return;
+        };
+        let next = progress.next_idx.min(first.0).max(progress.matched + 1);
+        progress.become_probe();
+        progress.next_idx = next;
+        progress.pause();
+    }
+
+    /// Continues after [`pause_at`](Self::pause_at).
+    pub(crate) fn resume(&mut self, peer: ReplicaId) {
+        if let Some(progress) = self.progress(peer)
+            && progress.state == ProgressState::Probe
+        {
+            progress.resume();
+            self.node.raft.send_append(peer.get());
+        }
+    }
+
     /// Called when a follower may have lost entries. Finds out again how far its log agrees.
     pub(crate) fn peer_restarted(&mut self, peer: ReplicaId) {
         let next = self.last_index().next().0;

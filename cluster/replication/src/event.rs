@@ -49,6 +49,16 @@ pub enum Event {
         /// The last entry sent.
         through: LogIndex,
     },
+    /// An append was not sent, because its entries have to be loaded from the disk first. The replica
+    /// sends no more to this follower until [`Event::EntriesLoaded`], or until it answers a heartbeat.
+    NotSent {
+        /// The recipient.
+        to: ReplicaId,
+        /// The first entry of the append.
+        first: LogIndex,
+    },
+    /// The entries for this follower are in memory.
+    EntriesLoaded(ReplicaId),
     /// Retention or compaction has removed the entries before `first` from the log. They were
     /// committed, and can no longer be sent to followers.
     LogBegins {

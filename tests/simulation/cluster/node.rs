@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use klamm_model::raft::MetaKind;
 use klamm_model::record_batch::RecordBatch;
-use klamm_model::{BrokerId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use klamm_model::{
+    BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
+};
 use klamm_partition::{CacheBudget, CopyFrom, DriverParams, PartitionDriver};
 use klamm_replication::{Members, ReplicaId};
 use klamm_storage::log_dir::{LogDirIdentity, LogDirOptions};
@@ -124,6 +126,14 @@ impl Node {
         driver
     }
 
+    /// Lets time pass, after which the system has taken all files out of memory.
+    pub(super) fn evict_logs(&self) {
+        if let Some(process) = &self.process {
+            (0..8).for_each(|_| process.dir.age_writes());
+            self.disk.evict();
+        }
+    }
+
     /// Begins to copy another replica's log.
     pub(super) fn wants_copy(&mut self, from: ReplicaId) {
         if let Some(process) = &mut self.process {
@@ -191,8 +201,29 @@ pub(super) fn partition() -> TopicPartition {
 pub(super) const TOPIC_ID: TopicId = TopicId::from_bytes([2; 16]);
 
 impl Process {
+    /// Reads the last records as a consumer does. Those from memory must be what the log has.
+    pub(super) fn check_recent_batches(&mut self, records_behind: i64, bytes_max: usize) {
+        let driver = &mut self.driver;
+        if driver.offline().is_some() {
+            return;
+        }
+        driver.note_consumer_at_end();
+        let end = driver.high_watermark();
+        let from = Offset::new((end.get() - records_behind).max(driver.log_start_offset().get()));
+        if from >= end || driver.log().is_compacted_at(from) {
+            return;
+        }
+        let Some(recent) = driver.read_recent(from..end, bytes_max, true) else {
+            return;
+        };
+        let read = driver.log_mut().read(from, end, bytes_max, true);
+        let read = read.expect("records are read");
+        assert_eq!(recent.offsets, read.base_offset..read.next_offset);
+        assert_eq!(recent.batches.concat(), read.records);
+    }
+
     /// All batches of the log up to `end`.
-    pub(super) fn batches(&mut self, end: klamm_model::Offset) -> Vec<RecordBatch> {
+    pub(super) fn batches(&mut self, end: Offset) -> Vec<RecordBatch> {
         let log = self.driver.log_mut();
         let mut next = log.log_start_offset();
         let mut batches = Vec::new();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{Instant, LeaderEpoch, Offset, Timestamp};
-use klamm_partition::{AppendOrigin, Outcome, PartitionDriver, StagedBatch};
+use klamm_partition::{AppendOrigin, EntryLoad, Outcome, PartitionDriver, StagedBatch};
 use klamm_replication::{Members, ReplicaId, frame};
 use klamm_simulation::members::{are_too_lossy, draw_change, draw_group, place};
 use klamm_simulation::network::{News, SUCCESSION_TICKS};
@@ -357,7 +357,25 @@ impl<'a> World<'a> {
         });
     }
 
+    /// Runs the work of background threads: loads for followers, and a step of a sync.
     fn flush(&mut self, at: usize) {
+        const EVICTION_RECORDS: u64 = 11;
+        // Derived from the count, so that the consumer does not change the choices of a seed.
+        let records_behind = (self.produced % 7) as i64;
+        let bytes_max = (self.produced % 5) as usize * 300;
+        if let Some(process) = &mut self.nodes[at].process {
+            process.check_recent_batches(records_behind, bytes_max);
+        }
+        if self.produced.is_multiple_of(EVICTION_RECORDS) {
+            self.nodes[at].evict_logs();
+        }
+        self.drive(at, |process, now, outcomes| {
+            while let Some(EntryLoad { follower, ticket }) = process.driver.take_load() {
+                process
+                    .driver
+                    .entries_loaded(now, follower, ticket.run(), outcomes);
+            }
+        });
         self.drive(at, |process, now, outcomes| match process.flush.take() {
             Some(ticket) => process.driver.sync_finished(now, ticket.run(), outcomes),
             None => process.flush = process.driver.begin_sync(outcomes),

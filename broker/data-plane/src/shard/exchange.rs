@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::BrokerId;
+use klamm_partition::EntryLoad;
 use klamm_replication::{PeerMessage, ReplicaId, frame};
 use klamm_storage::GroupId as Group;
 
@@ -252,12 +253,28 @@ impl Shard {
     /// Queues the messages of a partition's replica; [`Peers::flush`] writes them.
     ///
     /// [`Peers::flush`]: crate::peer::Peers::flush
-    pub(crate) fn send_outgoing(&self, partition: &Partition) {
+    pub(crate) fn send_outgoing(self: &Rc<Self>, partition: &Rc<Partition>) {
         let outgoing = partition.driver_mut().take_outgoing();
         for message in outgoing {
             if let Some(broker) = partition.broker_of(message.envelope.to) {
                 self.peers.send(broker, partition.group(), &message);
             }
         }
+        while let Some(load) = partition.driver_mut().take_load() {
+            tasks::spawn(self.clone().load_entries(partition.clone(), load));
+        }
+    }
+
+    /// Loads old entries for a follower, and then lets the replica send them.
+    async fn load_entries(self: Rc<Self>, partition: Rc<Partition>, load: EntryLoad) {
+        let done = self.background.populate(load.ticket).await;
+        if partition.is_deleted() {
+            return;
+        }
+        let now = self.clock.now();
+        partition
+            .drive(|driver, outcomes| driver.entries_loaded(now, load.follower, done, outcomes));
+        self.handle_pending(&partition);
+        self.peers.flush();
     }
 }

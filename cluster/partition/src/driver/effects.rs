@@ -30,13 +30,13 @@ impl PartitionDriver {
         {
             self.go_offline(error.into(), outcomes);
         }
-        self.report_cuts(now, outcomes);
-        if self.sending.shares_through(self.log.last_index()) {
+        self.report_sending(now, outcomes);
+        if self.sending.recent.shares_through(self.log.last_index()) {
             self.release_entries();
         }
     }
 
-    /// Frees the memory of written entries that no follower is about to get.
+    /// Frees the memory of written entries that no reader is about to get.
     pub(super) fn release_entries(&mut self) {
         // While a truncation waits, the log has other entries under the same indexes.
         if self.steps.are_done() {
@@ -44,10 +44,10 @@ impl PartitionDriver {
         }
     }
 
-    /// Tells the replica about messages that carried fewer entries than it intended.
-    fn report_cuts(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
-        for (to, through) in self.sending.take_cuts() {
-            self.step(now, Event::SentThrough { to, through }, outcomes);
+    /// Tells the replica about messages that were not sent as it intended.
+    fn report_sending(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
+        for event in self.sending.take_reports() {
+            self.step(now, event, outcomes);
         }
     }
 
@@ -99,7 +99,7 @@ impl PartitionDriver {
                 self.epoch = term.leader_epoch();
                 self.epoch_start = start_offset;
                 self.led = self.epoch;
-                self.sending.settle(&self.log);
+                self.sending.recent.settle(&self.log);
                 let epoch = self.epoch;
                 self.replica_moved();
                 // Batches of an earlier epoch may have been truncated without ever being written.

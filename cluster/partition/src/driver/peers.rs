@@ -8,12 +8,13 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use klamm_model::raft::{DataEntry, LogEntry};
 use klamm_model::record_batch::RecordBatch;
-use klamm_model::{Instant, LogIndex, Offset};
-use klamm_replication::{EntryId, Envelope, Members, PeerMessage, ReplicaId};
-use klamm_storage::{EntryInfo, Log, ReadError};
+use klamm_model::{LogIndex, Offset};
+use klamm_replication::{EntryId, Envelope, Event, Members, PeerMessage, ReplicaId};
+use klamm_storage::{Attempt, EntryInfo, Log};
 
 use super::CopyFrom;
-use super::recent::{CacheBudget, RecentEntries};
+use super::loading::Loads;
+use super::recent::RecentEntries;
 
 /// A message for another replica, with the entries of a [`PeerMessage::Append`].
 #[derive(Clone, Debug)]
@@ -27,18 +28,18 @@ pub struct OutgoingMessage {
 /// The messages for other replicas, and the entries that they may need.
 #[derive(Debug)]
 pub(super) struct SendQueue {
-    /// Whether the group has other replicas. If not, no entries are kept.
+    /// Whether the group has other replicas. If not, entries are kept only for consumers.
     has_peers: bool,
-    recent: RecentEntries,
+    pub(super) recent: RecentEntries,
     near_end: NearEnd,
     /// For each follower, the entry after those in its latest append.
     next_to_send: Vec<SendPosition>,
     message_bytes: usize,
     copy_from: CopyFrom,
     outgoing: Vec<OutgoingMessage>,
-    /// Messages that carried fewer entries than the replica intended: the receiver, and the last
-    /// entry sent. Not reported to the replica yet.
-    cuts: Vec<(ReplicaId, LogIndex)>,
+    pub(super) loads: Loads,
+    /// What the replica has yet to learn about messages that were not sent as it intended.
+    reports: Vec<Event>,
 }
 
 #[derive(Debug)]
@@ -63,12 +64,9 @@ impl SendQueue {
             message_bytes,
             copy_from,
             outgoing: Vec::new(),
-            cuts: Vec::new(),
+            loads: Loads::default(),
+            reports: Vec::new(),
         }
-    }
-
-    pub(super) fn set_budget(&mut self, budget: CacheBudget) {
-        self.recent.set_budget(budget);
     }
 
     /// Begins to keep entries in memory if the group has other replicas than `own`, and stops if it
@@ -81,24 +79,21 @@ impl SendQueue {
         }
     }
 
-    /// Keeps the next entries of the log in memory for other replicas, if there are any.
+    /// Keeps the next entries of the log in memory for other replicas and consumers, if there are any.
     pub(super) fn remember(&mut self, entries: impl Iterator<Item = LogEntry>) {
-        if !self.has_peers {
+        if !self.has_peers && !self.recent.wants_entries() {
             return;
         }
         for entry in entries {
-            self.near_end.add(&entry, self.message_bytes);
+            if self.has_peers {
+                self.near_end.add(&entry, self.message_bytes);
+            }
             self.recent.push(entry);
         }
     }
 
-    /// Whether [`release`](Self::release) would free the buffer of an entry.
-    pub(super) fn shares_through(&self, written: LogIndex) -> bool {
-        self.recent.shares_through(written)
-    }
-
     /// Drops the entries up to `written`, which must be in the log, and keeps copies of those that a
-    /// follower is about to get.
+    /// reader is about to get.
     pub(super) fn release(&mut self, written: LogIndex) {
         let Some(first) = self.recent.first() else {
             return;
@@ -108,17 +103,6 @@ impl SendQueue {
         let needed_from = positions.filter(|next| *next >= first).min();
         self.recent
             .release(written, needed_from.unwrap_or(written.next()));
-    }
-
-    /// Drops copies that have waited for too long.
-    pub(super) fn expire(&mut self, now: Instant) {
-        self.recent.expire(now);
-    }
-
-    /// Fills in where segments begin, for entries that arrived without this information. All
-    /// entries must be in the log.
-    pub(super) fn settle(&mut self, log: &Log) {
-        self.recent.settle(log);
     }
 
     /// Forgets the entries from `from` on.
@@ -158,17 +142,61 @@ impl SendQueue {
                 false => log.size_bytes_before(committed) >= self.copy_from.voter_bytes,
             }
         });
-        match with_entries(envelope, &self.recent, log, self.message_bytes) {
-            Ok((outgoing, cut)) => {
-                if let Some(last) = outgoing.entries.last() {
-                    self.note_sent(to, last.index());
-                }
-                self.outgoing.push(outgoing);
-                self.cuts.extend(cut.map(|through| (to, through)));
+        let mut entries = Vec::new();
+        if let PeerMessage::Append {
+            previous, count, ..
+        } = &mut envelope.message
+            && *count > 0
+        {
+            let Some(found) = self.entries_for(to, log, previous.index.next(), *count as usize)
+            else {
+                return;
+            };
+            entries = found;
+            let through = LogIndex(previous.index.0 + entries.len() as u64);
+            if !entries.is_empty() {
+                self.note_sent(to, through);
+            }
+            if entries.len() < *count as usize {
+                *count = u32::try_from(entries.len()).expect("not more than were wanted");
+                self.reports.push(Event::SentThrough { to, through });
+            }
+        }
+        self.outgoing.push(OutgoingMessage { envelope, entries });
+    }
+
+    /// Up to `count` entries for one message; `None` if it cannot be sent now.
+    fn entries_for(
+        &mut self,
+        to: ReplicaId,
+        log: &mut Log,
+        first: LogIndex,
+        count: usize,
+    ) -> Option<Vec<LogEntry>> {
+        if let Some(entries) = self.recent.read(first, count, self.message_bytes) {
+            return Some(entries);
+        }
+        let attempt = match self.loads.is_given_up(to) {
+            true => log
+                .read_entries(first, count, self.message_bytes)
+                .map(Attempt::Done),
+            false => log.try_read_entries(first, count, self.message_bytes),
+        };
+        match attempt {
+            Ok(Attempt::Done(read)) => {
+                self.loads.note_read(to);
+                Some(entries_of(log, first, read))
+            }
+            Ok(Attempt::Cold(ticket)) => {
+                self.loads.begin(to, ticket);
+                self.reports.push(Event::NotSent { to, first });
+                None
             }
             Err(error) => {
                 let partition = log.topic_partition();
                 tracing::warn!(%partition, %error, "entries for a follower cannot be read");
+                self.loads.note_read(to);
+                None
             }
         }
     }
@@ -187,10 +215,9 @@ impl SendQueue {
         std::mem::take(&mut self.outgoing)
     }
 
-    /// Takes the messages that carried fewer entries than the replica intended: the receiver, and
-    /// the last entry sent.
-    pub(super) fn take_cuts(&mut self) -> Vec<(ReplicaId, LogIndex)> {
-        std::mem::take(&mut self.cuts)
+    /// Takes the events for messages that were not sent as the replica intended, in order.
+    pub(super) fn take_reports(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.reports)
     }
 }
 
@@ -241,46 +268,11 @@ fn refer_to_copy(envelope: &mut Envelope, log: &Log, is_large: impl FnOnce() -> 
     envelope.message = PeerMessage::TakeCopy { unless };
 }
 
-/// Adds the entries to a message. Entries that do not fit are left out and the message's count is
-/// reduced. In this case, the last entry of the message is returned too.
-fn with_entries(
-    mut envelope: Envelope,
-    recent: &RecentEntries,
-    log: &mut Log,
-    message_bytes: usize,
-) -> Result<(OutgoingMessage, Option<LogIndex>), ReadError> {
-    let PeerMessage::Append {
-        previous, count, ..
-    } = &mut envelope.message
-    else {
-        let entries = Vec::new();
-        return Ok((OutgoingMessage { envelope, entries }, None));
-    };
-    let first = previous.index.next();
-    let wanted = *count as usize;
-    let mut entries = Vec::new();
-    if wanted > 0 {
-        entries = match recent.read(first, wanted, message_bytes) {
-            Some(entries) => entries,
-            None => from_log(log, first, wanted, message_bytes)?,
-        };
-    }
-    *count = u32::try_from(entries.len()).expect("not more than were wanted");
-    let through = LogIndex(previous.index.0 + entries.len() as u64);
-    let cut = (entries.len() < wanted).then_some(through);
-    Ok((OutgoingMessage { envelope, entries }, cut))
-}
-
-/// Reads written entries from the log, up to the first damaged one.
-fn from_log(
-    log: &mut Log,
-    first: LogIndex,
-    count: usize,
-    message_bytes: usize,
-) -> Result<Vec<LogEntry>, ReadError> {
+/// The entries that were read from the log, up to the first damaged one.
+fn entries_of(log: &Log, first: LogIndex, read: Vec<(EntryInfo, Bytes)>) -> Vec<LogEntry> {
     let mut entries = Vec::new();
     let mut next = first;
-    for (info, bytes) in log.read_entries(first, count, message_bytes)? {
+    for (info, bytes) in read {
         let entry = entry(log, &info, bytes).filter(|_| info.index == next);
         let Some(entry) = entry else {
             break;
@@ -288,7 +280,7 @@ fn from_log(
         next = next.next();
         entries.push(entry);
     }
-    Ok(entries)
+    entries
 }
 
 fn entry(log: &Log, info: &EntryInfo, mut bytes: Bytes) -> Option<LogEntry> {

@@ -17,6 +17,7 @@ use super::*;
 mod archive;
 mod giving_way;
 mod group;
+mod loading;
 mod members;
 mod memory;
 mod room;

@@ -54,6 +54,8 @@ impl Replica {
             | Event::Synced { .. }
             | Event::JournalSynced(_)
             | Event::SentThrough { .. }
+            | Event::NotSent { .. }
+            | Event::EntriesLoaded(_)
             | Event::LogBegins { .. }
             | Event::VisibleWhen(_)
             | Event::Tick => false,

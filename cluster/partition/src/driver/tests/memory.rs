@@ -164,3 +164,59 @@ fn a_follower_has_caught_up_if_it_lacks_few_bytes_although_none_are_in_memory() 
     assert!(!group.driver(0).has_caught_up(id(2)));
     assert!(group.driver(0).has_caught_up(id(1)));
 }
+
+/// A leader without followers, with this budget.
+fn alone_with(fixture: &Fixture, budget: &CacheBudget) -> PartitionDriver {
+    let mut driver = fixture.leader(LogConfig::default());
+    driver.set_cache_budget(budget.clone());
+    driver
+}
+
+/// Writes a batch, and returns whether a consumer finds it in memory.
+fn is_recent_after_write(driver: &mut PartitionDriver, records: usize) -> bool {
+    let from = driver.log_end_offset();
+    driver.stage(batch(records), AppendOrigin::Client).unwrap();
+    turn(driver);
+    is_recent(driver, from)
+}
+
+fn is_recent(driver: &PartitionDriver, from: Offset) -> bool {
+    let offsets = from..driver.high_watermark();
+    driver.read_recent(offsets, usize::MAX, true).is_some()
+}
+
+#[test]
+fn small_batches_stay_in_memory_only_while_a_consumer_keeps_up() {
+    let fixture = Fixture::new();
+    let budget = budget_of(usize::MAX);
+    let mut driver = alone_with(&fixture, &budget);
+    assert!(!is_recent_after_write(&mut driver, 1), "nobody reads");
+    driver.note_consumer_at_end();
+    assert!(!is_recent_after_write(&mut driver, 1_000), "it is large");
+    assert!(is_recent_after_write(&mut driver, 1));
+    let mut now = NOW;
+    for _ in 0..3 {
+        now = now.max(driver.next_deadline().expect("copies expire"));
+        driver.tick(now, &mut Vec::new());
+        is_recent_after_write(&mut driver, 1);
+    }
+    assert!(!is_recent_after_write(&mut driver, 1), "it has left");
+    assert_eq!(used(&budget), 0);
+    assert_eq!(driver.next_deadline(), None);
+}
+
+#[test]
+fn consumers_find_only_the_newest_batches_and_fewer_if_the_budget_is_scarce() {
+    for (bytes_max, expected_batches) in [(usize::MAX, 11), (40_000, 2), (5_000, 0)] {
+        let fixture = Fixture::new();
+        let budget = budget_of(bytes_max);
+        let mut driver = alone_with(&fixture, &budget);
+        driver.note_consumer_at_end();
+        for _ in 0..50 {
+            is_recent_after_write(&mut driver, 100);
+        }
+        let starts = (0..50).map(|batch| Offset::new(100 * batch));
+        let found = starts.filter(|start| is_recent(&driver, *start));
+        assert_eq!(found.count(), expected_batches, "bytes_max={bytes_max}");
+    }
+}

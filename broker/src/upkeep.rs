@@ -41,6 +41,9 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     let config = shard.config();
     tasks::spawn(broker.audit_log.clone().run(shard.clone()));
     every(config.log.flush_scheduler_interval, shard, Shard::flush_due);
+    every(BUFFERS_INTERVAL, shard, |shard| {
+        shard.net.buffers.free_idle()
+    });
     every(RECOVERY_CHECK_INTERVAL, shard, note_recovered);
     every(worker::INTERVAL, &broker.archiver, worker::tend_all);
     every(snapshot::INTERVAL, &broker.recovery, snapshot::tend);
@@ -155,6 +158,8 @@ async fn open_missing(shard: Rc<Shard>) {
     }
 }
 
+/// How often to check whether the buffers for large requests are still needed.
+const BUFFERS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often replicas are ticked.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often replicas are ticked if this broker is alone. A replica that leads alone has no

@@ -51,11 +51,14 @@ impl FrameDecoder {
         self.frame_bytes_max = frame_bytes_max;
     }
 
-    /// The buffer to read into. It has space for at least a quarter of [`READ_BYTES`]. It grows
-    /// with the bytes received, never with the length that a frame claims.
+    /// The buffer to read into. It has space for at least a quarter of [`READ_BYTES`], or for the rest
+    /// of a large frame. It grows with the bytes received, never with the length that a frame claims.
     pub fn buffer(&mut self) -> &mut BytesMut {
-        let spare = self.received.capacity() - self.received.len();
-        if spare < READ_BYTES / 4 {
+        let spare = self.spare_bytes();
+        // Growing may copy all pending bytes.
+        let completes_large_frame =
+            || self.received.len() >= READ_BYTES && (1..=spare).contains(&self.missing_bytes());
+        if spare < READ_BYTES / 4 && !completes_large_frame() {
             self.has_grown |= !self.received.is_empty();
             let doubling = self.received.len().max(READ_BYTES);
             self.received
@@ -116,6 +119,11 @@ impl FrameDecoder {
         self.received.len()
     }
 
+    /// Number of bytes that fit into the buffer before it has to grow.
+    pub fn spare_bytes(&self) -> usize {
+        self.received.capacity() - self.received.len()
+    }
+
     fn frame_length(&self) -> Result<Option<usize>, FrameError> {
         let Some(length) = self.received.first_chunk::<LENGTH_BYTES>() else {
             return Ok(None);
@@ -131,8 +139,8 @@ impl FrameDecoder {
         Ok(Some(size))
     }
 
-    /// Number of bytes that the current frame still needs.
-    fn missing_bytes(&self) -> usize {
+    /// Number of bytes that the current frame still needs, if its length is true.
+    pub fn missing_bytes(&self) -> usize {
         match self.frame_length() {
             Ok(Some(length)) => (LENGTH_BYTES + length).saturating_sub(self.received.len()),
             _ => LENGTH_BYTES,

@@ -5,8 +5,10 @@
 //! arrives here with its TLS session.
 
 mod blocking;
+mod buffers;
 mod bulk;
 pub(crate) mod handshake;
+mod piece;
 mod reader;
 mod session;
 mod socket;
@@ -25,6 +27,9 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
 pub use self::blocking::BlockingChannel;
+pub use self::buffers::ReceiveBuffers;
+pub use self::piece::Piece;
+pub(crate) use self::piece::remove_front;
 pub(crate) use self::reader::Arrival;
 pub use self::reader::Reader;
 use self::session::{Session, SharedSession};
@@ -73,6 +78,12 @@ impl Channel {
         self
     }
 
+    /// Lets large frames be read into these buffers.
+    pub fn with_buffers(mut self, buffers: &Rc<ReceiveBuffers>) -> Self {
+        self.reader.buffers = Some(buffers.clone());
+        self
+    }
+
     /// The certificates that the other end has shown, its own first; none without TLS.
     pub fn peer_certificates(&self) -> Vec<CertificateDer<'static>> {
         let session = self.reader.session.as_ref();
@@ -111,6 +122,7 @@ impl Channel {
                 socket: reader,
                 session: session.clone(),
                 workers: None,
+                buffers: None,
             },
             writer: Writer {
                 socket: writer,

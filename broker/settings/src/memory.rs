@@ -20,6 +20,7 @@ const MIB: usize = 1 << 20;
 /// connections, groups and metadata.
 const PARTS: usize = 32;
 const REQUESTS: usize = 8;
+const RECEIVE_BUFFERS: usize = 1;
 const RESPONSES: usize = 4;
 const RECENT_ENTRIES: usize = 1;
 const DEVICES: usize = 3;
@@ -33,7 +34,7 @@ const ARCHIVE_KEYS: usize = 1;
 const ARCHIVE_REWRITES: usize = 1;
 
 const _: () = {
-    let clients = REQUESTS + RESPONSES + RECENT_ENTRIES + DEVICES;
+    let clients = REQUESTS + RECEIVE_BUFFERS + RESPONSES + RECENT_ENTRIES + DEVICES;
     let tables = TABLE_FILES + TABLE_MERGES;
     let transfers = ARCHIVE_UPLOADS + ARCHIVE_DOWNLOADS + ARCHIVE_INDEXES;
     let rewriting = COMPACTION + ARCHIVE_KEYS + ARCHIVE_REWRITES;
@@ -77,6 +78,11 @@ impl MemoryBudget {
     /// Unanswered requests. If the share allows it, there is room for a request of `request_bytes_max`.
     pub(crate) fn request_bytes(self, request_bytes_max: usize) -> usize {
         self.share(REQUESTS).min(request_bytes_max.max(1024 * MIB))
+    }
+
+    /// The buffers into which large requests are read, and which are kept for the next ones.
+    pub fn receive_buffer_bytes(self) -> usize {
+        self.share(RECEIVE_BUFFERS).min(16 * MIB)
     }
 
     /// Responses that clients have not read.

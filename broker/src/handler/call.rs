@@ -6,11 +6,14 @@ use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use klamm_data_plane::channel::Piece;
 use klamm_data_plane::net::ReplySlot;
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::tasks;
 use klamm_model::{Instant, Principal};
 use klamm_protocol::{RequestHeader, Response};
+use klamm_storage::FileRange;
 
 use self::metered::MeteredCall;
 use crate::access::{AuditedRequest, Auditor, Client, Rights};
@@ -60,8 +63,36 @@ pub(crate) struct CallState {
     metered: Option<MeteredCall>,
     /// How long the client is throttled for other reasons than quotas.
     held_back: Duration,
-    /// Record bytes in the response that are in the process's own memory, and not in mapped files.
-    archived_bytes: usize,
+    sources: RecordSources,
+}
+
+/// Where the records of a response come from.
+#[derive(Default)]
+pub(crate) struct RecordSources {
+    /// The bytes that are in the process's own memory, and not in mapped files.
+    pub(crate) memory_bytes: usize,
+    /// Large slices of mapped files, in the order of the response.
+    pub(crate) files: Vec<FileSlice>,
+}
+
+/// Batches of a response, and their place in a file.
+pub(crate) struct FileSlice {
+    pub(crate) batches: Bytes,
+    pub(crate) range: FileRange,
+}
+
+impl RecordSources {
+    /// Adds their places in files to the pieces of the encoded response.
+    fn locate(self, pieces: impl IntoIterator<Item = Bytes>) -> impl Iterator<Item = Piece> {
+        let mut files = self.files.into_iter().peekable();
+        pieces.into_iter().map(move |bytes| {
+            // The encoder shares large slices, so the address identifies them.
+            match files.next_if(|file| std::ptr::eq(&*file.batches, &*bytes)) {
+                Some(file) => Piece::of_file(bytes, file.range),
+                None => Piece::from(bytes),
+            }
+        })
+    }
 }
 
 impl Call {
@@ -89,7 +120,7 @@ impl Call {
             slot,
             metered,
             held_back: Duration::ZERO,
-            archived_bytes: 0,
+            sources: RecordSources::default(),
         }))
     }
 
@@ -114,9 +145,9 @@ impl Call {
         self.slot.connection().listener
     }
 
-    /// Notes how many record bytes of the response come from the archive.
-    pub(crate) fn note_archived(&mut self, bytes: usize) {
-        self.archived_bytes = bytes;
+    /// Notes where the records of the response come from.
+    pub(crate) fn note_sources(&mut self, sources: RecordSources) {
+        self.sources = sources;
     }
 
     /// Sends the response. One that cannot be encoded is our own mistake: the client gets a closed
@@ -136,10 +167,9 @@ impl Call {
     fn send(self, response: Response) {
         match response.encode(&self.header) {
             Ok(encoded) => {
-                let page_bytes = encoded.shared_bytes().saturating_sub(self.archived_bytes);
-                self.0
-                    .slot
-                    .send_with_pages(encoded.into_pieces(), page_bytes);
+                let CallState { slot, sources, .. } = *self.0;
+                let page_bytes = encoded.shared_bytes().saturating_sub(sources.memory_bytes);
+                slot.send_with_pages(sources.locate(encoded.into_pieces()), page_bytes);
             }
             Err(error) => {
                 tracing::error!(%error, "response cannot be encoded");

@@ -20,7 +20,7 @@ use super::groups;
 use super::share_acknowledge::{
     Acknowledgements, Leaders, Outcomes, identify, invalid, is_misled, led_partition, told,
 };
-use crate::handler::call::Call;
+use crate::handler::call::{Call, RecordSources};
 use crate::sharing::{
     CLOSING_EPOCH, Delivery, Failure, OPENING_EPOCH, Queue, Session, Terms, Wait,
 };
@@ -242,12 +242,11 @@ impl ShareFetch {
             .counters()
             .fetched
             .add(records.sum::<i64>().unsigned_abs(), bytes as u64);
-        call.note_archived(
-            deliveries
-                .filter(|one| one.is_archived)
-                .map(Delivery::bytes)
-                .sum(),
-        );
+        let archived = deliveries.filter(|delivery| delivery.is_archived);
+        call.note_sources(RecordSources {
+            memory_bytes: archived.map(Delivery::bytes).sum(),
+            files: Vec::new(),
+        });
         call.note_acquired(bytes);
         for key in outcomes.keys() {
             self.found.entry(*key).or_insert(Ok(Delivery::default()));

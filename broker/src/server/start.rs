@@ -11,6 +11,7 @@ use std::time::Duration;
 use klamm_archive::Archiver;
 use klamm_archive::table::TABLE_CHECKS;
 use klamm_data_plane::channel::Listener;
+use klamm_data_plane::channel::ReceiveBuffers;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::counters::meter::Meter;
@@ -284,6 +285,7 @@ fn net_shared(config: &BrokerConfig, connections_max: usize, meter: Meter) -> Ne
     NetShared::new(
         connection,
         RequestBudget::new(network.queued_max_request_bytes),
+        ReceiveBuffers::new(config.memory.receive_buffer_bytes()),
         UnreadReplies::new(network.queued_max_response_bytes),
         ConnectionQuota::new(ConnectionLimits::of(network), connections_max),
         meter,

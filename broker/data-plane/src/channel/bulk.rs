@@ -4,9 +4,12 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
+use rustix::net::{SendAncillaryBuffer, SendFlags};
+use tokio::io::Interest;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
+use super::piece::{Piece, remove_front};
 use super::session::Session;
 use super::socket::TcpWriter;
 
@@ -30,12 +33,12 @@ pub(super) fn size(bytes: usize, is_encrypted: bool) -> Option<usize> {
 }
 
 /// The first `bytes` of a queue, as far as they fit into one write.
-pub(super) fn front(queue: &VecDeque<Bytes>, mut bytes: usize) -> Vec<Bytes> {
+pub(super) fn front(queue: &VecDeque<Piece>, mut bytes: usize) -> VecDeque<Piece> {
     let pieces = queue.iter().take(PIECES_MAX).map_while(|piece| {
-        let length = piece.len().min(bytes);
-        let taken = (bytes > 0).then(|| piece.slice(..length));
-        bytes -= length;
-        taken
+        let mut taken = (bytes > 0).then(|| piece.clone())?;
+        taken.bytes.truncate(bytes);
+        bytes -= taken.len();
+        Some(taken)
     });
     pieces.collect()
 }
@@ -44,19 +47,18 @@ pub(super) fn front(queue: &VecDeque<Bytes>, mut bytes: usize) -> Vec<Bytes> {
 pub(super) fn write(
     socket: &OwnedWriteHalf,
     mut session: Option<&mut Session>,
-    pieces: &[Bytes],
+    mut pieces: VecDeque<Piece>,
 ) -> io::Result<usize> {
-    let mut slices: Vec<_> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
-    let (mut rest, mut accepted) = (&mut slices[..], 0);
-    while !rest.is_empty() {
+    let mut accepted = 0;
+    while !pieces.is_empty() {
         let written = match &mut session {
-            None => socket.try_write_vectored(rest),
-            Some(session) => session.write(rest, &mut TcpWriter(socket)),
+            None => write_plain(socket, &pieces),
+            Some(session) => session.write(&slices(pieces.iter()), &mut TcpWriter(socket)),
         };
         match written {
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(written) => {
-                IoSlice::advance_slices(&mut rest, written);
+                remove_front(&mut pieces, written);
                 accepted += written;
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && accepted > 0 => break,
@@ -64,6 +66,49 @@ pub(super) fn write(
         }
     }
     Ok(accepted)
+}
+
+/// Makes one system call: for the first piece if it is in a file, or for all before the first such piece.
+pub(super) fn write_plain(socket: &OwnedWriteHalf, queue: &VecDeque<Piece>) -> io::Result<usize> {
+    let stream = socket.as_ref();
+    let first = queue.front().expect("there is something to write");
+    if let Some(range) = &first.file
+        && let Some(file) = range.file.upgrade()
+        && let Some(descriptor) = file.descriptor()
+    {
+        let mut position = range.position;
+        let send = || {
+            Ok(rustix::fs::sendfile(
+                stream,
+                descriptor,
+                Some(&mut position),
+                first.len(),
+            )?)
+        };
+        return stream.try_io(Interest::WRITABLE, send);
+    }
+    let later = queue.iter().take(PIECES_MAX).skip(1);
+    let count = 1 + later.take_while(|piece| piece.file.is_none()).count();
+    // A header shares its packet with the records after it.
+    let flags = match count < queue.len() {
+        true => SendFlags::NOSIGNAL | SendFlags::MORE,
+        false => SendFlags::NOSIGNAL,
+    };
+    let slices = slices(queue.iter().take(count));
+    let mut no_ancillary_data = SendAncillaryBuffer::default();
+    let send = || {
+        Ok(rustix::net::sendmsg(
+            stream,
+            &slices,
+            &mut no_ancillary_data,
+            flags,
+        )?)
+    };
+    stream.try_io(Interest::WRITABLE, send)
+}
+
+fn slices<'a>(pieces: impl Iterator<Item = &'a Piece>) -> Vec<IoSlice<'a>> {
+    pieces.map(|piece| IoSlice::new(&piece.bytes)).collect()
 }
 
 /// Reads about `bytes`, which have arrived, and appends their plaintext to `buffer`. The end of the

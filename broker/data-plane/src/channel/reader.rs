@@ -6,9 +6,10 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
-use klamm_protocol::frame::FrameDecoder;
+use klamm_protocol::frame::{FrameDecoder, READ_BYTES};
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
+use super::buffers::{BUFFER_BYTES, ReceiveBuffers};
 use super::bulk;
 use super::session::SharedSession;
 use super::socket::ReadHalf;
@@ -20,6 +21,7 @@ pub struct Reader {
     pub(super) socket: ReadHalf,
     pub(super) session: Option<Rc<SharedSession>>,
     pub(super) workers: Option<Rc<Workers>>,
+    pub(super) buffers: Option<Rc<ReceiveBuffers>>,
 }
 
 /// The result of [`Reader::poll_receive`].
@@ -33,6 +35,8 @@ pub(crate) enum Arrival {
 
 /// Ciphertext read from the socket at once. One TLS record has up to 16 KiB.
 const CIPHERTEXT_BYTES: usize = 16 << 10;
+/// For fewer bytes, a connection grows its own buffer.
+const SHARED_BUFFER_BYTES_MIN: usize = 32 << 10;
 
 impl Reader {
     /// Ready when there is something to read. Needs no buffer.
@@ -54,7 +58,9 @@ impl Reader {
         // Small requests arrive whole, so they never cost the system call that asks for the size.
         if decoder.pending_bytes() > 0 {
             ready!(self.poll_readable(context))?;
-            if let Some(bytes) = self.bulk_bytes() {
+            let arrived = self.arrived_for_worker();
+            let bytes = arrived.min(self.make_room(decoder, arrived));
+            if let Some(bytes) = bulk::size(bytes, self.session.is_some()) {
                 return Poll::Ready(Ok(Arrival::Bulk(bytes)));
             }
         }
@@ -62,15 +68,42 @@ impl Reader {
         read.map_ok(Arrival::Read)
     }
 
-    /// How many bytes a worker should read now; `None` if there are too few.
-    fn bulk_bytes(&self) -> Option<usize> {
-        self.workers.as_ref().filter(|workers| workers.exist())?;
-        let session = self.session.as_ref();
+    /// How many bytes a worker could read now.
+    fn arrived_for_worker(&self) -> usize {
+        let has_workers = self.workers.as_ref().is_some_and(|workers| workers.exist());
         // The writer needs the session to send these.
-        if session.is_some_and(|session| session.has_ciphertext()) {
-            return None;
+        let is_session_needed = self
+            .session
+            .as_ref()
+            .is_some_and(|session| session.has_ciphertext());
+        match has_workers && !is_session_needed {
+            true => self.socket.arrived_bytes(),
+            false => 0,
         }
-        bulk::size(self.socket.arrived_bytes(), session.is_some())
+    }
+
+    /// Gives the decoder a large buffer if it is about to need one. Returns how many bytes should be read
+    /// at most, so that the pending ones need not be copied to yet another buffer.
+    fn make_room(&self, decoder: &mut FrameDecoder, arrived: usize) -> usize {
+        let pending = decoder.pending_bytes();
+        let missing = decoder.missing_bytes();
+        let expected = missing.max(arrived);
+        let keeps_buffer = pending >= READ_BYTES && missing <= decoder.spare_bytes();
+        if !keeps_buffer {
+            let wants_buffer = expected > decoder.spare_bytes().max(SHARED_BUFFER_BYTES_MIN)
+                && pending + missing <= BUFFER_BYTES;
+            let buffers = self.buffers.as_ref().filter(|_| wants_buffer);
+            let Some(mut buffer) = buffers.and_then(|buffers| buffers.take()) else {
+                return usize::MAX;
+            };
+            buffer.extend_from_slice(&decoder.replace_buffer(BytesMut::new()));
+            decoder.replace_buffer(buffer);
+        }
+        match self.session {
+            // The session may hold most of a record whose last bytes arrive now.
+            Some(_) => decoder.spare_bytes().saturating_sub(CIPHERTEXT_BYTES),
+            None => decoder.spare_bytes(),
+        }
     }
 
     /// Lets a worker read the `bytes` of [`Arrival::Bulk`]. Returns the number of bytes added to the

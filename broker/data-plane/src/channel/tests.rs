@@ -5,8 +5,10 @@ use std::future::poll_fn;
 use std::io::IoSlice;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use klamm_protocol::frame::FrameDecoder;
+use klamm_storage::disk::OpenMode;
+use klamm_storage::{Disk, FileDisk, FileRange};
 use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::AsyncReadExt;
@@ -120,18 +122,14 @@ async fn send_frames(writer: &Writer, frames: &[Bytes]) {
             frame.clone(),
         ]
     };
-    let mut queue: VecDeque<Bytes> = frames.iter().flat_map(with_length).collect();
+    let pieces = frames.iter().flat_map(with_length).map(Piece::from);
+    send_pieces(writer, pieces.collect()).await;
+}
+
+async fn send_pieces(writer: &Writer, mut queue: VecDeque<Piece>) {
     while !queue.is_empty() {
-        match writer.try_write_front(&queue, queue.iter().map(Bytes::len).sum()) {
-            Ok(mut written) => {
-                while let Some(piece) = queue.pop_front_if(|piece| piece.len() <= written) {
-                    written -= piece.len();
-                }
-                queue
-                    .iter_mut()
-                    .take(1)
-                    .for_each(|piece| piece.advance(written));
-            }
+        match writer.try_write_front(&queue, queue.iter().map(Piece::len).sum()) {
+            Ok(written) => remove_front(&mut queue, written),
             Err(error) => {
                 assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
                 writer.writable().await.expect("it is open");
@@ -162,7 +160,9 @@ async fn receive_frames(reader: &mut Reader, count: usize) -> (Vec<Bytes>, usize
 
 #[test]
 fn small_and_large_frames_pass_in_both_directions_at_once_with_any_number_of_workers() {
-    let sizes = [1, 5_000_000, 7, 40_000, 200_000, 3, 3_000_000, 16_384, 9];
+    let sizes = [
+        1, 900_000, 900_000, 900_000, 5_000_000, 7, 40_000, 200_000, 3, 3_000_000, 16_384, 9,
+    ];
     let frames = sizes.map(|size| Bytes::from(pattern(size)));
     run(async {
         for (is_encrypted, threads) in [(true, 0), (true, 1), (true, 4), (false, 1), (false, 4)] {
@@ -172,8 +172,10 @@ fn small_and_large_frames_pass_in_both_directions_at_once_with_any_number_of_wor
                 true => encrypted_pair().await,
                 false => plain_pair().await,
             };
-            let (mut one, mut other) =
-                (ends.0.with_workers(&workers), ends.1.with_workers(&workers));
+            // Room for two buffers, so that some frames find none.
+            let buffers = Rc::new(ReceiveBuffers::new(4 << 20));
+            let mut one = ends.0.with_workers(&workers).with_buffers(&buffers);
+            let mut other = ends.1.with_workers(&workers).with_buffers(&buffers);
             let ((), (), there, back) = tokio::join!(
                 send_frames(&one.writer, &frames),
                 send_frames(&other.writer, &frames),
@@ -183,6 +185,50 @@ fn small_and_large_frames_pass_in_both_directions_at_once_with_any_number_of_wor
             let case = format!("encrypted: {is_encrypted}, {threads} workers");
             assert!(there.0 == frames && back.0 == frames, "{case}");
             assert!(threads > 0 || there.1 + back.1 == 0, "{case}");
+        }
+    });
+}
+
+#[test]
+fn a_piece_is_sent_from_its_file_while_that_is_open_and_otherwise_from_memory() {
+    const POSITION: usize = 1_000;
+    const LENGTH: usize = 5_000_000;
+    let in_file = pattern(POSITION + LENGTH + 1);
+    // The two differ only here, to show which one was sent.
+    let in_memory = Bytes::from(vec![0; LENGTH]);
+    let folder = tempfile::tempdir().expect("it is created");
+    let open = || {
+        let file = FileDisk::new().open(&folder.path().join("f"), OpenMode::Create);
+        file.expect("it is opened")
+    };
+    let file = open();
+    file.write_at(&mut [IoSlice::new(&in_file)], 0)
+        .expect("it is written");
+    let frame_from = |file| {
+        let length = Bytes::from((LENGTH as u32).to_be_bytes().to_vec());
+        let position = POSITION as u64;
+        [
+            length.into(),
+            Piece::of_file(in_memory.clone(), FileRange { file, position }),
+        ]
+    };
+    let closed = Arc::downgrade(&open());
+    let frames = [frame_from(Arc::downgrade(&file)), frame_from(closed)].concat();
+    run(async {
+        for threads in [0, 1] {
+            let workers = Rc::new(Workers::default());
+            workers.resize(threads);
+            let (sender, mut receiver) = plain_pair().await;
+            let sender = sender.with_workers(&workers);
+            let ((), (received, _)) = tokio::join!(
+                send_pieces(&sender.writer, frames.clone().into()),
+                receive_frames(&mut receiver.reader, 2),
+            );
+            assert!(
+                received[0] == in_file[POSITION..][..LENGTH],
+                "{threads} workers"
+            );
+            assert!(received[1] == in_memory, "{threads} workers");
         }
     });
 }

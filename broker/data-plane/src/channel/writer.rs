@@ -9,9 +9,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
-
 use super::bulk;
+use super::piece::Piece;
 use super::session::{Session, SharedSession};
 use super::socket::WriteHalf;
 use crate::workers::Workers;
@@ -74,7 +73,7 @@ impl Writer {
     /// [`writable`](Self::writable) has the result. So the queue may only grow in between.
     pub(crate) fn try_write_front(
         &self,
-        queue: &VecDeque<Bytes>,
+        queue: &VecDeque<Piece>,
         queued_bytes: usize,
     ) -> io::Result<usize> {
         let mut bulk = self.bulk.borrow_mut();
@@ -93,8 +92,12 @@ impl Writer {
             *bulk = Some(running);
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let pieces = queue.iter().map(|piece| IoSlice::new(piece));
-        let written = if queue.len() <= PIECES_ON_STACK {
+        let pieces = queue.iter().map(|piece| IoSlice::new(&piece.bytes));
+        let written = if queued_bytes >= Piece::FILE_BYTES_MIN
+            && let (WriteHalf::Tcp(socket), None) = (&self.socket, &self.session)
+        {
+            bulk::write_plain(socket, queue)
+        } else if queue.len() <= PIECES_ON_STACK {
             let mut slices = [IoSlice::new(&[]); PIECES_ON_STACK];
             for (slice, piece) in slices.iter_mut().zip(pieces) {
                 *slice = piece;
@@ -110,7 +113,7 @@ impl Writer {
     }
 
     /// Lets a worker send the first `bytes`; `None` if there is no worker for this socket.
-    fn start_bulk(&self, queue: &VecDeque<Bytes>, bytes: usize) -> io::Result<Option<BulkWrite>> {
+    fn start_bulk(&self, queue: &VecDeque<Piece>, bytes: usize) -> io::Result<Option<BulkWrite>> {
         let workers = self.workers.as_ref().filter(|workers| workers.exist());
         let (Some(workers), WriteHalf::Tcp(socket)) = (workers, &self.socket) else {
             return Ok(None);
@@ -119,7 +122,7 @@ impl Writer {
         let (socket, pieces) = (socket.clone(), bulk::front(queue, bytes));
         let mut session = self.session.as_ref().map(|session| session.lend());
         let running = workers.start(move || {
-            let written = bulk::write(&socket, session.as_mut(), &pieces);
+            let written = bulk::write(&socket, session.as_mut(), pieces);
             (session, written)
         });
         Ok(Some(BulkWrite::Running(Box::pin(running))))

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::{Buf, Bytes};
+use crate::channel::{Piece, remove_front};
 
 /// Number of a request on its connection, starting with 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,7 +15,7 @@ pub(crate) struct SlotNumber(u64);
 #[derive(Debug)]
 enum Slot {
     Waiting,
-    Done(Vec<Bytes>),
+    Done(Vec<Piece>),
     /// The connection ends instead of sending this response.
     End,
 }
@@ -25,7 +25,7 @@ enum Slot {
 pub(crate) struct Outbox {
     first: u64,
     slots: VecDeque<Slot>,
-    unsent: VecDeque<Bytes>,
+    unsent: VecDeque<Piece>,
     unsent_bytes: usize,
     /// Bytes of completed responses that wait for an earlier one.
     held_bytes: usize,
@@ -43,7 +43,7 @@ impl Outbox {
     }
 
     /// Fills a slot with the pieces of its response, or with none if the request gets no response.
-    pub(crate) fn complete(&mut self, number: SlotNumber, pieces: impl IntoIterator<Item = Bytes>) {
+    pub(crate) fn complete(&mut self, number: SlotNumber, pieces: impl IntoIterator<Item = Piece>) {
         let Some(position) = self.position_of(number) else {
             return;
         };
@@ -53,7 +53,7 @@ impl Outbox {
             self.release_completed();
         } else {
             let pieces = Vec::from_iter(pieces);
-            self.held_bytes += pieces.iter().map(Bytes::len).sum::<usize>();
+            self.held_bytes += pieces.iter().map(Piece::len).sum::<usize>();
             self.slots[position] = Slot::Done(pieces);
         }
         self.memory_bytes += self.stored_bytes().saturating_sub(before);
@@ -80,10 +80,10 @@ impl Outbox {
     }
 
     /// Removes the first slot, and queues its response for the socket.
-    fn release(&mut self, pieces: impl IntoIterator<Item = Bytes>) {
+    fn release(&mut self, pieces: impl IntoIterator<Item = Piece>) {
         self.slots.pop_front();
         self.first += 1;
-        for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
+        for piece in pieces.into_iter().filter(|piece| piece.len() > 0) {
             self.unsent_bytes += piece.len();
             self.unsent.push_back(piece);
         }
@@ -96,7 +96,7 @@ impl Outbox {
                 None | Some(Slot::Waiting) => return,
                 Some(Slot::Done(pieces)) => {
                     let pieces = std::mem::take(pieces);
-                    self.held_bytes -= pieces.iter().map(Bytes::len).sum::<usize>();
+                    self.held_bytes -= pieces.iter().map(Piece::len).sum::<usize>();
                     self.release(pieces);
                 }
                 Some(Slot::End) => {
@@ -148,26 +148,15 @@ impl Outbox {
     }
 
     /// The pieces that can be written now.
-    pub(crate) fn unsent(&self) -> &VecDeque<Bytes> {
+    pub(crate) fn unsent(&self) -> &VecDeque<Piece> {
         &self.unsent
     }
 
     /// Removes the first `bytes` bytes after they have been written.
-    pub(crate) fn advance(&mut self, mut bytes: usize) {
+    pub(crate) fn advance(&mut self, bytes: usize) {
         self.unsent_bytes -= bytes;
         self.memory_bytes = self.memory_bytes();
-        while bytes > 0 {
-            let piece = self
-                .unsent
-                .front_mut()
-                .expect("only unsent bytes are written");
-            if piece.len() > bytes {
-                piece.advance(bytes);
-                return;
-            }
-            bytes -= piece.len();
-            self.unsent.pop_front();
-        }
+        remove_front(&mut self.unsent, bytes);
     }
 }
 
@@ -175,23 +164,25 @@ impl Outbox {
 mod tests {
     use super::*;
 
+    fn piece(bytes: &'static [u8]) -> Piece {
+        bytes::Bytes::from_static(bytes).into()
+    }
+
     fn unsent(outbox: &Outbox) -> Vec<u8> {
-        outbox.unsent.iter().flatten().copied().collect()
+        let pieces = outbox.unsent.iter();
+        pieces.flat_map(|piece| piece.bytes.to_vec()).collect()
     }
 
     #[test]
     fn replies_leave_in_the_order_of_their_requests() {
         let mut outbox = Outbox::default();
         let slots: Vec<_> = (0..4).map(|_| outbox.take_slot()).collect();
-        outbox.complete(slots[1], vec![Bytes::from_static(b"b")]);
+        outbox.complete(slots[1], vec![piece(b"b")]);
         assert_eq!((outbox.unsent_bytes(), outbox.in_flight()), (0, 4));
         assert_eq!(outbox.stored_bytes(), 1, "it is held all the same");
-        outbox.complete(
-            slots[0],
-            vec![Bytes::from_static(b"a1"), Bytes::from_static(b"a2")],
-        );
+        outbox.complete(slots[0], vec![piece(b"a1"), piece(b"a2")]);
         assert_eq!(unsent(&outbox), b"a1a2b");
-        outbox.complete(slots[3], vec![Bytes::from_static(b"d")]);
+        outbox.complete(slots[3], vec![piece(b"d")]);
         outbox.complete(slots[2], Vec::new());
         assert_eq!(
             (unsent(&outbox), outbox.in_flight()),
@@ -203,12 +194,12 @@ mod tests {
     fn replies_before_the_end_are_sent_and_later_ones_are_not() {
         let mut outbox = Outbox::default();
         let slots: Vec<_> = (0..4).map(|_| outbox.take_slot()).collect();
-        outbox.complete(slots[2], vec![Bytes::from_static(b"c")]);
+        outbox.complete(slots[2], vec![piece(b"c")]);
         outbox.end_at(slots[1]);
         assert!(!outbox.has_ended());
-        outbox.complete(slots[0], vec![Bytes::from_static(b"a")]);
+        outbox.complete(slots[0], vec![piece(b"a")]);
         assert!(outbox.has_ended());
-        outbox.complete(slots[3], vec![Bytes::from_static(b"d")]);
+        outbox.complete(slots[3], vec![piece(b"d")]);
         assert_eq!((unsent(&outbox), outbox.in_flight()), (b"a".to_vec(), 0));
     }
 
@@ -216,9 +207,9 @@ mod tests {
     fn mapped_pages_and_written_bytes_do_not_count_as_memory() {
         let mut outbox = Outbox::default();
         let slots: Vec<_> = (0..2).map(|_| outbox.take_slot()).collect();
-        outbox.complete(slots[1], vec![Bytes::from_static(b"held")]);
+        outbox.complete(slots[1], vec![piece(b"held")]);
         assert_eq!(outbox.memory_bytes(), 4, "it waits for the first");
-        let pieces = vec![Bytes::from_static(b"head"), Bytes::from_static(b"records")];
+        let pieces = vec![piece(b"head"), piece(b"records")];
         outbox.complete(slots[0], pieces);
         outbox.exclude_pages(7);
         assert_eq!(outbox.memory_bytes(), 8);
@@ -228,7 +219,7 @@ mod tests {
         assert_eq!(outbox.memory_bytes(), 0);
         let slot = outbox.take_slot();
         outbox.discard_all();
-        outbox.complete(slot, vec![Bytes::from_static(b"late")]);
+        outbox.complete(slot, vec![piece(b"late")]);
         assert_eq!((outbox.memory_bytes(), outbox.stored_bytes()), (0, 0));
     }
 
@@ -236,10 +227,7 @@ mod tests {
     fn a_short_write_continues_where_it_stopped() {
         let mut outbox = Outbox::default();
         let slot = outbox.take_slot();
-        outbox.complete(
-            slot,
-            vec![Bytes::from_static(b"abc"), Bytes::from_static(b"def")],
-        );
+        outbox.complete(slot, vec![piece(b"abc"), piece(b"def")]);
         outbox.advance(4);
         assert_eq!(
             (unsent(&outbox), outbox.unsent_bytes()),

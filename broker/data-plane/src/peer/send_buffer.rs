@@ -3,13 +3,15 @@
 
 use std::collections::VecDeque;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use klamm_replication::frame::Sink;
+
+use crate::channel::{Piece, remove_front};
 
 /// The buffer of one connection.
 #[derive(Debug, Default)]
 pub(super) struct SendBuffer {
-    pieces: VecDeque<Bytes>,
+    pieces: VecDeque<Piece>,
     /// The end of the buffer, to which small messages are still added.
     tail: BytesMut,
     bytes: usize,
@@ -32,7 +34,7 @@ impl SendBuffer {
         }
         self.bytes += piece.len();
         self.seal();
-        self.pieces.push_back(piece.clone());
+        self.pieces.push_back(piece.clone().into());
     }
 
     /// Lets `write` add a few bytes.
@@ -53,31 +55,20 @@ impl SendBuffer {
 
     fn seal(&mut self) {
         if !self.tail.is_empty() {
-            self.pieces.push_back(self.tail.split().freeze());
+            self.pieces.push_back(self.tail.split().freeze().into());
         }
     }
 
     /// All waiting bytes, in pieces.
-    pub(super) fn pieces(&mut self) -> &VecDeque<Bytes> {
+    pub(super) fn pieces(&mut self) -> &VecDeque<Piece> {
         self.seal();
         &self.pieces
     }
 
     /// Removes bytes that were written.
-    pub(super) fn advance(&mut self, mut written: usize) {
+    pub(super) fn advance(&mut self, written: usize) {
         self.bytes -= written;
-        while written > 0 {
-            let first = self
-                .pieces
-                .front_mut()
-                .expect("only buffered bytes are written");
-            let part = written.min(first.len());
-            first.advance(part);
-            written -= part;
-            if first.is_empty() {
-                self.pieces.pop_front();
-            }
-        }
+        remove_front(&mut self.pieces, written);
     }
 }
 
@@ -113,7 +104,8 @@ mod tests {
         assert_eq!(unsent.bytes(), expected.len());
         let mut written = Vec::new();
         while unsent.bytes() > 0 {
-            let all: Vec<u8> = unsent.pieces().iter().take(4).flatten().copied().collect();
+            let first = unsent.pieces().iter().take(4);
+            let all: Vec<u8> = first.flat_map(|piece| piece.bytes.to_vec()).collect();
             let part = all.len().min(1_000);
             written.extend_from_slice(&all[..part]);
             unsent.advance(part);

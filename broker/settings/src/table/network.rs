@@ -45,7 +45,7 @@ pub(super) const ROWS: &[Setting] = &[
     long("klamm.queued.max.response.bytes", "-1")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(-1))
-        .says("Maximum memory for responses that clients have not read, of all connections together. Beyond it, the connection that has held the most for the longest is closed. Fetched records count only if they come from the archive; the others are pages of the log's files. -1 is an eighth of the memory, up to 512 MiB. (Kafka has no limit.)"),
+        .says("Maximum memory for responses that clients have not read, of all connections together. Beyond it, the connection that has held the most for the longest is closed. Fetched records count only if they come from the archive or were just written; the others are pages of the log's files. -1 is an eighth of the memory, up to 512 MiB. (Kafka has no limit.)"),
     int("klamm.requests.in.flight.max", "64")
         .valid(ValidValues::Between(1, 1_000_000))
         .says("Number of unanswered requests of a connection at which the broker stops reading from it."),

@@ -33,9 +33,11 @@ pub(super) struct DelayedFetch {
     is_due: Cell<bool>,
     /// A task is waiting for a partition's next leader, and will read again then.
     awaits_successor: Cell<bool>,
-    /// Records are being loaded from disk or from the archive. Nothing else reads in the meantime;
-    /// the loading task reads again when it is done.
+    /// A task is loading records from disk or from the archive, or is reading in steps. Nothing else reads
+    /// in the meantime; that task goes on when it is done.
     fetching: Cell<bool>,
+    /// The fetch was woken while that task ran.
+    has_missed_news: Cell<bool>,
     /// How often records were loaded into memory.
     rounds: Cell<usize>,
 }
@@ -60,6 +62,7 @@ impl DelayedFetch {
             is_due: Cell::new(is_due),
             awaits_successor: Cell::new(false),
             fetching: Cell::new(false),
+            has_missed_news: Cell::new(false),
             rounds: Cell::new(0),
         });
         for partition in delayed.partitions() {
@@ -92,15 +95,44 @@ impl DelayedFetch {
     /// Reads the partitions again, unless a loading task will do so.
     fn read_again(self: &Rc<Self>) {
         let answered = self.call.borrow().is_none();
-        if answered || self.fetching.get() {
-            return;
+        self.has_missed_news.set(self.fetching.get());
+        if !answered && !self.fetching.get() {
+            self.settle(read::read_plan(&self.plan, self.waits_for_disk()));
         }
-        let waits = self.rounds.get() >= POPULATE_ROUNDS_MAX;
-        self.settle(read::read_plan(&self.plan, waits));
+    }
+
+    /// Whether records were loaded so often in vain that this thread has to read them itself.
+    fn waits_for_disk(&self) -> bool {
+        self.rounds.get() >= POPULATE_ROUNDS_MAX
+    }
+
+    /// Reads the remaining partitions in steps, and lets other clients have their turn in between.
+    fn read_rest(self: &Rc<Self>, mut result: PlanReadResult) {
+        self.fetching.set(true);
+        // Each wake-up has to be noticed, because the partitions that were read may get more records.
+        self.missing_bytes.set(0);
+        let delayed = self.clone();
+        tasks::spawn(async move {
+            while result.partitions_left > 0 {
+                tokio::task::yield_now().await;
+                if delayed.call.borrow().is_none() {
+                    return;
+                }
+                read::read_more(&delayed.plan, &mut result, delayed.waits_for_disk());
+            }
+            delayed.fetching.set(false);
+            delayed.settle(result);
+            if delayed.has_missed_news.get() {
+                delayed.read_again();
+            }
+        });
     }
 
     /// Responds if the result is good enough; otherwise loads what is missing, or waits.
     fn settle(self: &Rc<Self>, mut result: PlanReadResult) {
+        if result.partitions_left > 0 {
+            return self.read_rest(result);
+        }
         let cold = std::mem::take(&mut result.cold);
         let archived = std::mem::take(&mut result.archived);
         if !cold.is_empty() {

@@ -169,14 +169,12 @@ impl Plan {
 
 impl Plan {
     /// Responds with the records that were found, or with none if the client is throttled.
-    pub(super) fn answer(&self, mut call: Call, result: PlanReadResult) {
-        let archived = result.partitions.iter().map(|(_, found)| found);
-        let archived = archived.filter(|found| found.is_archived);
-        call.note_archived(archived.map(|found| found.bytes).sum());
+    pub(super) fn answer(&self, mut call: Call, mut result: PlanReadResult) {
         let response = if call.withholds(result.bytes) {
             let sessions = call.broker.fetch_sessions.borrow();
             sessions.throttled(&self.context)
         } else {
+            call.note_sources(std::mem::take(&mut result.sources));
             self.response(&call.broker, result)
         };
         call.reply(response);

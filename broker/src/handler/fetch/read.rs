@@ -10,11 +10,16 @@ use klamm_protocol::messages::{AbortedTransaction, EpochEndOffset, FetchablePart
 use klamm_storage::PopulateTicket;
 
 use super::plan::{Plan, PlannedPartition};
-use super::records::{self, Limits, ReadObstacle, of_read};
+use super::records::{self, Limits, ReadObstacle, Source, of_read};
+use crate::handler::call::RecordSources;
 use crate::handler::leader_epoch;
 
 /// The first version whose clients know the error code for a failed disk (KIP-112).
 const STORAGE_ERROR_FROM: i16 = 6;
+
+/// How many bytes of logs are planned between two polls of the sockets. The data plane does not copy them,
+/// but it checks that they are in memory, and finds where their batches end.
+const STEP_BYTES: usize = 4 << 20;
 
 /// The result of reading all partitions of a plan once.
 pub(super) struct PlanReadResult {
@@ -33,12 +38,45 @@ pub(super) struct PlanReadResult {
     pub(super) cold: Vec<(usize, PopulateTicket)>,
     /// Records that are only in the archive, likewise.
     pub(super) archived: Vec<(usize, ArchiveFetch)>,
+    pub(super) sources: RecordSources,
+    /// Number of partitions that are still to be read, by [`read_more`].
+    pub(super) partitions_left: usize,
+    /// The bytes that the response may still get.
+    budget: usize,
+    /// The bytes that come from the archive, or were requested there.
+    archived_bytes: usize,
 }
 
 impl PlanReadResult {
     /// Whether the result is complete, so that it can be sent.
     pub(super) fn is_whole(&self) -> bool {
-        self.cold.is_empty() && self.archived.is_empty()
+        self.partitions_left == 0 && !self.lacks_records()
+    }
+
+    fn lacks_records(&self) -> bool {
+        !self.cold.is_empty() || !self.archived.is_empty()
+    }
+
+    /// Adds what was found in the partition with this index in the plan.
+    fn add(&mut self, plan: &Plan, nth: usize, mut found: PartitionReadResult) {
+        self.budget = self.budget.saturating_sub(found.bytes);
+        self.bytes += found.bytes;
+        self.available_bytes += found.available_bytes;
+        match &mut found.source {
+            Source::Recent => self.sources.memory_bytes += found.bytes,
+            Source::Log(file) => self.sources.files.extend(file.take().map(|file| *file)),
+            Source::Archive => {
+                self.sources.memory_bytes += found.bytes;
+                self.archived_bytes += found.bytes;
+            }
+        }
+        let partition = &found.partition;
+        self.urgent |= partition.error_code != 0 && !plan.partitions[nth].is_set_aside()
+            || partition.diverging_epoch.is_some()
+            || partition.preferred_read_replica >= 0;
+        if plan.has_changes(nth, partition) {
+            self.partitions.push((nth, found));
+        }
     }
 }
 
@@ -52,11 +90,10 @@ pub(super) struct PartitionReadResult {
     /// How much the partition counts towards `min_bytes`. As in Kafka, this includes records that a
     /// limit or the end of a segment has kept out of the response.
     available_bytes: usize,
-    /// Whether the batches come from the archive.
-    pub(super) is_archived: bool,
+    source: Source,
 }
 
-/// Reads all partitions of the plan, within its limits. At least one batch is returned however
+/// Begins to read the partitions of the plan, within its limits. At least one batch is returned however
 /// large it is, so that no client gets stuck. `waits` is the last resort: this thread then blocks
 /// on the disk.
 pub(super) fn read_plan(plan: &Plan, waits: bool) -> PlanReadResult {
@@ -68,13 +105,25 @@ pub(super) fn read_plan(plan: &Plan, waits: bool) -> PlanReadResult {
         awaits_successor: false,
         cold: Vec::new(),
         archived: Vec::new(),
+        sources: RecordSources::default(),
+        partitions_left: plan.partitions.len(),
+        budget: plan.bytes_max,
+        archived_bytes: 0,
     };
-    let mut budget = plan.bytes_max;
-    let mut archived = 0;
-    for (nth, planned) in plan.partitions.iter().enumerate() {
+    read_more(plan, &mut result, waits);
+    result
+}
+
+/// Reads the next partitions, until they have [`STEP_BYTES`] or none is left.
+pub(super) fn read_more(plan: &Plan, result: &mut PlanReadResult, waits: bool) {
+    let budget_before = result.budget;
+    while result.partitions_left > 0 && budget_before - result.budget < STEP_BYTES {
+        let nth = plan.partitions.len() - result.partitions_left;
+        result.partitions_left -= 1;
+        let planned = &plan.partitions[nth];
         let limits = Limits {
-            bytes: budget.min(planned.bytes_max),
-            at_least_one: result.bytes == 0 && result.is_whole(),
+            bytes: result.budget.min(planned.bytes_max),
+            at_least_one: result.bytes == 0 && !result.lacks_records(),
             waits,
         };
         let found = match read_partition(plan, planned, limits) {
@@ -89,38 +138,28 @@ pub(super) fn read_plan(plan: &Plan, waits: bool) -> PlanReadResult {
             Err(ReadObstacle::Cold(ticket)) => {
                 // These records will take their share of the response. So partitions that no longer
                 // fit do not have to be loaded.
-                budget = budget.saturating_sub(ticket.size_bytes().min(limits.bytes));
+                result.budget = result
+                    .budget
+                    .saturating_sub(ticket.size_bytes().min(limits.bytes));
                 result.cold.push((nth, ticket));
                 refused(planned.index, ErrorCode::None).into()
             }
             Err(ReadObstacle::Archived(wanted))
-                if archived > 0 && archived + wanted.bytes_max > plan.archived_bytes_max() =>
+                if result.archived_bytes > 0
+                    && result.archived_bytes + wanted.bytes_max > plan.archived_bytes_max() =>
             {
                 // The next response has them.
                 unread(planned).into()
             }
             Err(ReadObstacle::Archived(wanted)) => {
-                archived += wanted.bytes_max;
-                budget = budget.saturating_sub(limits.bytes);
+                result.archived_bytes += wanted.bytes_max;
+                result.budget = result.budget.saturating_sub(limits.bytes);
                 result.archived.push((nth, wanted));
                 refused(planned.index, ErrorCode::None).into()
             }
         };
-        budget = budget.saturating_sub(found.bytes);
-        if found.is_archived {
-            archived += found.bytes;
-        }
-        result.bytes += found.bytes;
-        result.available_bytes += found.available_bytes;
-        let partition = &found.partition;
-        result.urgent |= partition.error_code != 0 && !planned.is_set_aside()
-            || partition.diverging_epoch.is_some()
-            || partition.preferred_read_replica >= 0;
-        if plan.has_changes(nth, partition) {
-            result.partitions.push((nth, found));
-        }
+        result.add(plan, nth, found);
     }
-    result
 }
 
 fn read_partition(
@@ -251,8 +290,9 @@ fn read_from(
     found.records = read.pieces;
     let found = PartitionReadResult::from(found);
     let available_bytes = if read.next_offset >= upper {
+        driver.note_consumer_at_end();
         found.bytes
-    } else if read.is_archived || driver.log().segment_end(from) < upper {
+    } else if matches!(read.source, Source::Archive) || driver.log().segment_end(from) < upper {
         // New records go to another segment, so waiting would add nothing.
         plan.bytes_min
     } else {
@@ -260,7 +300,7 @@ fn read_from(
     };
     Ok(PartitionReadResult {
         records: read.records,
-        is_archived: read.is_archived,
+        source: read.source,
         available_bytes,
         ..found
     })
@@ -272,7 +312,7 @@ impl From<FetchablePartition> for PartitionReadResult {
             records: 0,
             bytes: partition.records.iter().map(Bytes::len).sum(),
             available_bytes: 0,
-            is_archived: false,
+            source: Source::Log(None),
             partition,
         }
     }

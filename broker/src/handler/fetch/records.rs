@@ -1,4 +1,4 @@
-//! Reads the batches of one partition for a consumer, from the log or from the archive.
+//! Reads the batches of one partition for a consumer, from memory, the log or the archive.
 //!
 //! Compaction leaves batches without records, and the archive has one in place of lost records. They
 //! are left out: KafkaJS stops at a response that has no others, and kafka-go loses its position. Only
@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use klamm_archive::reading::ArchiveFetch;
+use klamm_data_plane::channel::Piece;
 use klamm_model::Offset;
 use klamm_model::record_batch::without_empty_batches;
 use klamm_partition::PartitionDriver;
@@ -15,6 +16,7 @@ use klamm_protocol::ErrorCode;
 use klamm_storage::{Attempt, PopulateTicket, ReadError, ReadResult};
 
 use super::plan::{Plan, PlannedPartition};
+use crate::handler::call::FileSlice;
 
 /// Limits for reading one partition.
 #[derive(Clone, Copy)]
@@ -46,7 +48,16 @@ pub(super) struct Batches {
     pub(super) records: u64,
     /// The offset at which the read has stopped.
     pub(super) next_offset: Offset,
-    pub(super) is_archived: bool,
+    pub(super) source: Source,
+}
+
+/// Where batches were found.
+pub(super) enum Source {
+    /// Among the copies of the latest entries.
+    Recent,
+    /// In the log. Large reads have their place in the segment's file.
+    Log(Option<Box<FileSlice>>),
+    Archive,
 }
 
 /// Reads the first batches of `offsets` that are in one segment, or in one object of the archive.
@@ -57,6 +68,9 @@ pub(super) fn read(
     offsets: Range<Offset>,
     limits: Limits,
 ) -> Result<Batches, ReadObstacle> {
+    if let Some(recent) = read_recent(planned, driver, offsets.clone(), limits) {
+        return Ok(recent);
+    }
     let mut from = offsets.start;
     loop {
         let is_archived = from < driver.log_start_offset();
@@ -78,16 +92,58 @@ pub(super) fn read(
                 continue;
             }
         }
+        let mut file = None;
         if pieces.is_empty() && !read.records.is_empty() {
+            file = locate(driver, from, &read.records);
             pieces.push(read.records);
         }
         return Ok(Batches {
             pieces,
             records: u64::try_from(read.next_offset.since(read.base_offset)).unwrap_or(0),
             next_offset: read.next_offset,
-            is_archived,
+            source: match is_archived {
+                true => Source::Archive,
+                false => Source::Log(file),
+            },
         });
     }
+}
+
+/// The batches at the end of the log, if the partition still has them in memory.
+fn read_recent(
+    planned: &PlannedPartition,
+    driver: &PartitionDriver,
+    offsets: Range<Offset>,
+    limits: Limits,
+) -> Option<Batches> {
+    let from = offsets.start;
+    if offsets.is_empty()
+        || from < driver.log_start_offset()
+        || may_have_empty_batches(planned, driver, from)
+    {
+        return None;
+    }
+    let recent = driver.read_recent(offsets, limits.bytes, limits.at_least_one)?;
+    Some(Batches {
+        pieces: recent.batches,
+        records: recent
+            .offsets
+            .end
+            .since(recent.offsets.start)
+            .unsigned_abs(),
+        next_offset: recent.offsets.end,
+        source: Source::Recent,
+    })
+}
+
+/// The place of batches in their file, if they are large enough to be sent from there.
+fn locate(driver: &mut PartitionDriver, from: Offset, batches: &Bytes) -> Option<Box<FileSlice>> {
+    if batches.len() < Piece::FILE_BYTES_MIN || from < driver.log_start_offset() {
+        return None;
+    }
+    let range = driver.log_mut().file_range_of(from, batches)?;
+    let batches = batches.clone();
+    Some(Box::new(FileSlice { batches, range }))
 }
 
 /// A mirror fills the gaps of its source, also in the active segment.

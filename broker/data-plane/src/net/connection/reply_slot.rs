@@ -6,6 +6,7 @@ use bytes::Bytes;
 use klamm_model::Instant;
 
 use super::{Connection, LENGTH_BYTES, Sender};
+use crate::channel::Piece;
 use crate::counters::RequestKind;
 use crate::net::order::Order;
 use crate::net::outbox::SlotNumber;
@@ -90,12 +91,12 @@ impl ReplySlot {
 
     /// Sends a response: the pieces of one frame.
     pub fn send(mut self, pieces: impl IntoIterator<Item = Bytes>) {
-        self.complete(pieces, 0);
+        self.complete(pieces.into_iter().map(Piece::from), 0);
     }
 
     /// Like [`send`](Self::send). `page_bytes` of the response come from mapped files and do not
     /// count as memory.
-    pub fn send_with_pages(mut self, pieces: impl IntoIterator<Item = Bytes>, page_bytes: usize) {
+    pub fn send_with_pages(mut self, pieces: impl IntoIterator<Item = Piece>, page_bytes: usize) {
         self.complete(pieces, page_bytes);
     }
 
@@ -118,7 +119,7 @@ impl ReplySlot {
         drop(self);
     }
 
-    fn complete(&mut self, pieces: impl IntoIterator<Item = Bytes>, page_bytes: usize) {
+    fn complete(&mut self, pieces: impl IntoIterator<Item = Piece>, page_bytes: usize) {
         self.answered = true;
         self.end();
         let connection = &self.connection;

@@ -10,6 +10,7 @@ use bytes::BytesMut;
 use klamm_model::Principal;
 
 use super::{Connection, ConnectionConfig};
+use crate::channel::ReceiveBuffers;
 use crate::counters::Refusal;
 use crate::counters::meter::Meter;
 use crate::log_limit::LogLimit;
@@ -38,6 +39,8 @@ pub struct NetShared {
     pub address_rates: AddressRates,
     /// The threads for work that grows with bytes.
     pub workers: Rc<Workers>,
+    /// The buffers for large requests, and for large messages of other brokers.
+    pub buffers: Rc<ReceiveBuffers>,
     /// Disconnects clients while the data plane is stuck.
     pub watchdog: Arc<Watchdog>,
     pub(crate) meter: Meter,
@@ -59,12 +62,14 @@ impl NetShared {
     pub fn new(
         config: ConnectionConfig,
         budget: RequestBudget,
+        buffers: ReceiveBuffers,
         unread: UnreadReplies,
         quota: ConnectionQuota,
         meter: Meter,
     ) -> Self {
         Self {
             config,
+            buffers: Rc::new(buffers),
             budget,
             unread,
             quota,

@@ -40,7 +40,9 @@ impl Connection {
             // Other brokers notice by themselves that this one is stuck.
             Sender::Broker => Arc::default(),
         };
-        let Channel { reader, writer } = channel.with_workers(&shared.workers);
+        let Channel { reader, writer } = channel
+            .with_workers(&shared.workers)
+            .with_buffers(&shared.buffers);
         let connection = Rc::new(Connection {
             number: shared.served.replace(shared.served.get() + 1),
             peer: origin.peer,

@@ -49,14 +49,14 @@ pub(super) const ROWS: &[Setting] = &[
     int("klamm.requests.in.flight.max", "64")
         .valid(ValidValues::Between(1, 1_000_000))
         .says("Number of unanswered requests of a connection at which the broker stops reading from it."),
-    int("socket.send.buffer.bytes", "102400")
+    int("socket.send.buffer.bytes", "-1")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(-1))
-        .says("Send buffer of a connection (SO_SNDBUF). -1 uses the system's default."),
-    int("socket.receive.buffer.bytes", "102400")
+        .says("Send buffer of a connection (SO_SNDBUF). -1 lets the system fit it to the connection. (Kafka's default is 102400.)"),
+    int("socket.receive.buffer.bytes", "-1")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(-1))
-        .says("Receive buffer of a connection (SO_RCVBUF). -1 uses the system's default."),
+        .says("Receive buffer of a connection (SO_RCVBUF). -1 lets the system fit it to the connection. (Kafka's default is 102400.)"),
     int("socket.listen.backlog.size", "50")
         .valid(ValidValues::AtLeast(1))
         .says("Number of connections that the system queues until the broker accepts them."),

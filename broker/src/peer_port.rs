@@ -9,23 +9,22 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_data_plane::channel::{Channel, Listener, Stream, Writer};
+use klamm_data_plane::channel::{Channel, Listener, Stream};
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::net::connection::{Connection, FrameHandler, Origin, Sender};
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::peer::Request;
 use klamm_data_plane::peer::incoming::IncomingConnection;
+use klamm_data_plane::peer::replies::Replies;
 use klamm_data_plane::peer::socket::{self, Frames, LinkError};
 use klamm_data_plane::peer::wire::{
     self, FRAME_BYTES_MAX, Frame, Greeting, GreetingRefusal, Levels, Purpose,
 };
-use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_data_plane::wakeup::Alarm;
 use klamm_identity::cluster::user_of;
 use klamm_model::{BrokerId, Principal};
-use tokio::sync::Mutex;
 
 use crate::broker::Broker;
 use crate::copies::bulk;
@@ -146,7 +145,7 @@ async fn serve(
         (Purpose::Bulk, Some(_)) => bulk::serve(shard, channel).await,
         (Purpose::Link | Purpose::Requests | Purpose::Bulk, _) => {
             let Channel { reader, writer } = channel;
-            let replies = Replies::new(broker, writer);
+            let replies = Replies::new(writer);
             let mut frames = Frames::new(reader, FRAME_BYTES_MAX);
             loop {
                 match frames
@@ -154,7 +153,7 @@ async fn serve(
                     .await
                     .and_then(|frame| Ok(Frame::decode(frame)?))
                 {
-                    Ok(Frame::Request { number, body }) => replies.answer(number, body),
+                    Ok(Frame::Request { number, body }) => answer(broker, &replies, number, body),
                     Ok(_) => {
                         return LinkError::ClosedHere(
                             "it sent something that only brokers may send",
@@ -174,10 +173,12 @@ async fn read_link(
     greeting: Greeting,
 ) -> LinkError {
     let shard = &broker.shard;
-    let Channel { reader, writer } = channel.with_workers(&shard.net.workers);
-    let incoming = Rc::new(IncomingConnection::new(greeting.incarnation));
+    let Channel { reader, writer } = channel
+        .with_workers(&shard.net.workers)
+        .with_buffers(&shard.net.buffers);
+    let replies = Replies::new(writer);
+    let incoming = Rc::new(IncomingConnection::new(&greeting, &replies));
     shard.incoming_link(from, &incoming, greeting.address);
-    let replies = Replies::new(broker, writer);
     let mut frames = Frames::new(reader, FRAME_BYTES_MAX);
     let mut alarm = Alarm::new(shard.clock, shard.clock.now());
     let mut silences = 0;
@@ -206,7 +207,7 @@ async fn read_link(
             }
             Err(error) => break error,
         }
-        let handle = || handle_frame(shard, from, &mut frames, &replies);
+        let handle = || handle_frame(broker, from, &mut frames, &replies);
         let handled = repeat_for(TURN_TIME, shard.clock, handle);
         // Sends the resulting messages together.
         shard.peers.flush();
@@ -224,11 +225,12 @@ async fn read_link(
 
 /// Handles the next frame; `false` if no other has arrived.
 fn handle_frame(
-    shard: &Rc<Shard>,
+    broker: &Rc<Broker>,
     from: BrokerId,
     frames: &mut Frames,
-    replies: &Replies,
+    replies: &Rc<Replies>,
 ) -> Result<bool, LinkError> {
+    let shard = &broker.shard;
     let Some(frame) = frames.next_buffered()? else {
         return Ok(false);
     };
@@ -240,7 +242,7 @@ fn handle_frame(
             }
         }
         Frame::Unfit(replicas) => shard.update_unfit(from, replicas),
-        Frame::Request { number, body } => replies.answer(number, body),
+        Frame::Request { number, body } => answer(broker, replies, number, body),
         Frame::Reply { .. } => {
             return Err(LinkError::ClosedHere("it sent a reply without a request"));
         }
@@ -263,33 +265,17 @@ fn repeat_for<E>(
     Ok(false)
 }
 
-/// Sends the answers to a broker's requests.
-struct Replies {
-    broker: Rc<Broker>,
-    writer: Rc<Mutex<Writer>>,
-}
-
-impl Replies {
-    fn new(broker: &Rc<Broker>, writer: Writer) -> Self {
-        Self {
-            broker: broker.clone(),
-            writer: Rc::new(Mutex::new(writer)),
-        }
-    }
-
-    /// Sends the answer to a request once it is known.
-    fn answer(&self, number: u64, body: Bytes) {
-        let (broker, writer) = (self.broker.clone(), self.writer.clone());
-        tasks::spawn(async move {
-            let answer = match Request::decode(body) {
-                Ok(request) => answers::answer(&broker, request).await,
-                Err(error) => answers::not_understood(&error),
-            };
-            let frame = wire::reply(number, &answer.encode());
-            // The other broker may have disconnected.
-            writer.lock().await.write_all(&frame).await.ok();
-        });
-    }
+/// Sends the answer to a request once it is known.
+fn answer(broker: &Rc<Broker>, replies: &Rc<Replies>, number: u64, body: Bytes) {
+    let broker = broker.clone();
+    let replies = replies.clone();
+    tasks::spawn(async move {
+        let answer = match Request::decode(body) {
+            Ok(request) => answers::answer(&broker, request).await,
+            Err(error) => answers::not_understood(&error),
+        };
+        replies.send_answer(number, &answer);
+    });
 }
 
 #[cfg(test)]

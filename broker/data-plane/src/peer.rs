@@ -1,8 +1,8 @@
 //! Connections to the other brokers of the cluster, and what they report about themselves.
 //!
 //! Each broker connects to every other one and sends over its own connection ([`link`]). It
-//! receives over the connections that the others make ([`incoming`]). [`Peers`] also remembers what
-//! the others have reported: which partitions they lead (`leaders`), and which of their replicas
+//! receives over the connections that the others make ([`incoming`]), and only [`replies`] go the other
+//! way. [`Peers`] also remembers what the others have reported: which partitions they lead (`leaders`), and which of their replicas
 //! should not lead (`fitness`). With a secret, all connections are encrypted ([`encryption`]).
 //!
 //! This module does not interpret the messages: `shard::exchange` handles those between replicas,
@@ -13,6 +13,7 @@ mod fitness;
 pub mod incoming;
 mod leaders;
 pub mod link;
+pub mod replies;
 mod request;
 mod send_buffer;
 pub mod socket;
@@ -260,12 +261,26 @@ impl Peers {
         for link in self.links.borrow().values() {
             link.flush();
         }
+        let incoming = self.incoming.borrow();
+        for replies in incoming.values().flat_map(|connection| &connection.replies) {
+            replies.flush();
+        }
     }
 
     /// Queues a message for a replica on another broker. Without a connection, it is dropped.
     pub(crate) fn send(&self, to: BrokerId, group: Group, message: &OutgoingMessage) {
-        if let Some(link) = self.links.borrow().get(&to) {
-            link.send_message(group, message);
+        let links = self.links.borrow();
+        let Some(link) = links.get(&to) else {
+            return;
+        };
+        let incoming = self.incoming.borrow();
+        let is_reply = message.envelope.message.is_reply_to_leader();
+        match incoming
+            .get(&to)
+            .and_then(|incoming| incoming.replies.as_ref())
+        {
+            Some(replies) if is_reply => link.send_reply(replies, group, message),
+            _ => link.send_message(group, message),
         }
     }
 
@@ -323,8 +338,14 @@ impl Peers {
         if let Some(before) = before {
             before.supersede();
         }
-        let reached = self.link(broker).and_then(|link| link.incarnation());
-        reached != Some(incoming.incarnation)
+        let link = self.link(broker);
+        let reached = link.as_ref().and_then(|link| link.incarnation());
+        let is_other_process = reached != Some(incoming.incarnation);
+        if let Some(link) = link.filter(|_| is_other_process && reached.is_some()) {
+            // Replies of the earlier process must not count any more: its power may have failed since.
+            link.reset(LinkError::ClosedHere("the other broker has restarted"));
+        }
+        is_other_process
     }
 
     /// Call when a connection that a broker made has ended. Returns `false` if a newer one has

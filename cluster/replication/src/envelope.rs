@@ -160,6 +160,19 @@ pub enum PeerMessage {
     },
 }
 
+impl PeerMessage {
+    /// Whether this is a follower's reply to an append or a heartbeat.
+    pub fn is_reply_to_leader(&self) -> bool {
+        matches!(
+            self,
+            Self::Accepted { .. }
+                | Self::Written { .. }
+                | Self::Rejected { .. }
+                | Self::HeartbeatResponse { .. }
+        )
+    }
+}
+
 impl fmt::Display for EntryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "#{}/{}", self.index, self.term.get())

@@ -1,11 +1,14 @@
 //! The connection over which another broker sends to this one.
 
 use std::future::poll_fn;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use klamm_model::TopicId;
 
+use super::replies::Replies;
 use super::socket::LinkError;
+use super::wire::{Greeting, Levels};
 use crate::wakeup::Wakeup;
 
 /// A connection that another broker has made.
@@ -13,15 +16,18 @@ use crate::wakeup::Wakeup;
 pub struct IncomingConnection {
     /// Identifies the process at the other end.
     pub(super) incarnation: TopicId,
+    /// The way back, if the other broker's version reads messages from it.
+    pub(super) replies: Option<Rc<Replies>>,
     /// Set when a newer connection replaces this one, whose messages no longer count.
     superseded: Wakeup,
 }
 
 impl IncomingConnection {
-    /// `incarnation` identifies the process at the other end.
-    pub fn new(incarnation: TopicId) -> Self {
+    /// The connection that began with this greeting.
+    pub fn new(greeting: &Greeting, replies: &Rc<Replies>) -> Self {
         Self {
-            incarnation,
+            incarnation: greeting.incarnation,
+            replies: (greeting.level() >= Levels::RETURNED_REPLIES).then(|| replies.clone()),
             superseded: Wakeup::default(),
         }
     }

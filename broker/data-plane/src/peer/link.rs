@@ -2,7 +2,7 @@
 //! requests.
 //!
 //! Messages sent while there is no connection are lost, as Raft expects of any network. Only
-//! replies come back over this connection. Everything else that the other broker sends comes over
+//! [replies](super::replies) come back over this connection. Everything else that the other broker sends comes over
 //! the connection that it makes.
 
 use std::cell::{Cell, RefCell};
@@ -15,12 +15,13 @@ use bytes::Bytes;
 use klamm_model::{BrokerId, Instant, TopicId};
 use klamm_partition::OutgoingMessage;
 use klamm_protocol::ErrorCode;
-use klamm_replication::frame::{self, Format};
+use klamm_replication::frame::Format;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::MissedTickBehavior;
 
 use super::encryption::Encryption;
 use super::fitness::UnfitReplicas;
+use super::replies::Replies;
 use super::request::{Answer, Request};
 use super::send_buffer::SendBuffer;
 use super::socket::{self, Frames, KEEPALIVE_INTERVAL, LinkError};
@@ -70,6 +71,15 @@ pub struct LinkState {
 pub(crate) struct NewConnection {
     replies: Frames,
     writer: Rc<Writer>,
+}
+
+/// Handles the replies of the other broker's replicas.
+pub(crate) trait MessageHandler {
+    /// Handles one message, which is encoded as in `klamm_replication::frame`.
+    fn take_message(&self, from: BrokerId, group: Group, envelope: Bytes);
+
+    /// Called after all messages that have arrived together.
+    fn messages_taken(&self);
 }
 
 /// An open connection.
@@ -205,12 +215,16 @@ impl Link {
         let Some(format) = self.format() else {
             return;
         };
-        let OutgoingMessage { envelope, entries } = message;
-        self.send(|unsent| {
-            let bytes = frame::size_bytes(envelope, entries, format);
-            unsent.push_with(|out| wire::put_message_head(out, group, bytes));
-            frame::encode(envelope, entries, format, unsent);
-        });
+        self.send(|unsent| unsent.push_message(group, message, format));
+    }
+
+    /// Like [`send_message`](Self::send_message), on the connection that the other broker has made. It
+    /// depends on this link all the same, so that a broker is either reachable or not.
+    pub(super) fn send_reply(&self, replies: &Replies, group: Group, message: &OutgoingMessage) {
+        if let Some(format) = self.format() {
+            let bytes = replies.send_message(group, message, format);
+            self.state.borrow_mut().sent_bytes += bytes as u64;
+        }
     }
 
     pub(super) fn send_leaders(&self, leaders: &[LeaderAnnouncement]) {
@@ -255,7 +269,7 @@ impl Link {
             return;
         };
         let before = up.unsent.bytes();
-        let written = up.write();
+        let written = up.unsent.write_to(&up.writer);
         self.state.borrow_mut().sent_bytes += (before - up.unsent.bytes()) as u64;
         match written {
             Ok(()) => {}
@@ -345,8 +359,13 @@ impl Link {
     }
 
     /// Writes queued messages and receives replies until the connection ends.
-    pub(crate) async fn serve(&self, connected: NewConnection, clock: Clock) {
-        let end = self.run(connected).await;
+    pub(crate) async fn serve(
+        &self,
+        connected: NewConnection,
+        handler: &dyn MessageHandler,
+        clock: Clock,
+    ) {
+        let end = self.run(connected, handler).await;
         self.has_timed_out.set(end.is_silence());
         self.up.take();
         self.since.set(clock.now());
@@ -358,7 +377,7 @@ impl Link {
         }
     }
 
-    async fn run(&self, connected: NewConnection) -> LinkError {
+    async fn run(&self, connected: NewConnection, handler: &dyn MessageHandler) -> LinkError {
         let NewConnection {
             mut replies,
             writer,
@@ -373,22 +392,27 @@ impl Link {
             if let Some(why) = self.broken.take() {
                 return why;
             }
-            let next = tokio::select! {
+            let has_unsent = self.has_unsent();
+            let woken = tokio::select! {
                 biased;
-                () = self.woken.notified() => Ok(()),
+                () = self.woken.notified() => continue,
                 _ = keepalives.tick() => {
                     self.send_keepalive();
-                    Ok(())
+                    continue;
                 }
-                ready = writer.writable(), if self.has_unsent() => {
-                    self.flush();
-                    ready.map_err(LinkError::from)
-                }
-                reply = replies.next() => reply.and_then(|reply| self.handle_reply(reply)),
+                ready = writer.writable(), if has_unsent => match ready {
+                    // The next write may lend the TLS session to a worker again. Without this read,
+                    // replies would wait for as long as there is something to send.
+                    Ok(()) => replies.read_arrived().await,
+                    Err(error) => Err(error.into()),
+                },
+                read = replies.read() => read,
             };
-            if let Err(error) = next {
+            if let Err(error) = woken.and_then(|()| self.handle_replies(&mut replies, handler)) {
                 return error;
             }
+            handler.messages_taken();
+            self.flush();
         }
     }
 
@@ -406,18 +430,34 @@ impl Link {
         up.as_ref().is_some_and(OpenConnection::has_unsent)
     }
 
-    fn handle_reply(&self, frame: Bytes) -> Result<(), LinkError> {
-        let Frame::Reply { number, body } = Frame::decode(frame)? else {
-            return Err(LinkError::ClosedHere(
-                "it sent something other than a reply",
-            ));
-        };
-        let answer = Answer::decode(body)?;
+    fn handle_replies(
+        &self,
+        replies: &mut Frames,
+        handler: &dyn MessageHandler,
+    ) -> Result<(), LinkError> {
+        while self.is_up()
+            && let Some(frame) = replies.next_buffered()?
+        {
+            match Frame::decode(frame)? {
+                Frame::Message { group, envelope } => {
+                    handler.take_message(self.broker, group, envelope)
+                }
+                Frame::Reply { number, body } => self.pass_on_answer(number, Answer::decode(body)?),
+                Frame::Leaders(_) | Frame::Request { .. } | Frame::Unfit(_) => {
+                    return Err(LinkError::ClosedHere(
+                        "it sent something other than a reply",
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn pass_on_answer(&self, number: u64, answer: Answer) {
         if let Some(caller) = self.pending_requests.borrow_mut().remove(&number) {
             // The caller may have stopped waiting.
             caller.send(answer).ok();
         }
-        Ok(())
     }
 
     fn report(&self, address: &Address, error: &LinkError, now: Instant) {
@@ -430,17 +470,7 @@ impl Link {
 
 impl OpenConnection {
     fn has_unsent(&self) -> bool {
-        self.unsent.bytes() > 0 || self.writer.has_unsent()
-    }
-
-    fn write(&mut self) -> io::Result<()> {
-        while let queued_bytes @ 1.. = self.unsent.bytes() {
-            let written = self
-                .writer
-                .try_write_front(self.unsent.pieces(), queued_bytes)?;
-            self.unsent.advance(written);
-        }
-        self.writer.try_flush()
+        self.unsent.has_unsent(&self.writer)
     }
 }
 

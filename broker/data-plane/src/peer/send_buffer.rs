@@ -2,11 +2,14 @@
 //! are kept as they are.
 
 use std::collections::VecDeque;
+use std::io;
 
 use bytes::{Bytes, BytesMut};
-use klamm_replication::frame::Sink;
+use klamm_partition::OutgoingMessage;
+use klamm_replication::frame::{self, Format, Sink};
 
-use crate::channel::{Piece, remove_front};
+use super::wire::{self, Group};
+use crate::channel::{Piece, Writer, remove_front};
 
 /// The buffer of one connection.
 #[derive(Debug, Default)]
@@ -37,8 +40,30 @@ impl SendBuffer {
         self.pieces.push_back(piece.clone().into());
     }
 
+    /// Adds the frame of a replica's message.
+    pub(super) fn push_message(&mut self, group: Group, message: &OutgoingMessage, format: Format) {
+        let OutgoingMessage { envelope, entries } = message;
+        let bytes = frame::size_bytes(envelope, entries, format);
+        self.push_with(|out| wire::put_message_head(out, group, bytes));
+        frame::encode(envelope, entries, format, self);
+    }
+
+    /// Whether bytes wait here, or in the TLS session of the connection's writer.
+    pub(super) fn has_unsent(&self, writer: &Writer) -> bool {
+        self.bytes > 0 || writer.has_unsent()
+    }
+
+    /// Writes as much as the socket accepts. Fails with `WouldBlock` if that is not everything.
+    pub(super) fn write_to(&mut self, writer: &Writer) -> io::Result<()> {
+        while let queued_bytes @ 1.. = self.bytes {
+            let written = writer.try_write_front(self.pieces(), queued_bytes)?;
+            self.advance(written);
+        }
+        writer.try_flush()
+    }
+
     /// Lets `write` add a few bytes.
-    pub(super) fn push_with(&mut self, write: impl FnOnce(&mut BytesMut)) {
+    fn push_with(&mut self, write: impl FnOnce(&mut BytesMut)) {
         let tail = self.room(64);
         let before = tail.len();
         write(tail);
@@ -60,13 +85,13 @@ impl SendBuffer {
     }
 
     /// All waiting bytes, in pieces.
-    pub(super) fn pieces(&mut self) -> &VecDeque<Piece> {
+    fn pieces(&mut self) -> &VecDeque<Piece> {
         self.seal();
         &self.pieces
     }
 
     /// Removes bytes that were written.
-    pub(super) fn advance(&mut self, written: usize) {
+    fn advance(&mut self, written: usize) {
         self.bytes -= written;
         remove_front(&mut self.pieces, written);
     }

@@ -128,6 +128,15 @@ impl Frames {
         }
     }
 
+    /// Reads the data that the socket has, if any. Never waits.
+    pub(super) async fn read_arrived(&mut self) -> Result<(), LinkError> {
+        tokio::select! {
+            biased;
+            read = self.read() => read,
+            () = std::future::ready(()) => Ok(()),
+        }
+    }
+
     /// Waits for data from a broker that sends keepalives. Fails if the broker has been silent for
     /// too long, or if its connection is superseded. Data that has already arrived is read first, so
     /// that a pause of this process is not mistaken for the loss of the other broker. Not cancel-safe.

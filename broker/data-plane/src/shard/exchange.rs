@@ -15,7 +15,7 @@ use super::{Shard, in_sync};
 use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
 use crate::peer::incoming::IncomingConnection;
-use crate::peer::link::Link;
+use crate::peer::link::{Link, MessageHandler};
 use crate::peer::wire::{Address, GreetingAcceptance, Purpose};
 use crate::peer::{SUCCESSION_TIME, UnfitReplicas, Unfitness};
 use crate::tasks;
@@ -92,7 +92,7 @@ impl Shard {
                     // have.
                     self.peers.link_is_up(&link);
                     self.note_restarted(link.broker());
-                    link.serve(connected, self.clock).await;
+                    link.serve(connected, &self, self.clock).await;
                     self.link_is_down(link.broker());
                 }
                 Err(error) => self.peers.note_refusal(&error),
@@ -275,6 +275,16 @@ impl Shard {
         partition
             .drive(|driver, outcomes| driver.entries_loaded(now, load.follower, done, outcomes));
         self.handle_pending(&partition);
+        self.peers.flush();
+    }
+}
+
+impl MessageHandler for Rc<Shard> {
+    fn take_message(&self, from: BrokerId, group: Group, envelope: Bytes) {
+        Shard::take_message(self, from, group, envelope);
+    }
+
+    fn messages_taken(&self) {
         self.peers.flush();
     }
 }

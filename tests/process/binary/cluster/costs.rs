@@ -40,15 +40,18 @@ struct Cost {
     context_switches: f64,
     /// Minor page faults.
     page_faults: f64,
+    /// TCP segments between brokers, including those that only acknowledge others.
+    segments: f64,
 }
 
 #[test]
 fn the_cost_of_a_message_with_one_broker_has_not_grown() {
     let most = Cost {
         instructions: 52_000.0,
-        system_calls: 10.0,
+        system_calls: 8.0,
         context_switches: 5.0,
-        page_faults: 0.3,
+        page_faults: 0.1,
+        segments: 0.0,
     };
     check(1, most);
 }
@@ -57,15 +60,17 @@ fn the_cost_of_a_message_with_one_broker_has_not_grown() {
 fn the_cost_of_a_message_with_three_brokers_has_not_grown() {
     let most = Cost {
         instructions: 150_000.0,
-        system_calls: 33.0,
+        system_calls: 26.0,
         context_switches: 15.0,
-        page_faults: 3.0,
+        page_faults: 1.0,
+        segments: 4.5,
     };
     check(3, most);
 }
 
 fn check(brokers: usize, most: Cost) {
     needs::program("valgrind");
+    needs::program("ss");
     for _ in 0..MEASUREMENTS_MAX {
         let cost = Cost {
             instructions: instructions(brokers),
@@ -85,6 +90,7 @@ impl Cost {
             && self.system_calls <= most.system_calls
             && self.context_switches <= most.context_switches
             && self.page_faults <= most.page_faults
+            && self.segments <= most.segments
     }
 }
 
@@ -95,11 +101,13 @@ impl fmt::Display for Cost {
             system_calls,
             context_switches,
             page_faults,
+            segments,
         } = self;
         write!(
             f,
             "{instructions:.0} instructions, {system_calls:.2} system calls, \
-             {context_switches:.2} context switches, {page_faults:.3} page faults"
+             {context_switches:.2} context switches, {page_faults:.3} page faults, \
+             {segments:.2} segments between brokers"
         )
     }
 }
@@ -158,9 +166,13 @@ fn kernel_counts(brokers: usize) -> Cost {
         .map(|at| cluster.broker(at).process.id())
         .collect();
     // Tracing makes threads wait more often, so system calls are counted in a separate run.
-    let before = (switches(&ids), faults(&ids));
+    let switches_before = switches(&ids);
+    let faults_before = faults(&ids);
+    let segments_before = segments(&cluster);
     load.run(RECORDS);
-    let after = (switches(&ids), faults(&ids));
+    let context_switches = switches(&ids) - switches_before;
+    let page_faults = faults(&ids) - faults_before;
+    let segments = segments(&cluster) - segments_before;
     let tracers: Vec<_> = ids.iter().map(|id| Tracer::start(*id)).collect();
     load.run(RECORDS);
     let system_calls: u64 = tracers.into_iter().map(Tracer::stop).sum();
@@ -168,8 +180,9 @@ fn kernel_counts(brokers: usize) -> Cost {
     Cost {
         instructions: 0.0,
         system_calls: per_record(system_calls),
-        context_switches: per_record(after.0 - before.0),
-        page_faults: per_record(after.1 - before.1),
+        context_switches: per_record(context_switches),
+        page_faults: per_record(page_faults),
+        segments: per_record(segments),
     }
 }
 
@@ -259,6 +272,26 @@ fn faults(ids: &[u32]) -> u64 {
         count.parse::<u64>().expect("a number")
     });
     counts.sum()
+}
+
+/// The number of TCP segments that brokers have sent on their open connections to each other.
+fn segments(cluster: &Cluster) -> u64 {
+    let ends = cluster.slots.iter().map(|slot| {
+        let address = slot.peer_address();
+        format!("src {address} or dst {address}")
+    });
+    let filter = ends.collect::<Vec<_>>().join(" or ");
+    let output = Command::new("ss")
+        .args(["--tcp", "--info", &filter])
+        .output();
+    let output = output.expect("ss is installed");
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let words = text.split_whitespace();
+    let counts = words.filter_map(|word| word.strip_prefix("segs_out:"));
+    counts
+        .map(|count| count.parse::<u64>().expect("a number"))
+        .sum()
 }
 
 /// Counts the system calls of a process with strace.

@@ -42,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 12,
+        newest: 13,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -68,6 +68,8 @@ impl Levels {
     /// The first level on which brokers report hanging disks, compare their links, and repair each
     /// other's logs.
     pub(crate) const HALF_FAILURES: u8 = 12;
+    /// The first level on which followers reply on the connection that their leader has made.
+    pub(crate) const RETURNED_REPLIES: u8 = 13;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {
@@ -436,7 +438,7 @@ mod tests {
         let mut newer = payload(&greeting().encode()).to_vec();
         newer[MAGIC.len() + 1..][..2].copy_from_slice(&[19, 20]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 12";
+        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 13";
         assert!(error.to_string().starts_with(said), "{error}");
     }
 }

@@ -39,6 +39,7 @@ use klamm_data_plane::net::listener::{Acceptor, ListenerSecurity};
 use klamm_data_plane::peer::FIRST_SUCCESSION_TIME;
 use klamm_data_plane::shard::lost_cluster::Obstacle;
 use klamm_data_plane::shard::{Shard, in_sync};
+use klamm_data_plane::stalls;
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::DiskThreads;
 use klamm_settings::logging::LogControl;
@@ -294,11 +295,16 @@ pub fn run(config: BrokerConfig, log: LogControl, outside: BinaryHooks) -> Resul
         .map_err(ServeError::Process)?;
     let (pools, threads) = Threads::start(&config, outside).map_err(ServeError::Process)?;
     let tls = (certificates, tls_listeners);
+    let health = admin_state.health.clone();
+    let counters = admin_state.counters.clone();
     let served = serve(clock, config, threads, admin_state, tls);
     // `block_on` polls its future whenever any task is woken, and this set passes on only its own
     // wake-ups. It cannot be a task, because others would still run after it has closed the logs.
     let mut served = FuturesUnordered::from_iter([served]);
-    let result = LocalSet::new().block_on(&runtime, served.next());
+    let tasks = LocalSet::new();
+    let passes = tasks.run_until(served.next());
+    let result = runtime.block_on(stalls::watch(passes, clock, &health, &counters));
+    drop(tasks);
     pools.into_iter().for_each(Runtime::shutdown_background);
     result.expect("the set has one future")
 }

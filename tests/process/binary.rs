@@ -35,6 +35,7 @@ mod security;
 mod settings;
 mod share_groups;
 mod small_disk;
+mod stalls;
 mod start;
 mod strace;
 mod transactions;

@@ -381,7 +381,7 @@ impl Client {
 
 /// Parses the records from an offset on. Also returns the offset after the last batch, which may
 /// contain no records.
-fn records(mut bytes: Bytes, from: i64) -> (Vec<Read>, i64) {
+pub(crate) fn records(mut bytes: Bytes, from: i64) -> (Vec<Read>, i64) {
     let mut read = Vec::new();
     let mut next = from;
     while !bytes.is_empty() {

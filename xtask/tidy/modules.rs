@@ -76,6 +76,7 @@ const DATA_PLANE: &[Layer] = &[
     ],
     &[
         ("net", "client connections"),
+        ("stalls", "notices long passes of the data plane"),
         ("writer", "decides which thread writes to a log directory"),
     ],
     &[

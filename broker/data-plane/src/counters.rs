@@ -63,6 +63,10 @@ pub struct Counters {
     pub write_times: Histogram,
     /// Writes that the filesystem blocked for more than 0.5 ms.
     pub write_stalls: Count,
+    /// Durations of the data plane's passes between two polls of its sockets.
+    pub pass_times: Histogram,
+    /// The passes that took too long.
+    pub stalls: StallCounts,
     /// Durations of the background fsyncs of logs.
     pub fsync_times: Histogram,
     /// Bytes of logs that were copied from other brokers. Several threads add to it.
@@ -287,6 +291,19 @@ fn api_number(api: ApiKey) -> usize {
     usize::from(API_NUMBERS[api as usize & (API_NUMBERS.len() - 1)])
 }
 
+/// The [stalls](crate::stalls) of the data plane.
+#[derive(Debug, Default)]
+pub struct StallCounts {
+    /// Their number.
+    pub count: Count,
+    /// Their time on a processor.
+    pub running_nanos: Count,
+    /// Their time in the queue for a processor.
+    pub queued_nanos: Count,
+    /// The rest of their time.
+    pub asleep_nanos: Count,
+}
+
 impl Default for Counters {
     fn default() -> Self {
         let counts = |number| (0..number).map(|_| Count::default()).collect();
@@ -313,6 +330,8 @@ impl Default for Counters {
             audit_omissions: Count::default(),
             write_times: Histogram::of_times(),
             write_stalls: Count::default(),
+            pass_times: Histogram::of_times(),
+            stalls: StallCounts::default(),
             fsync_times: Histogram::of_times(),
             moved_bytes: AtomicU64::default(),
             recent_entry_bytes: Arc::default(),

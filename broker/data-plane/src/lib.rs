@@ -26,6 +26,7 @@ pub mod purgatory;
 pub mod quota;
 pub mod shard;
 pub mod simulation;
+pub mod stalls;
 pub mod tasks;
 pub mod telemetry;
 pub mod throttle;

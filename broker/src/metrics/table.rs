@@ -9,6 +9,7 @@ mod coordinators;
 mod ingest;
 mod mirrors;
 mod push;
+mod stalls;
 
 use std::sync::atomic::Ordering;
 
@@ -106,6 +107,7 @@ const fn histogram(name: &'static str, read: fn(&Sources, &mut Samples<'_>)) -> 
 pub fn metrics() -> impl Iterator<Item = &'static Metric> {
     let parts = [
         BROKER,
+        stalls::ROWS,
         cluster::ROWS,
         coordinators::ROWS,
         ingest::ROWS,

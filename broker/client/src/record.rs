@@ -85,8 +85,12 @@ impl ProduceError {
 }
 
 /// Encodes at least one record.
-pub(crate) fn batch_of<'a>(records: impl Iterator<Item = &'a Record>, stamp: Stamp) -> Bytes {
+pub(crate) fn batch_of<'a>(
+    records: impl Iterator<Item = &'a Record> + Clone,
+    stamp: Stamp,
+) -> Bytes {
     let mut builder = BatchBuilder::new().producer(stamp.id, stamp.epoch, stamp.sequence);
+    builder.reserve(records.clone().map(Record::size_bytes).sum());
     let mut headers = Vec::new();
     for record in records {
         headers.clear();

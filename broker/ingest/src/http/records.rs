@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 
 use super::body::{self, List, RECORDS_MAX};
 use super::call::{Call, parse};
-use super::{cloud_events, refuse, status_of};
+use super::{cloud_events, plain_record, refuse, status_of};
 use crate::intake::{NewRecord, Outcome, Receipt};
 use crate::refusal::Refusal;
 use crate::sequence::{self, Sequence};
@@ -160,17 +160,19 @@ impl Layout {
         let (element, unit, documents): (_, _, List<(usize, &[u8]), RECORDS_MAX>) = match self {
             Self::Whole => return Ok(vec![of_value(body, now)]),
             Self::Json(element) => {
-                let whole: &RawValue = body::json(&body)?;
-                let documents = if whole.get().starts_with('[') {
+                let is_list = body::without_mark(&body)
+                    .trim_ascii_start()
+                    .starts_with(b"[");
+                let documents = if is_list {
                     body::json::<List<&RawValue, RECORDS_MAX>>(&body)?.some("records")?
                 } else {
-                    vec![whole]
+                    vec![body::json(&body)?]
                 };
                 let documents = documents.into_iter().map(|one| one.get().as_bytes());
                 (element, "index", (0..).zip(documents).collect())
             }
             Self::Lines(element) => {
-                let lines = body::without_mark(&body).split(|byte| *byte == b'\n');
+                let lines = body::lines(body::without_mark(&body));
                 let lines = (1..).zip(lines.map(<[u8]>::trim_ascii));
                 (
                     element,
@@ -181,7 +183,8 @@ impl Layout {
         };
         let record = |(number, document): (usize, &[u8])| {
             let record = match element {
-                Element::Record => of_document(document, now),
+                Element::Record => plain_record::parse(&body, document, now)
+                    .map_or_else(|| of_document(document, now), Ok),
                 Element::CloudEvent => cloud_events::of_document(document, now),
                 Element::Value => {
                     let checked =
@@ -355,5 +358,58 @@ mod tests {
         );
         check("text/plain", Some("record"), "", "Content-Type");
         check("application/cloudevents+avro", None, "", "must be JSON");
+    }
+
+    #[test]
+    fn the_parser_of_plain_records_agrees_with_the_general_one_or_declines() {
+        let values = [
+            "null",
+            "0",
+            "-0",
+            "-1",
+            "1.0",
+            "1e2",
+            "4294967296",
+            "true",
+            "[1 ,2]",
+            r#"{"a" : 1}"#,
+            r#""""#,
+            r#""text""#,
+            r#""\"\u00fc\n""#,
+            r#""\ud800""#,
+            "\"\t\"",
+            "\"open",
+        ];
+        let names = [
+            "key",
+            "value",
+            "partition",
+            "timestamp",
+            "headers",
+            "k\\u0065y",
+            "other",
+        ];
+        let field = |name| values.map(|value| format!("\"{name}\": {value}"));
+        let fields: Vec<String> = names.into_iter().flat_map(field).collect();
+        let mut documents = vec![
+            "{}".to_owned(),
+            "[null, 1, 2, 3]".to_owned(),
+            "{} 1".to_owned(),
+        ];
+        for first in &fields {
+            documents.extend(fields.iter().map(|second| format!("{{{first}, {second}}}")));
+        }
+        let mut accepted = 0;
+        for document in documents.into_iter().map(Bytes::from) {
+            if let Some(plain) = plain_record::parse(&document, &document, Timestamp(7)) {
+                assert_eq!(
+                    Ok(plain),
+                    of_document(&document, Timestamp(7)),
+                    "{document:?}"
+                );
+                accepted += 1;
+            }
+        }
+        assert!(accepted > 500, "{accepted}");
     }
 }

@@ -79,6 +79,11 @@ impl BatchBuilder {
         self
     }
 
+    /// Makes room for records of this size in all, so that adding them does not copy the earlier ones.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.records.reserve(bytes);
+    }
+
     /// Whether the batch is still empty.
     pub fn is_empty(&self) -> bool {
         self.count == 0

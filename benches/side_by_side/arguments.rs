@@ -8,9 +8,11 @@ use klamm_test_support::release_binary;
 
 use crate::contestant::Contestant;
 use crate::plan::{Part, Plan, Rate};
+use crate::readme;
 
 const USAGE: &str = "\
 usage: cargo bench-kafka [OPTION…]
+  --readme             the figures of the README, in three pairs (an hour, 20 GiB of disk)
   --only klamm|kafka   measure only one of them
   --measure A,B,…      one broker: start, latency, throughput, highest-rate, scale, growth,
                        large-log (20 GiB of disk), compaction (all of these); handshakes (--tls);
@@ -59,6 +61,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Plan,
                 .ok_or(format!("{argument} needs a value\n{USAGE}"))
         };
         match argument.as_str() {
+            "--readme" => readme::select(&mut plan),
             "--only" => plan.contestants = vec![contestant(&value()?)?],
             "--pairs" => plan.pairs = number(&value()?)?,
             "--seconds" => plan.measured = Duration::from_secs(number(&value()?)?),

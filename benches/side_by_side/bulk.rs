@@ -62,7 +62,8 @@ fn write_and_read(brokers: &dyn Brokers, topic: &str) -> Result<Duration, String
     Ok(begun.elapsed())
 }
 
-/// One broker serves a small load: alone, and beside a reader that catches up again and again.
+/// One broker serves a small load: alone, and beside a reader that catches up. After a restart, the reader's
+/// first round is measured again, because Klamm then has to verify each batch.
 pub(crate) fn catch_up(contestant: Contestant, setting: &Setting) -> Result<Figures, String> {
     let mut broker = Cluster::single(contestant, setting)?;
     broker.run(0)?;
@@ -72,28 +73,56 @@ pub(crate) fn catch_up(contestant: Contestant, setting: &Setting) -> Result<Figu
     latency::warm_up(contestant, &broker, &load.topic)?;
     reading::read(broker.client(), TOPIC, RECORDS)?;
     let alone = latency::run(&broker, &load, MEASURED)?;
+    let mut figures = alone.percentiles(&format!("{RATE}/s alone"), &[50.0, 99.0]);
+    figures.extend(beside_reader(
+        &broker,
+        &load,
+        "a reader that catches up",
+        MEASURED,
+    )?);
+
+    broker.restart(0)?;
+    latency::warm_up(contestant, &broker, &load.topic)?;
+    figures.extend(beside_reader(
+        &broker,
+        &load,
+        "the first reader after a restart",
+        Duration::ZERO,
+    )?);
+    Ok(figures)
+}
+
+/// Measures a load while another client reads the whole topic: once, and again until `time` has passed.
+fn beside_reader(
+    broker: &Cluster,
+    load: &Load,
+    reader: &str,
+    time: Duration,
+) -> Result<Figures, String> {
     let client = broker.client();
     let read_repeatedly = || {
         // A reader would be on another machine.
         machine::yield_to_others()?;
-        let (begun, mut rounds) = (Instant::now(), 0.0);
-        while begun.elapsed() < MEASURED {
+        let begun = Instant::now();
+        let mut read_mib = 0.0;
+        while read_mib == 0.0 || begun.elapsed() < time {
             reading::read(client.clone(), TOPIC, RECORDS)?;
-            rounds += 1.0;
+            read_mib += MIB;
         }
-        Ok((begun..Instant::now(), rounds))
+        Ok((begun..Instant::now(), read_mib))
     };
     let work = || std::thread::scope(|scope| scope.spawn(read_repeatedly).join());
     let work = || work().expect("the reader does not panic");
-    let ((period, rounds), timeline) = latency::run_beside(&broker, &load, 10 * MEASURED, work)?;
-    let speed = rounds * MIB / (period.end - period.start).as_secs_f64();
+    let from_disk_before = machine::disk_read_mib(broker.pid())?;
+    let ((period, read_mib), timeline) = latency::run_beside(broker, load, 10 * MEASURED, work)?;
+    let from_disk = machine::disk_read_mib(broker.pid())? - from_disk_before;
+    let speed = read_mib / (period.end - period.start).as_secs_f64();
     let beside = timeline.during(period);
-    let mut figures = alone.percentiles(&format!("{RATE}/s alone"), &[50.0, 99.0]);
-    let name = |what: &str| format!("{RATE}/s beside a reader that catches up: {what}");
-    figures.extend([
+    let name = |what: &str| format!("{RATE}/s beside {reader}: {what}");
+    Ok(vec![
         (name("p50, ms"), beside.percentile_ms(50.0)),
         (name("p99, ms"), beside.percentile_ms(99.0)),
         (name("the reader's MiB/s"), speed),
-    ]);
-    Ok(figures)
+        (name("MiB read from the disk"), from_disk),
+    ])
 }

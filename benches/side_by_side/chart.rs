@@ -1,4 +1,6 @@
-//! The chart of p99 against the rate, as SVG. Both axes are logarithmic.
+//! Charts as SVG: p99 against the rate, with logarithmic axes, and [`bars`] for all other figures.
+
+pub(crate) mod bars;
 
 use std::ops::Range;
 
@@ -29,6 +31,7 @@ fn pixel(value: f64, values: Range<f64>, pixels: Range<f64>) -> f64 {
 }
 
 fn text((x, y): (f64, f64), anchor: &str, colour: &str, text: &str) -> String {
+    let text = text.replace('&', "&amp;").replace('<', "&lt;");
     format!(r#"<text x="{x}" y="{y}" text-anchor="{anchor}" fill="{colour}">{text}</text>"#)
 }
 
@@ -73,11 +76,15 @@ pub(crate) fn draw(curves: &[Curve]) -> String {
             r#"<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="2"/>"#
         ));
     }
+    document(TITLE, HEIGHT, &elements)
+}
+
+fn document(title: &str, height: f64, elements: &[String]) -> String {
     let elements = elements.join("\n");
     format!(
-        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" font-family="sans-serif" font-size="14">
-<title>{TITLE}</title>
-<rect width="{WIDTH}" height="{HEIGHT}" fill="white"/>
+        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="sans-serif" font-size="14">
+<title>{title}</title>
+<rect width="{WIDTH}" height="{height}" fill="white"/>
 {elements}
 </svg>
 "#

@@ -155,6 +155,13 @@ impl Cluster {
         self.brokers.nodes[node].kill();
     }
 
+    /// Stops the broker of a node cleanly, starts it again, and waits until it responds.
+    pub(crate) fn restart(&mut self, node: usize) -> Result<(), String> {
+        self.brokers.nodes[node].stop()?;
+        self.run(node)?;
+        self.wait_until_it_answers(node)
+    }
+
     /// Waits until a node's broker responds.
     pub(crate) fn wait_until_it_answers(&mut self, node: usize) -> Result<(), String> {
         let itself = Watcher::new(&address(&self.brokers.nodes[node]))?;

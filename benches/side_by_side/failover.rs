@@ -19,6 +19,9 @@ use crate::latency::{Client, Load};
 use crate::statistics::Latencies;
 use crate::watcher::{Partition, Watcher};
 
+/// The partitions whose outage the README shows.
+pub(crate) const LED: &str = "partitions that it led";
+
 const TOPIC: &str = "failover";
 /// Messages per second to all partitions together.
 const RATE: u64 = 1_000;
@@ -90,7 +93,7 @@ pub(crate) fn run(
             }
         }
     }
-    let mut figures = percentiles("partitions that it led", of_led);
+    let mut figures = percentiles(LED, of_led);
     figures.extend(percentiles("partitions that it followed", of_others));
     let back = killed.iter().map(|kill| Some(kill.back_after));
     let count = |what: &str, count: u64| (format!("kill -9: {what}"), count as f64);
@@ -166,12 +169,14 @@ fn wait_until_in_sync(watcher: &Watcher) -> Result<(), String> {
     waited.map(|_| ())
 }
 
+/// The name of the figure for a percentile of the outages of some partitions.
+pub(crate) fn outage_name(partitions: &str, percentile: &str) -> String {
+    format!("kill -9, {RATE}/s: {partitions} do not acknowledge for, {percentile}, ms")
+}
+
 fn percentiles(of: &str, away: Vec<Option<Duration>>) -> Vec<(String, f64)> {
     let away = Latencies::new(away.into_iter());
-    let figure = |(percent, name)| {
-        let name = format!("kill -9, {RATE}/s: {of} do not acknowledge for, {name}, ms");
-        (name, away.percentile_ms(percent))
-    };
+    let figure = |(percent, name)| (outage_name(of, name), away.percentile_ms(percent));
     [(50.0, "p50"), (99.0, "p99"), (100.0, "max")]
         .map(figure)
         .to_vec()

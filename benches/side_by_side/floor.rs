@@ -5,7 +5,8 @@
 //! It supports the five requests that the clients of [`latency`](crate::latency) need, in one
 //! version each, without any checks, and it supports one reader. Each connection has a thread that
 //! reads the available bytes, appends them with one write, and sends them directly to the reader,
-//! so that no other thread needs to wake up.
+//! so that no other thread needs to wake up. One more thread syncs the file every second, as often as
+//! Klamm does by default.
 
 mod protocol;
 
@@ -14,6 +15,7 @@ use std::fs::File;
 use std::io::{self, IoSlice, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_test_support::ports::Ports;
 use klamm_test_support::process::{Process, supervised};
@@ -27,6 +29,7 @@ use crate::cluster::Brokers;
 pub(crate) const ARGUMENT: &str = "serve-floor";
 /// Size of the read buffer.
 const READ_BYTES: usize = 256 << 10;
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The running server process; killed when dropped.
 pub(crate) struct Floor {
@@ -76,6 +79,8 @@ pub(crate) fn serve(mut arguments: impl Iterator<Item = String>) -> io::Result<(
     let port = arguments.next().and_then(|port| port.parse().ok());
     let port: u16 = port.ok_or(io::ErrorKind::InvalidInput)?;
     let file = File::create(arguments.next().ok_or(io::ErrorKind::InvalidInput)?)?;
+    let synced = file.try_clone()?;
+    std::thread::spawn(move || sync_forever(&synced));
     let log = Arc::new(Mutex::new(Log {
         file,
         topics: BTreeMap::new(),
@@ -89,6 +94,17 @@ pub(crate) fn serve(mut arguments: impl Iterator<Item = String>) -> io::Result<(
         std::thread::spawn(move || connection(stream, port, &log));
     }
     Ok(())
+}
+
+fn sync_forever(file: &File) {
+    loop {
+        std::thread::sleep(SYNC_INTERVAL);
+        if let Err(error) = file.sync_data() {
+            // Without syncs, the results would look better than they are.
+            println!("the floor program cannot sync: {error}");
+            std::process::exit(1);
+        }
+    }
 }
 
 /// The file and the batches that the reader has not received yet.

@@ -30,7 +30,9 @@ const SUSTAINED_MS: f64 = 20.0;
 /// Time limit for creating a topic.
 const PREPARATION: Duration = Duration::from_secs(30);
 
-/// The name of the figure that the chart shows.
+/// The names of figures that the chart and the README show.
+pub(crate) const P50: &str = "p50, ms";
+pub(crate) const CPU: &str = "broker CPU per message, µs";
 pub(crate) const P99: &str = "p99, ms";
 
 /// The client that sends and receives.
@@ -179,7 +181,7 @@ impl Outcome {
             .instructions_per_message
             .map(|count| ("broker instructions per message".into(), count));
         let figures = vec![
-            ("p50, ms".into(), latencies.percentile_ms(50.0)),
+            (P50.into(), latencies.percentile_ms(50.0)),
             (
                 "p50 from sending, ms".into(),
                 self.from_sending.percentile_ms(50.0),
@@ -190,10 +192,7 @@ impl Outcome {
                 "share within 1 ms, %".into(),
                 latencies.share_within(Duration::from_millis(1)) * 100.0,
             ),
-            (
-                "broker CPU per message, µs".into(),
-                self.cpu_per_message_us(),
-            ),
+            (CPU.into(), self.cpu_per_message_us()),
         ];
         let figures = figures.into_iter().chain(instructions);
         let kept = |value| {

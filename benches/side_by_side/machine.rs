@@ -95,6 +95,28 @@ pub(crate) fn resident_mib(pid: u32) -> Result<f64, String> {
     Ok(kib / 1024.0)
 }
 
+/// How much a process has read from disks, and not from the page cache.
+pub(crate) fn disk_read_mib(pid: u32) -> Result<f64, String> {
+    let path = format!("/proc/{pid}/io");
+    let text = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
+    let bytes = text
+        .lines()
+        .find_map(|line| line.strip_prefix("read_bytes: "));
+    let bytes = bytes.and_then(|bytes| bytes.parse::<f64>().ok());
+    Ok(bytes.ok_or(format!("{path}: no read_bytes"))? / f64::from(1 << 20))
+}
+
+/// The commit of the working directory, with a mark if files have changed since.
+pub(crate) fn commit() -> String {
+    let described = Command::new("git")
+        .args(["describe", "--always", "--dirty", "--exclude=*"])
+        .output();
+    let described = described.ok().filter(|output| output.status.success());
+    described.map_or("unknown".to_owned(), |output| {
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    })
+}
+
 /// Counts the instructions of processes with `perf stat`, in user mode and in the kernel. Many
 /// virtual machines do not support this, and `perf` may not be installed.
 pub(crate) struct InstructionCount(Option<Child>);

@@ -32,7 +32,7 @@
 //!
 //! Start with [`plan`], which lists the measurements. [`cluster`] starts the brokers of a
 //! [`contestant`], [`watcher`] reads their metadata, [`machine`] reads the kernel's
-//! counters, and [`report`] writes the table and the [`chart`].
+//! counters, and [`report`] collects the results for a table, the [`chart`]s and the [`readme`].
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,
@@ -67,6 +67,7 @@ mod moving;
 mod permissions;
 mod plan;
 mod reading;
+mod readme;
 mod reassigning;
 mod replicated;
 mod report;

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::chart::bars::{self, Bar, Group};
 use crate::chart::{self, Curve};
 use crate::cluster::Cluster;
 use crate::contestant::{Contestant, Setting};
@@ -13,7 +14,7 @@ use crate::machine;
 use crate::report::{Measurement, Report};
 use crate::{
     bulk, compaction, console, devices, draining, failover, groups, growth, handshakes,
-    highest_rate, history, idle, large_log, moving, permissions, replicated, scale, start,
+    highest_rate, history, idle, large_log, moving, permissions, readme, replicated, scale, start,
     throughput, transactions,
 };
 
@@ -225,6 +226,7 @@ const REPLICATED_RATES: [(u64, f64); 10] = [
     (73_800, 5.0),
 ];
 
+pub(crate) const MEMORY_AT_REST: &str = "resident memory at rest, MiB";
 /// How long a broker is idle before its memory is measured.
 const REST: Duration = Duration::from_secs(10);
 
@@ -246,14 +248,43 @@ impl Plan {
                 self.measure(contestant, &setting, &mut report)?;
             }
         }
-        let text = report.to_markdown(&machine::description());
+        self.write_results(&report, setting.folder())
+    }
+
+    fn write_results(&self, report: &Report, folder: &Path) -> Result<(), String> {
+        let origin = format!(
+            "{}; measured in commit {}",
+            machine::description(),
+            machine::commit()
+        );
+        let text = report.to_markdown(&origin);
         println!("\n{text}");
-        write(&setting.folder().join("report.md"), &text)?;
-        if self.parts.contains(&Part::Latency) {
-            let chart = chart::draw(&self.curves(&report));
-            write(&setting.folder().join("latency.svg"), &chart)?;
+        write(&folder.join("report.md"), &text)?;
+        if let Some(table) = readme::table(report) {
+            write(&folder.join("readme.md"), &format!("{origin}.\n\n{table}"))?;
+        }
+        for &part in &self.parts {
+            let chart = match part {
+                Part::Latency => chart::draw(&self.curves(report)),
+                _ => bars::draw(part.name(), &self.bars(report, part)),
+            };
+            write(&folder.join(format!("{}.svg", part.name())), &chart)?;
         }
         Ok(())
+    }
+
+    /// The medians of each figure of a part.
+    fn bars<'a>(&self, report: &'a Report, part: Part) -> Vec<Group<'a>> {
+        let group = |title| {
+            let bar = |contestant: &Contestant| Bar {
+                name: contestant.name(),
+                value: report.median(*contestant, title),
+            };
+            let bars = self.contestants.iter().map(bar).collect();
+            Group { title, bars }
+        };
+        let names = report.names(|other| other == part);
+        names.into_iter().map(group).collect()
     }
 
     /// The p99 of each broker and of the floor, with librdkafka and without linger.
@@ -286,10 +317,11 @@ impl Plan {
         setting: &Setting,
         report: &mut Report,
     ) -> Result<(), String> {
-        let mut record = |name: String, value: f64| {
+        let mut record = |part: Part, name: String, value: f64| {
             println!("  {name}: {value:.3}");
             report.add(Measurement {
                 contestant,
+                part,
                 name,
                 value,
             });
@@ -299,15 +331,20 @@ impl Plan {
             let (broker, cold_start) = start::to_first_produce(contestant, setting)?;
             if measures(Part::Start) {
                 record(
+                    Part::Start,
                     "cold start to first acknowledged record, ms".into(),
                     millis(cold_start),
                 );
                 std::thread::sleep(REST);
-                let name = "resident memory at rest, MiB";
-                record(name.into(), machine::resident_mib(broker.pid())?);
+                record(
+                    Part::Start,
+                    MEMORY_AT_REST.into(),
+                    machine::resident_mib(broker.pid())?,
+                );
             }
             if measures(Part::Latency) {
                 latency::warm_up(contestant, &broker, "warm-up")?;
+                let mut record = |name, value| record(Part::Latency, name, value);
                 self.measure_latency(&broker, setting, &mut record)?;
                 let name = "resident memory after the load, MiB";
                 record(name.into(), machine::resident_mib(broker.pid())?);
@@ -340,7 +377,7 @@ impl Plan {
                 }
             };
             for (name, value) in figures {
-                record(name, value);
+                record(part, name, value);
             }
         }
         Ok(())
@@ -418,7 +455,7 @@ impl Plan {
     }
 }
 
-fn figure_name(rate: Rate, client: Client, figure: &str) -> String {
+pub(crate) fn figure_name(rate: Rate, client: Client, figure: &str) -> String {
     format!("{}, {}: {figure}", rate.name(), client.name())
 }
 

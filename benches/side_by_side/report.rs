@@ -4,11 +4,13 @@
 use std::fmt::Write as _;
 
 use crate::contestant::Contestant;
+use crate::plan::Part;
 use crate::statistics::median;
 
 /// One result of one measured broker.
 pub(crate) struct Measurement {
     pub(crate) contestant: Contestant,
+    pub(crate) part: Part,
     pub(crate) name: String,
     pub(crate) value: f64,
 }
@@ -39,7 +41,7 @@ impl Report {
             write!(text, " {name} |").expect("a string takes everything");
         }
         text.push_str(&format!("\n|---|{}\n", "---:|".repeat(self.columns())));
-        for name in self.names() {
+        for name in self.names(|_| true) {
             let medians: Vec<_> = self
                 .contestants
                 .iter()
@@ -67,11 +69,11 @@ impl Report {
         self.contestants.len() + usize::from(self.contestants.len() == 2)
     }
 
-    /// The names of the results in the order in which they were first measured.
-    fn names(&self) -> Vec<&str> {
+    /// The names of the results of some parts, in the order in which they were first measured.
+    pub(crate) fn names(&self, is_wanted: impl Fn(Part) -> bool) -> Vec<&str> {
         let mut names: Vec<&str> = Vec::new();
         for measurement in &self.measurements {
-            if !names.contains(&measurement.name.as_str()) {
+            if is_wanted(measurement.part) && !names.contains(&measurement.name.as_str()) {
                 names.push(&measurement.name);
             }
         }
@@ -92,7 +94,7 @@ impl Report {
 }
 
 /// Formats a value with three significant digits; a dash stands for one that was not measured.
-fn shown(value: f64) -> String {
+pub(crate) fn shown(value: f64) -> String {
     match value {
         f64::INFINITY => "not sustained".to_owned(),
         value if value.is_nan() => "–".to_owned(),

@@ -42,12 +42,14 @@ impl ToolThroughput {
     pub(crate) fn figures(&self, what: &str) -> [(String, f64); 2] {
         [
             (format!("{what}: MiB/s"), self.mib_per_second),
-            (
-                format!("{what}: MiB per second of broker CPU"),
-                self.mib_per_cpu_second,
-            ),
+            (per_cpu_second(what), self.mib_per_cpu_second),
         ]
     }
+}
+
+/// The name of the figure for the efficiency of `what`.
+pub(crate) fn per_cpu_second(what: &str) -> String {
+    format!("{what}: MiB per second of broker CPU")
 }
 
 /// Produces this number of records of [`RECORD_BYTES`] at full speed.

@@ -19,6 +19,7 @@ mod rolling;
 mod rounds;
 mod run;
 mod scaling;
+mod separate_machines;
 mod storms;
 mod upgrade;
 mod waits;

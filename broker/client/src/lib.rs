@@ -7,6 +7,7 @@
 //! identified it.
 #![forbid(unsafe_code)]
 
+mod linger;
 mod offsets;
 mod pool;
 mod producer;
@@ -14,6 +15,7 @@ mod producer;
 mod accumulator;
 mod record;
 
+pub use linger::Linger;
 pub use offsets::Landmark;
 pub use pool::{Connector, Pool};
 pub use producer::{Producer, ProducerConfig, Recipient};

@@ -3,7 +3,7 @@
 //! Its batches mix the records of many users, so it acts as the broker itself, which no ACL or quota
 //! restricts. The caller has to check those for each record.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::accumulator::{Accumulator, Append, IN_FLIGHT_MAX, RETRY_PAUSE, Rejection, Request};
 use crate::record::batch_of;
-use crate::{Connector, Pool, Position, ProduceError, Record, Stamp};
+use crate::{Connector, Linger, Pool, Position, ProduceError, Record, Stamp};
 
 /// How long a leader may wait for its replicas.
 const REPLICATION_MS: i32 = 2_000;
@@ -67,19 +67,27 @@ pub struct Producer {
     /// A record or a response has arrived.
     changed: Notify,
     stamped: Semaphore,
+    /// The time of the next round of requests, while records wait for it.
+    next_round: Cell<Option<klamm_model::Instant>>,
+    /// Number of requests without a response.
+    calls: Cell<usize>,
+    linger: Linger,
 }
 
 type Batches = Vec<(TopicName, PartitionIndex, Bytes)>;
 
 impl Producer {
-    /// Starts the producer's tasks on this thread.
-    pub fn start(config: ProducerConfig, connector: Rc<dyn Connector>) -> Rc<Self> {
+    /// Starts the producer's tasks on this thread, which should use `linger` when it is idle.
+    pub fn start(config: ProducerConfig, connector: Rc<dyn Connector>, linger: Linger) -> Rc<Self> {
         let producer = Rc::new(Self {
             pool: Pool::new(connector, config.client_id, IN_FLIGHT_MAX + STAMPED_MAX),
             client: ForwardedClient::broker(),
             accumulator: RefCell::new(Accumulator::new(config.timeout)),
             changed: Notify::new(),
             stamped: Semaphore::new(STAMPED_MAX),
+            next_round: Cell::new(None),
+            calls: Cell::new(0),
+            linger,
             config,
         });
         let (sending, closing) = (producer.clone(), producer.clone());
@@ -154,6 +162,7 @@ impl Producer {
         batch: &Bytes,
     ) -> Result<Append, ProduceError> {
         let _turn = self.stamped.acquire().await;
+        self.update_linger();
         let leader = || self.accumulator.borrow().leader(topic, partition);
         if leader().is_none() {
             self.locate(topic).await;
@@ -181,8 +190,13 @@ impl Producer {
             } else {
                 self.changed.notified().await;
             }
-            if Instant::now() < next_round {
+            let left = next_round.saturating_duration_since(Instant::now());
+            if !left.is_zero() {
+                self.next_round.set(Some(self.config.clock.now() + left));
+                self.update_linger();
                 sleep_until(next_round).await;
+                self.next_round.set(None);
+                self.update_linger();
             }
             let now = self.config.clock.now();
             for request in self.change(|accumulator| accumulator.poll(now)) {
@@ -192,6 +206,12 @@ impl Producer {
                 tasks::spawn(self.clone().send(request));
             }
         }
+    }
+
+    /// Lets the thread sleep only if that delays no response.
+    fn update_linger(&self) {
+        let is_idle = self.calls.get() == 0 && self.stamped.available_permits() == STAMPED_MAX;
+        self.linger.set(self.next_round.get().filter(|_| is_idle));
     }
 
     /// Changes the accumulator, and passes on the outcomes.
@@ -211,6 +231,8 @@ impl Producer {
 
     async fn send(self: Rc<Self>, request: Request) {
         let clock = self.config.clock;
+        self.calls.update(|calls| calls + 1);
+        self.update_linger();
         match request {
             Request::ProducerId => {
                 let request = InitProducerIdRequest::default().with_transactional_id(None);
@@ -225,6 +247,8 @@ impl Producer {
                 self.change(|accumulator| accumulator.responded(clock.now(), broker, results));
             }
         }
+        self.calls.update(|calls| calls - 1);
+        self.update_linger();
         if self.accumulator.borrow().has_records() {
             self.changed.notify_one();
         }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_client::{Position, Producer, ProducerConfig, Recipient, Record};
+use klamm_client::{Linger, Position, Producer, ProducerConfig, Recipient, Record};
 use klamm_data_plane::counters::ingest::{IngestCounters, Protocol};
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::quota::QuotaManager;
@@ -67,7 +67,7 @@ pub(crate) struct NewRecord {
 }
 
 impl Intake {
-    pub(crate) fn start(config: Config, host: Rc<dyn Host>) -> Rc<Self> {
+    pub(crate) fn start(config: Config, host: Rc<dyn Host>, linger: Linger) -> Rc<Self> {
         let producer = ProducerConfig {
             own: config.own,
             client_id: "klamm-ingest",
@@ -78,7 +78,7 @@ impl Intake {
         let image = Arc::new(MetadataImage::default());
         Rc::new(Self {
             buffer: Buffer::new(config.settings.buffer_bytes, config.counters.clone()),
-            producer: Producer::start(producer, host.clone()),
+            producer: Producer::start(producer, host.clone(), linger),
             quotas: QuotaManager::new(config.quota_window, image.client_quotas()),
             view: RefCell::new(Rc::new(View {
                 cluster: ClusterView {

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, join_all};
+use klamm_client::Linger;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::ingest::IngestCounters;
 use klamm_data_plane::net::handshakes::TlsListener;
@@ -96,8 +97,14 @@ struct Admission {
 
 /// Starts the thread, which runs until the process ends.
 pub fn start(config: Config, http: Port, mqtt: Port, host: Box<dyn Host>) -> io::Result<()> {
+    let linger = Linger::default();
+    let when_idle = {
+        let linger = linger.clone();
+        move || linger.sleep(config.clock)
+    };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
+        .on_thread_park(when_idle)
         .thread_name("klamm-parser")
         .max_blocking_threads(PARSER_THREADS)
         .build()?;
@@ -114,7 +121,7 @@ pub fn start(config: Config, http: Port, mqtt: Port, host: Box<dyn Host>) -> io:
         LocalSet::new().block_on(&runtime, async {
             let server = Rc::new(Server {
                 sessions: mqtt::Sessions::new(config.settings.connections_max),
-                intake: Intake::start(config, Rc::<dyn Host>::from(host)),
+                intake: Intake::start(config, Rc::<dyn Host>::from(host), linger),
                 by_address: RefCell::default(),
             });
             let accepting = listeners.into_iter().map(|(service, listener, tls)| {

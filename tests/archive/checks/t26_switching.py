@@ -9,6 +9,8 @@ SWITCH = ["config", "set", "topic", "orders"]
 def check(world):
     store = world.shared_directory()
     settings = {"klamm_archive_delete_delay_ms": 1000, "log_retention_check_interval_ms": 500}
+    # On a machine whose disk is 80 % full, the brokers would delete archived segments early.
+    settings |= {f"klamm_archive_disk_{limit}_percent": 100 for limit in ["tight", "slow", "full"]}
     cluster = world.cluster(store, size=3, **settings)
     cluster.create("orders", klamm_table_enable="true", klamm_table_flush_ms=1000)
     records.produce(cluster, "orders", range(10))

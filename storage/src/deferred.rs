@@ -3,7 +3,7 @@
 //!
 //! The log does not stand still while its ticket is outstanding: it may be truncated, or close a
 //! segment. A late write would then put outdated bytes into a file. So before the log changes such a
-//! file itself, it calls [`Deferred::settle`]. The write is then either complete, or never happens.
+//! file itself, it calls [`WriteHandle::settle`]. The write is then either complete, or never happens.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::disk::DiskError;
 
 /// The log's handle of a write, whose result is a `T`.
-pub(crate) struct Deferred<T>(Arc<Mutex<State<T>>>);
+pub(crate) struct WriteHandle<T>(Arc<Mutex<State<T>>>);
 
 enum State<T> {
     Waiting(Box<dyn FnOnce() -> Result<T, DiskError> + Send>),
@@ -28,7 +28,7 @@ pub(crate) trait DeferredWrite: fmt::Debug + Send + Sync {
     fn run(&self) -> bool;
 }
 
-impl<T: Send + 'static> Deferred<T> {
+impl<T: Send + 'static> WriteHandle<T> {
     /// Adds `write` to the writes of a ticket.
     pub(crate) fn new(
         writes: &mut Vec<Box<dyn DeferredWrite>>,
@@ -50,7 +50,7 @@ impl<T: Send + 'static> Deferred<T> {
     }
 }
 
-impl<T: Send> DeferredWrite for Deferred<T> {
+impl<T: Send> DeferredWrite for WriteHandle<T> {
     fn run(&self) -> bool {
         // The lock is held during the write, so that `settle` cannot return in the middle of it.
         let mut state = self.0.lock();
@@ -64,8 +64,8 @@ impl<T: Send> DeferredWrite for Deferred<T> {
     }
 }
 
-impl<T> fmt::Debug for Deferred<T> {
+impl<T> fmt::Debug for WriteHandle<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Deferred").finish_non_exhaustive()
+        f.debug_struct("WriteHandle").finish_non_exhaustive()
     }
 }

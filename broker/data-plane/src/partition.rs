@@ -36,7 +36,7 @@ use tokio::sync::Notify;
 use self::acks::{AckPoint, AckTarget, Acks};
 use self::damage::DamageState;
 pub use self::damage::WHOLE_LOG;
-use self::flushing::Flushing;
+use self::flushing::FlushState;
 use self::holders::Holders;
 use self::in_sync::InSyncTracker;
 use self::load::Load;
@@ -90,7 +90,7 @@ pub struct Partition {
     touched: Cell<bool>,
     /// Whether the replica's clock is running.
     ticks: Cell<bool>,
-    pub(crate) flushing: Flushing,
+    pub(crate) flushing: FlushState,
     /// Change of leadership since the last call of `take_leadership`.
     leadership: Cell<Option<Leadership>>,
     /// Whether the replica has caught up after a loss of power since the last call of
@@ -149,7 +149,7 @@ impl Partition {
             has_left: Cell::new(false),
             touched: Cell::new(false),
             ticks: Cell::new(false),
-            flushing: Flushing::default(),
+            flushing: FlushState::default(),
             leadership: Cell::new(None),
             recovered: Cell::new(false),
             copy_wanted: Cell::default(),

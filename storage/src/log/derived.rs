@@ -8,7 +8,7 @@ use std::sync::Arc;
 use klamm_model::Offset;
 
 use super::{Log, LogLocation, snapshots};
-use crate::deferred::{Deferred, DeferredWrite};
+use crate::deferred::{DeferredWrite, WriteHandle};
 use crate::disk::{DiskError, DiskFile};
 use crate::producer_state;
 use crate::segment::checksums::{Checksums, SnapshotChecksum};
@@ -22,7 +22,7 @@ pub(super) struct DeferredSnapshot {
     /// The snapshots that it replaces. The log does not list them meanwhile, because their files may be
     /// gone at any moment.
     outdated: Vec<Offset>,
-    write: Deferred<WrittenSnapshot>,
+    write: WriteHandle<WrittenSnapshot>,
 }
 
 /// Everything that is needed to write a snapshot on another thread.
@@ -60,7 +60,7 @@ impl Log {
                 offset: snapshot.offset,
                 covered_bytes: self.bytes_since_snapshot,
                 outdated: snapshot.outdated.clone(),
-                write: Deferred::new(&mut writes, move || snapshot.run()),
+                write: WriteHandle::new(&mut writes, move || snapshot.run()),
             });
         }
         Ok(writes)

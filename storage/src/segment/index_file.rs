@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use super::checksums::FileChecksum;
 use super::residency::{ColdRange, TryLoadError, WaitPolicy};
-use crate::deferred::{Deferred, DeferredWrite};
+use crate::deferred::{DeferredWrite, WriteHandle};
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 
 /// An index of `N`-byte entries.
@@ -25,7 +25,7 @@ pub(crate) struct IndexFile<const N: usize> {
     stored: usize,
     pending: Vec<[u8; N]>,
     /// The write of the first pending entries, while a ticket has it.
-    deferred: Option<Deferred<WrittenEntries>>,
+    deferred: Option<WriteHandle<WrittenEntries>>,
     /// The last stored entry, if it is known. Appends need it, and must not wait for the disk.
     last_stored: Option<[u8; N]>,
     /// The result of the last search.
@@ -307,7 +307,7 @@ impl<const N: usize> IndexFile<N> {
         let mut file = self.file.clone();
         let position = (self.stored * N) as u64;
         let entries = self.pending.clone();
-        self.deferred = Some(Deferred::new(writes, move || {
+        self.deferred = Some(WriteHandle::new(writes, move || {
             let file = Arc::clone(Self::open(&mut file, &*disk, &path)?);
             file.write_at(&mut [IoSlice::new(entries.as_flattened())], position)?;
             let count = entries.len();

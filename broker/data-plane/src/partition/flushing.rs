@@ -6,7 +6,7 @@ use super::Partition;
 
 /// The state that the shard keeps for a partition's fsyncs.
 #[derive(Debug, Default)]
-pub(crate) struct Flushing {
+pub(crate) struct FlushState {
     /// Whether the flusher will check if an fsync is due.
     pub(crate) awaits_flusher: Cell<bool>,
     /// Whether a due fsync waits for those of other partitions.

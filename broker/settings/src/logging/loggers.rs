@@ -45,6 +45,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::server",
     "klamm_broker::shard",
     "klamm_broker::sharing",
+    "klamm_broker::stalls",
     "klamm_broker::tasks",
     "klamm_broker::upkeep",
     "klamm_broker::writer",

@@ -17,7 +17,7 @@ use klamm_model::raft::HardState;
 use klamm_model::{LogIndex, Term};
 use raft::eraftpb;
 use raft::prelude::{Entry, Message, MessageType};
-use raft::{Config, ProgressState, RawNode, StateRole};
+use raft::{Config, Inflights, ProgressState, RawNode, StateRole};
 
 use crate::election::{ELECTION_TICKS, HEARTBEAT_TICKS};
 use crate::envelope::{EntryId, Envelope};
@@ -225,6 +225,7 @@ impl Consensus {
             && progress.next_idx > through.0 + 1
         {
             progress.optimistic_update(through.0);
+            end_window_at(&mut progress.ins, through);
         }
     }
 
@@ -463,6 +464,20 @@ impl Consensus {
             vote: state.vote,
             commit: LogIndex(state.commit),
         })
+    }
+}
+
+/// Corrects the window of messages in flight after the last one was cut. It has the index with which that
+/// message should have ended. No answer would free that place, and after 256 cuts only heartbeats would
+/// let the follower advance.
+fn end_window_at(window: &mut Inflights, through: LogIndex) {
+    let counted = window.count();
+    window.free_to(through.0);
+    let earlier = counted - window.count();
+    window.reset();
+    // raft-rs does not show the indexes of the earlier messages, so they stay in flight as long as the last.
+    for _ in 0..counted.min(earlier + 1) {
+        window.add(through.0);
     }
 }
 

@@ -57,12 +57,10 @@ scripts! {
     "impossible.txt": an_inconsistent_state_is_refused,
 }
 
-/// raft-rs stops sending after 256 unacknowledged messages, and for raft-rs only an fsync is an
-/// acknowledgement.
-#[test]
-fn a_leader_continues_to_send_without_any_fsync() {
+/// A leader of three voters, whose first entry replica 2 has.
+fn elected() -> World {
     let mut world = World::default();
-    let elected = [
+    let lines = [
         "replica voters=3",
         "start",
         "ticks 40",
@@ -72,13 +70,34 @@ fn a_leader_continues_to_send_without_any_fsync() {
         "journal-synced 2",
         "hear 2 1 accepted through=1",
     ];
-    for line in elected {
+    for line in lines {
         world.run(line);
     }
+    world
+}
+
+/// raft-rs stops sending after 256 unacknowledged messages, and for raft-rs only an fsync is an
+/// acknowledgement.
+#[test]
+fn a_leader_continues_to_send_without_any_fsync() {
+    let mut world = elected();
     for index in 2..600 {
         let effects = world.run("propose 1");
         assert!(effects.contains("send 1->2"), "at {index}: {effects}");
         world.run(&format!("hear 2 1 written through={index}"));
+    }
+}
+
+/// With large entries, a message holds fewer than raft-rs has counted as in flight.
+#[test]
+fn a_follower_catches_up_without_heartbeats_if_every_message_is_cut() {
+    const BACKLOG: usize = 1_000;
+    let mut world = elected();
+    world.run(&format!("propose {}", "1 ".repeat(BACKLOG)));
+    for index in 2..=BACKLOG {
+        world.run(&format!("sent-through 2 {index}"));
+        let effects = world.run(&format!("hear 2 1 written through={index}"));
+        assert!(effects.contains("send 1->2"), "at {index}: {effects}");
     }
 }
 
@@ -357,6 +376,10 @@ fn event(command: &str, arguments: &[&str], term: Term) -> Event {
             first: LogIndex(number(arguments[0])),
         },
         "peer-restarted" => Event::PeerRestarted(ReplicaId::new(number(arguments[0])).unwrap()),
+        "sent-through" => Event::SentThrough {
+            to: ReplicaId::new(number(arguments[0])).unwrap(),
+            through: LogIndex(number(arguments[1])),
+        },
         "written" => Event::Written { through: entry() },
         "synced" => Event::Synced { through: entry() },
         "journal-synced" => Event::JournalSynced(JournalTicket::through(number(arguments[0]))),

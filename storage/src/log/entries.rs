@@ -36,18 +36,17 @@ impl Entries {
     }
 
     fn push(&mut self, info: EntryInfo, bytes: Bytes) {
+        if let Some(left) = &mut self.bytes_left {
+            *left = left.saturating_sub(info.size_bytes as usize);
+        }
         self.entries.push((info, bytes));
         self.is_full |= self.entries.len() == self.count_max;
     }
 
-    /// Deducts an entry's size. Returns `false` if there is no room for it, which ends the search.
-    fn take_room(&mut self, info: &EntryInfo) -> bool {
-        let size = info.size_bytes as usize;
+    /// Whether an entry of this size still fits. If not, the search ends.
+    fn check_room(&mut self, size_bytes: usize) -> bool {
         let is_first = self.entries.is_empty();
-        if let Some(left) = &mut self.bytes_left {
-            self.is_full |= size > *left && !is_first;
-            *left = left.saturating_sub(size);
-        }
+        self.is_full |= !is_first && self.bytes_left.is_some_and(|left| size_bytes > left);
         !self.is_full
     }
 }
@@ -161,7 +160,8 @@ impl Log {
         let mut cursor = self.seek_index(at, &written, from, found.bytes_left)?;
         while let Some((index, batch)) = cursor {
             let info = info(index, &batch.header);
-            if index > next && self.meta(next).is_some() || !found.take_room(&info) {
+            let follows_meta = index > next && self.meta(next).is_some();
+            if follows_meta || !found.check_room(batch.header.size_bytes()) {
                 return Ok(next);
             }
             let bytes = match found.bytes_left {
@@ -170,6 +170,11 @@ impl Log {
             };
             found.push(info, bytes);
             next = index.next();
+            // Finding the next batch verifies it. If it does not fit, that is left to the next read's ticket.
+            let header = written.header(batch.end_position(), batch.next_offset())?;
+            if header.is_some_and(|header| !found.check_room(header.size_bytes())) {
+                return Ok(next);
+            }
             let following = next_data_index(&self.raft.metas, index);
             cursor = self
                 .next_batch(at, &written, batch)?

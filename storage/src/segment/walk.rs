@@ -256,14 +256,14 @@ impl WrittenBytes {
 /// Byte ranges of a segment whose checksums were verified since they came into memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct VerifiedRanges {
-    /// Disjoint ranges in ascending order.
+    /// Disjoint ranges. The one that has grown most recently is the last.
     ranges: Vec<(u64, u64)>,
     /// Whether a verification on another thread has stopped at an invalid batch.
     pub(crate) has_failed: bool,
 }
 
 /// Number of ranges to remember, for readers at different positions.
-const RANGES_MAX: usize = 8;
+const RANGES_MAX: usize = 32;
 
 impl VerifiedRanges {
     pub(crate) fn contains(&self, start: u64, end: u64) -> bool {
@@ -279,31 +279,21 @@ impl VerifiedRanges {
         around.map_or(start, |range| range.1)
     }
 
-    /// Adds a range. If there are too many, the shortest one is forgotten.
-    pub(crate) fn add(&mut self, start: u64, end: u64) {
-        // Sequential reads and writes extend an existing range.
-        if let Some(range) = self.ranges.iter_mut().find(|range| range.1 == start) {
-            range.1 = end;
-        } else {
-            self.ranges.push((start, end));
-        }
-        self.ranges.sort_unstable();
-        self.ranges.dedup_by(|next, range| {
-            let touches = next.0 <= range.1;
+    /// Adds a range. If there are too many, the one that has not grown for the longest is forgotten. It
+    /// must not be the new one, whose reader would ask for the same verification again and again.
+    pub(crate) fn add(&mut self, mut start: u64, mut end: u64) {
+        self.ranges.retain(|range| {
+            let touches = range.0 <= end && start <= range.1;
             if touches {
-                range.1 = range.1.max(next.1);
+                start = start.min(range.0);
+                end = end.max(range.1);
             }
-            touches
+            !touches
         });
-        if self.ranges.len() > RANGES_MAX {
-            let shortest = (0..self.ranges.len()).min_by_key(|at| {
-                let range = self.ranges[*at];
-                range.1 - range.0
-            });
-            if let Some(at) = shortest {
-                self.ranges.remove(at);
-            }
+        if self.ranges.len() == RANGES_MAX {
+            self.ranges.remove(0);
         }
+        self.ranges.push((start, end));
     }
 
     pub(crate) fn truncate(&mut self, length: u64) {
@@ -329,10 +319,17 @@ mod tests {
         assert_eq!(verified.ranges.len(), 1);
         verified.truncate(15);
         assert!(verified.contains(0, 15) && !verified.contains(0, 16));
-        for start in 0..20 {
-            verified.add(100 * start + 50, 100 * start + 51 + start);
+    }
+
+    #[test]
+    fn the_ranges_that_have_grown_most_recently_are_kept() {
+        let mut verified = VerifiedRanges::default();
+        for step in 1..100 {
+            verified.add(step - 1, step);
+            verified.add(1_000 * step, 1_000 * step + 500);
         }
         assert_eq!(verified.ranges.len(), RANGES_MAX);
-        assert!(verified.contains(0, 15), "the longest are kept");
+        assert!(verified.contains(0, 99) && verified.contains(99_000, 99_500));
+        assert!(!verified.contains(1_000, 1_500));
     }
 }

@@ -341,6 +341,40 @@ fn many_unverified_batches_are_verified_by_one_ticket_and_only_once() {
     assert_eq!(persist_read(log, 120, usize::MAX).unwrap(), (200, 1));
 }
 
+/// Like [`restarted`], with this many batches of 300 KB.
+fn restarted_with_large_batches(count: usize) -> World {
+    let mut world = World::new(LogConfig::default());
+    let value = "x".repeat(300_000);
+    for _ in 0..count {
+        append(&mut world.log, vec![batch(1, &[&value])]).unwrap();
+    }
+    world.reopen_clean()
+}
+
+#[test]
+fn a_reader_needs_one_ticket_however_many_others_have_read_more() {
+    const OTHERS: i64 = 40;
+    let mut world = restarted_with_large_batches(3 * OTHERS as usize + 1);
+    let log = &mut world.log;
+    for from in (0..OTHERS).map(|other| 3 * other) {
+        assert_eq!(persist_read(log, from, 600_000).unwrap(), (from + 1, 1));
+    }
+    let last = 3 * OTHERS;
+    assert_eq!(persist_read(log, last, 100_000).unwrap(), (last + 1, 1));
+}
+
+#[test]
+fn large_entries_for_a_follower_are_all_verified_by_tickets() {
+    let mut world = restarted_with_large_batches(90);
+    let log = &mut world.log;
+    let mut tickets = 0;
+    for first in (log.first_index().0..=log.last_index().0).map(LogIndex) {
+        let read = persist(log, |log| log.try_read_entries(first, 256, 256 << 10));
+        tickets += read.unwrap().1;
+    }
+    assert_eq!(tickets, 4, "one for 8 MiB");
+}
+
 #[test]
 fn a_ticket_does_not_verify_damage_and_is_not_repeated_for_it() {
     let batch_bytes = restarted(None).log.size_bytes() / 200;

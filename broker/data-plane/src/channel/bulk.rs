@@ -3,10 +3,13 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
+use std::sync::Once;
 
 use bytes::BytesMut;
+use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags};
 use tokio::io::Interest;
+use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::piece::{Piece, remove_front};
@@ -72,20 +75,8 @@ pub(super) fn write(
 pub(super) fn write_plain(socket: &OwnedWriteHalf, queue: &VecDeque<Piece>) -> io::Result<usize> {
     let stream = socket.as_ref();
     let first = queue.front().expect("there is something to write");
-    if let Some(range) = &first.file
-        && let Some(file) = range.file.upgrade()
-        && let Some(descriptor) = file.descriptor()
-    {
-        let mut position = range.position;
-        let send = || {
-            Ok(rustix::fs::sendfile(
-                stream,
-                descriptor,
-                Some(&mut position),
-                first.len(),
-            )?)
-        };
-        return stream.try_io(Interest::WRITABLE, send);
+    if let Some(written) = write_from_file(stream, first) {
+        return written;
     }
     let later = queue.iter().take(PIECES_MAX).skip(1);
     let count = 1 + later.take_while(|piece| piece.file.is_none()).count();
@@ -105,6 +96,30 @@ pub(super) fn write_plain(socket: &OwnedWriteHalf, queue: &VecDeque<Piece>) -> i
         )?)
     };
     stream.try_io(Interest::WRITABLE, send)
+}
+
+/// `None` if the piece has to be sent from memory.
+fn write_from_file(stream: &TcpStream, piece: &Piece) -> Option<io::Result<usize>> {
+    let range = piece.file.as_ref()?;
+    let file = range.file.upgrade()?;
+    let descriptor = file.descriptor()?;
+    let mut position = range.position;
+    let written = stream.try_io(Interest::WRITABLE, || {
+        let sent = rustix::fs::sendfile(stream, descriptor, Some(&mut position), piece.len())?;
+        Ok(sent)
+    });
+    // Some file systems and sandboxes do not offer this call.
+    if let Err(error) = &written
+        && let Some(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP | Errno::PERM) =
+            Errno::from_io_error(error)
+    {
+        static LOGGED: Once = Once::new();
+        LOGGED.call_once(
+            || tracing::info!(%error, "sendfile is refused: records are copied instead"),
+        );
+        return None;
+    }
+    Some(written)
 }
 
 fn slices<'a>(pieces: impl Iterator<Item = &'a Piece>) -> Vec<IoSlice<'a>> {

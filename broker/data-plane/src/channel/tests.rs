@@ -190,7 +190,7 @@ fn small_and_large_frames_pass_in_both_directions_at_once_with_any_number_of_wor
 }
 
 #[test]
-fn a_piece_is_sent_from_its_file_while_that_is_open_and_otherwise_from_memory() {
+fn a_piece_is_sent_from_its_file_if_that_is_possible_and_otherwise_from_memory() {
     const POSITION: usize = 1_000;
     const LENGTH: usize = 5_000_000;
     let in_file = pattern(POSITION + LENGTH + 1);
@@ -213,7 +213,11 @@ fn a_piece_is_sent_from_its_file_while_that_is_open_and_otherwise_from_memory() 
         ]
     };
     let closed = Arc::downgrade(&open());
-    let frames = [frame_from(Arc::downgrade(&file)), frame_from(closed)].concat();
+    // The kernel refuses `sendfile` for it, as for some file systems.
+    let unsuitable = FileDisk::new().open("/dev/null".as_ref(), OpenMode::Existing);
+    let unsuitable = unsuitable.expect("it is opened");
+    let files = [Arc::downgrade(&file), closed, Arc::downgrade(&unsuitable)];
+    let frames = files.map(frame_from).concat();
     run(async {
         for threads in [0, 1] {
             let workers = Rc::new(Workers::default());
@@ -222,13 +226,14 @@ fn a_piece_is_sent_from_its_file_while_that_is_open_and_otherwise_from_memory() 
             let sender = sender.with_workers(&workers);
             let ((), (received, _)) = tokio::join!(
                 send_pieces(&sender.writer, frames.clone().into()),
-                receive_frames(&mut receiver.reader, 2),
+                receive_frames(&mut receiver.reader, 3),
             );
             assert!(
                 received[0] == in_file[POSITION..][..LENGTH],
                 "{threads} workers"
             );
             assert!(received[1] == in_memory, "{threads} workers");
+            assert!(received[2] == in_memory, "{threads} workers");
         }
     });
 }

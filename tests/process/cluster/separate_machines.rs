@@ -71,5 +71,5 @@ fn the_script_measures_a_cluster_and_leaves_nothing_on_its_hosts_even_after_an_e
     assert!(output.status.success(), "{output:?}");
     let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
     assert_eq!(result["messages"]["consumed"], 400, "{result}");
-    assert_eq!(result["parameters"]["replication"], 3, "{result}");
+    assert_eq!(result["parameters"]["rate"], 200, "{result}");
 }

@@ -8,8 +8,8 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
+use nix::time::{ClockId, clock_gettime};
 use rustix::process::{Resource, getrlimit};
-use rustix::time::{ClockId, Timespec, clock_gettime};
 
 /// Statistics of this process. Values that cannot be read are `None`.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ impl ProcessStats {
     pub fn read() -> Self {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         Self {
-            cpu: cpu_time(ClockId::ProcessCPUTime),
+            cpu: cpu_time(ClockId::CLOCK_PROCESS_CPUTIME_ID),
             resident_bytes: size_in(&status, "VmRSS:"),
             heap_bytes: size_in(&status, "RssAnon:"),
             open_files: std::fs::read_dir("/proc/self/fd")
@@ -45,7 +45,7 @@ impl ProcessStats {
 
 /// CPU time of the calling thread.
 pub fn thread_cpu_time() -> Duration {
-    cpu_time(ClockId::ThreadCPUTime)
+    cpu_time(ClockId::CLOCK_THREAD_CPUTIME_ID)
 }
 
 thread_local! {
@@ -69,10 +69,9 @@ fn queue_time(schedstat: &[u8]) -> Option<Duration> {
     Some(Duration::from_nanos(nanos))
 }
 
+/// Asks the C library. rustix would look for the kernel's vDSO itself, and crash where valgrind hides it.
 fn cpu_time(clock: ClockId) -> Duration {
-    let Timespec { tv_sec, tv_nsec } = clock_gettime(clock);
-    let seconds = u64::try_from(tv_sec).unwrap_or(0);
-    Duration::from_secs(seconds) + Duration::from_nanos(u64::try_from(tv_nsec).unwrap_or(0))
+    clock_gettime(clock).map_or(Duration::ZERO, Duration::from)
 }
 
 /// Finds a size in the process's status, and returns it in bytes.

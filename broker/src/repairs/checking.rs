@@ -109,13 +109,7 @@ pub(super) async fn check(
         let Some(ticket) = partition.driver().log().next_check(&check) else {
             return;
         };
-        let work = partition.begin_work();
-        let done = partition
-            .writer()
-            .background()
-            .run(move || ticket.run())
-            .await;
-        drop(work);
+        let done = partition.run_in_background(move || ticket.run()).await;
         let size_bytes = done.size_bytes();
         shard.counters().checked_bytes.add(size_bytes);
         if partition.is_deleted() {

@@ -30,6 +30,22 @@ impl Partition {
         Work(self.clone())
     }
 
+    /// Starts `work` on a thread of the partition's log directory, before the future is awaited. It
+    /// counts as [work](Self::begin_work) until the future has ended.
+    pub fn run_in_background<T, W>(self: &Rc<Self>, work: W) -> impl Future<Output = T> + use<T, W>
+    where
+        T: Send + 'static,
+        W: FnOnce() -> T + Send + 'static,
+    {
+        let registered = self.begin_work();
+        let running = self.writer().background().start_work(work);
+        async move {
+            let result = running.await;
+            drop(registered);
+            result
+        }
+    }
+
     /// Waits for `time`, or until the partition is closed or its archive state has changed.
     pub async fn linger(&self, time: Duration) {
         let stirred = self.stirred.notified();

@@ -18,7 +18,7 @@ const STARTED_MAX: usize = 16;
 
 /// The partitions with unsynced records.
 pub(super) struct Syncs {
-    /// Those whose fsync is not due yet.
+    /// The partitions whose fsync is not due yet.
     not_due: RefCell<Vec<Rc<Partition>>>,
     /// The others, by log directory.
     dirs: Vec<DueSyncs>,
@@ -134,14 +134,10 @@ impl Shard {
             return;
         };
         partition.flushing.is_writing_back.set(true);
-        let work = partition.begin_work();
+        let writing_back = partition.run_in_background(move || ticket.run());
+        let partition = partition.clone();
         tasks::spawn(async move {
-            let partition = work.partition();
-            partition
-                .writer()
-                .background()
-                .run(move || ticket.run())
-                .await;
+            writing_back.await;
             partition.flushing.is_writing_back.set(false);
         });
     }

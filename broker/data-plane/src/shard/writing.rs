@@ -99,15 +99,10 @@ impl Shard {
         let Some(ticket) = partition.driver_mut().log_mut().prepare() else {
             return;
         };
+        let preparing = partition.run_in_background(move || ticket.run());
         let partition = partition.clone();
-        let work = partition.begin_work();
         tasks::spawn(async move {
-            let prepared = partition
-                .writer()
-                .background()
-                .run(move || ticket.run())
-                .await;
-            drop(work);
+            let prepared = preparing.await;
             partition.driver_mut().log_mut().prepared(prepared);
         });
     }

@@ -164,7 +164,7 @@ impl Options {
                 "--test-threads" => {
                     options.threads = Some(value()?.parse().ok().filter(|count| *count > 0)?);
                 }
-                // `cargo test --workspace` and editors pass these to all test programs.
+                // Cargo and editors pass these to all test programs.
                 "--nocapture" | "--no-capture" | "--show-output" | "--include-ignored"
                 | "--quiet" | "-q" => {}
                 "--color" | "--format" => drop(value()?),

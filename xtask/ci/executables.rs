@@ -1,7 +1,7 @@
 //! Compiles all tests with one command, and finds their executables.
 //!
-//! Steps start the executables directly. `cargo test --workspace` would wait for the lock of the target
-//! directory, which clippy holds for minutes.
+//! Steps start the executables directly. Cargo would wait for the lock of the target directory,
+//! which clippy holds for minutes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -56,7 +56,7 @@ pub async fn watch<F: Future>(
     .await
 }
 
-/// What the kernel has counted for this thread since it started.
+/// The times of this thread since it started, as the kernel has counted them.
 #[derive(Clone, Copy, Debug)]
 struct ThreadTimes {
     running: Duration,

@@ -41,7 +41,7 @@ pub(super) struct SeekStart {
     batch: ExpectedBatch,
 }
 
-/// What is known about the batch at a [`SeekStart`].
+/// The batch that should be at a [`SeekStart`].
 #[derive(Clone, Copy, Debug)]
 enum ExpectedBatch {
     /// It is the next one from this offset on: a reader has stopped here, or the segment begins here.

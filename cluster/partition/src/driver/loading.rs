@@ -26,7 +26,7 @@ pub struct EntryLoad {
 #[derive(Debug, Default)]
 pub(super) struct Loads {
     followers: Vec<WaitingFollower>,
-    /// Those that the caller has not taken yet.
+    /// The loads that the caller has not taken yet.
     wanted: Vec<EntryLoad>,
 }
 

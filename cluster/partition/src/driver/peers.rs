@@ -38,7 +38,7 @@ pub(super) struct SendQueue {
     copy_from: CopyFrom,
     outgoing: Vec<OutgoingMessage>,
     pub(super) loads: Loads,
-    /// What the replica has yet to learn about messages that were not sent as it intended.
+    /// Events that tell the replica about messages that were not sent as it intended.
     reports: Vec<Event>,
 }
 

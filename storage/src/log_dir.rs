@@ -29,6 +29,7 @@ mod checkpoints;
 pub mod clearing;
 mod copies;
 mod error;
+mod fence;
 mod first_log;
 mod identity;
 mod incomplete;
@@ -97,6 +98,7 @@ pub struct LogDir {
     mappings: Arc<Mappings>,
     appended: AppendedBytes,
     partitions: Partitions,
+    fences: fence::Fences,
     incomplete: IncompleteLogs,
     checkpoints: Mutex<Checkpoints>,
     /// The partitions that are being copied.
@@ -205,6 +207,7 @@ impl LogDir {
             mappings: Arc::new(Mappings::new(options.mappings_max, boot.incarnation)),
             appended: AppendedBytes::default(),
             partitions,
+            fences: fence::Fences::default(),
             incomplete,
             checkpoints: Mutex::new(checkpoints),
             copies: Turns::default(),

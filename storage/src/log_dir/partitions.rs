@@ -317,7 +317,7 @@ impl LogDir {
         let checkpoint = self.checkpoint(topic_partition).filter(|_| is_there);
         let open = OpenLog {
             place: LogLocation {
-                disk: Arc::clone(&self.disk),
+                disk: self.fences.disk_for(topic_partition, &self.disk),
                 calls: Arc::clone(&self.calls),
                 directory_id: self.identity.directory_id,
                 directory: directory.into(),
@@ -462,6 +462,7 @@ impl LogDir {
     ) -> Result<PathBuf, DiskError> {
         let directory = self.path.join(topic_partition.to_string());
         let deleted = self.deletion_path(topic_partition, topic_id)?;
+        self.fences.close(topic_partition);
         disk::if_exists(self.disk.rename(&directory, &deleted))?;
         Ok(deleted)
     }

@@ -93,6 +93,7 @@ impl LogDir {
             }
             number += 1;
         };
+        self.fences.close(topic_partition);
         self.disk.rename(&from, &to)?;
         tracing::warn!(path = %from.display(), renamed = %to.display(),
             "renamed a directory that belongs to no partition of this cluster; delete it if you do not need it");

@@ -88,6 +88,26 @@ pub(super) fn damage(segment: &Segment, hole: &Hole) -> Damage {
     }
 }
 
+/// Whether the batch with offset `target` is larger than `max_bytes`, according to headers that are not
+/// verified. `false` if they cannot be read now. A damaged one is reported by a read that needs the batch.
+fn first_batch_exceeds(
+    written: &WrittenBytes,
+    start: SeekStart,
+    target: Offset,
+    max_bytes: usize,
+) -> bool {
+    let mut position = start.position;
+    while written.length().saturating_sub(position) > max_bytes as u64
+        && let Ok(Some(header)) = written.any_header(position)
+    {
+        if header.last_offset() >= target {
+            return header.size_bytes() > max_bytes;
+        }
+        position += header.size_bytes() as u64;
+    }
+    false
+}
+
 impl Log {
     /// Reads whole batches, beginning with the one that contains `from` and ending at or before
     /// `upper`. Returns at most `max_bytes`; with `at_least_one`, the first batch is returned even
@@ -140,6 +160,11 @@ impl Log {
         let at = self.segment_of(from);
         let written = self.written(at, waiting)?.for_returning();
         let start = self.start_of_seek(at, &written, from)?;
+        // A full response asks each of its remaining partitions for a few bytes. Verifying their first
+        // batches only to leave them out could take tens of milliseconds.
+        if !at_least_one && first_batch_exceeds(&written, start, from, max_bytes) {
+            return Ok(nothing);
+        }
         let wanted = WantedBatches {
             start,
             from,

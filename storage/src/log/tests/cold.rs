@@ -48,6 +48,29 @@ fn first_segment(world: &World) -> std::path::PathBuf {
 }
 
 #[test]
+fn a_batch_that_does_not_fit_into_a_read_is_not_verified() {
+    let mut world = World::new(LogConfig::default());
+    let value = "x".repeat(300_000);
+    // The last batch is verified when the log is opened.
+    for _ in 0..4 {
+        append(&mut world.log, vec![batch(1, &[&value])]).unwrap();
+    }
+    let mut log = world.reopen_clean().log;
+    let end = log.log_end_offset();
+    for from in [0, 1, 2].map(Offset::new) {
+        for max_bytes in [1_000, 200_000] {
+            let (read, _) =
+                persist(&mut log, |log| log.try_read(from, end, max_bytes, false)).unwrap();
+            assert!(read.records.is_empty());
+        }
+    }
+    let verified = log.segments[0].verified();
+    for position in [100, 400_000, 700_000] {
+        assert!(!verified.contains(position, position + 1), "{position}");
+    }
+}
+
+#[test]
 fn cold_records_give_a_ticket_and_can_be_read_after_it() {
     let mut world = cold();
     let end = Offset::new(BATCHES);

@@ -12,8 +12,8 @@ use klamm_storage::GroupId as Group;
 
 use super::events::PartitionEvent;
 use super::{Shard, in_sync};
-use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
+use crate::partition::{Partition, Work};
 use crate::peer::incoming::IncomingConnection;
 use crate::peer::link::{Link, MessageHandler};
 use crate::peer::wire::{Address, GreetingAcceptance, Purpose};
@@ -261,20 +261,22 @@ impl Shard {
             }
         }
         while let Some(load) = partition.driver_mut().take_load() {
-            tasks::spawn(self.clone().load_entries(partition.clone(), load));
+            tasks::spawn(self.clone().load_entries(partition.begin_work(), load));
         }
     }
 
-    /// Loads old entries for a follower, and then lets the replica send them.
-    async fn load_entries(self: Rc<Self>, partition: Rc<Partition>, load: EntryLoad) {
+    /// Loads old entries for a follower, and then lets the replica send them. `work` keeps the partition's
+    /// driver from being replaced meanwhile: another driver would not expect the result.
+    async fn load_entries(self: Rc<Self>, work: Work, load: EntryLoad) {
         let done = self.background.populate(load.ticket).await;
+        let partition = work.partition();
         if partition.is_deleted() {
             return;
         }
         let now = self.clock.now();
         partition
             .drive(|driver, outcomes| driver.entries_loaded(now, load.follower, done, outcomes));
-        self.handle_pending(&partition);
+        self.handle_pending(partition);
         self.peers.flush();
     }
 }

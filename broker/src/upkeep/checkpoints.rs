@@ -27,8 +27,14 @@ pub(super) async fn repeat(shard: Rc<Shard>, interval: Duration) {
 async fn write(shard: &Rc<Shard>) {
     let dirs = &shard.log_dirs;
     let _turn = dirs.checkpointing().await;
-    let written = dirs.write_checkpoints(&shard.background, &all(shard)).await;
-    dirs.checkpoints_written(written, &all(shard));
+    let mut partitions = shard.all_partitions();
+    let checkpoints = of_all(shard, &partitions);
+    let written = dirs
+        .write_checkpoints(&shard.background, &checkpoints)
+        .await;
+    // A new log may have taken the name of a deleted one meanwhile. The files do not describe it yet.
+    partitions.retain(|partition| !partition.is_deleted());
+    dirs.checkpoints_written(written, &of_all(shard, &partitions));
     incomplete::unmark_complete(shard).await;
     write_epochs(shard).await;
 }
@@ -50,10 +56,10 @@ async fn write_epochs(shard: &Shard) {
     }
 }
 
-/// The checkpoints of all partitions.
-fn all(shard: &Shard) -> Vec<(TopicPartition, LogCheckpoint)> {
-    let all = shard.all_partitions();
-    all.iter()
+/// The checkpoints of these partitions.
+fn of_all(shard: &Shard, partitions: &[Rc<Partition>]) -> Vec<(TopicPartition, LogCheckpoint)> {
+    partitions
+        .iter()
         .map(|partition| (partition.id().clone(), of(shard, partition)))
         .collect()
 }

@@ -73,7 +73,8 @@ pub enum CopyState {
     /// The copy's directory must still be renamed to that of the partition, which belongs to this
     /// topic.
     Unplaced(TopicName),
-    /// The directory is renamed, but the checkpoints may still describe the replaced log.
+    /// The directory is renamed, but the checkpoints may still describe the replaced log. A new log begins
+    /// in this state too, because they may describe a deleted one.
     Placed,
 }
 
@@ -110,6 +111,15 @@ impl GroupState {
         self.anchor
             .as_ref()
             .map_or(Offset::ZERO, Anchor::whole_from)
+    }
+
+    /// Whether the group has no state except the [mark of a new log](CopyState::Placed).
+    pub(crate) fn is_new(&self) -> bool {
+        let marked = Self {
+            copy: Some(CopyState::Placed),
+            ..Self::default()
+        };
+        *self == marked || *self == Self::default()
     }
 
     pub(super) fn apply(&mut self, record: &Record) {

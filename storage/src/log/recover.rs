@@ -83,7 +83,7 @@ impl Log {
         found: &BTreeMap<Offset, FoundFiles>,
     ) -> Result<(), OpenLogError> {
         let is_new = found.is_empty() && recovery_point == Offset::ZERO;
-        if is_new && self.raft == crate::GroupState::default() {
+        if is_new && self.raft.is_new() {
             return self.begin_new();
         }
         self.epochs = epochs_of(&self.raft, self.raft.first_index());

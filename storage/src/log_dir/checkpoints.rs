@@ -10,6 +10,8 @@ use parking_lot::MutexGuard;
 use super::{LogDir, SMALL_FILE_BYTES_MAX};
 use crate::checkpoint::{self, Offsets};
 use crate::disk::{self, Disk, DiskError};
+use crate::journal::GroupId;
+use crate::log::AppendError;
 
 const RECOVERY_POINTS_FILE: &str = "recovery-point-offset-checkpoint";
 const HIGH_WATERMARKS_FILE: &str = "replication-offset-checkpoint";
@@ -39,6 +41,24 @@ impl LogDir {
     /// has no checkpoint yet.
     pub fn checkpoint(&self, topic_partition: &TopicPartition) -> Option<LogCheckpoint> {
         self.checkpoints().get(topic_partition)
+    }
+
+    /// Call before a new log is created. The files know partitions only by name, so they may still describe
+    /// a deleted log. After a crash, its start offset would hide the new log's records, and its recovery
+    /// point would count missing ones as damage.
+    ///
+    /// So the journal marks the log like a copy: starts ignore its checkpoints until one has been written
+    /// for it. The mark needs no sync of its own, because the journal is synced before the first batch.
+    pub(super) fn disown_checkpoints(
+        &self,
+        topic_partition: &TopicPartition,
+        group: GroupId,
+    ) -> Result<(), AppendError> {
+        self.checkpoints().forget(topic_partition);
+        if self.journal.copy_state(group).is_none() {
+            self.journal.copy_placed(group)?;
+        }
+        Ok(())
     }
 
     /// Writes the four checkpoint files and records that they are durable. Blocks on the disk. No
@@ -80,7 +100,7 @@ impl LogDir {
     }
 
     /// Records that the checkpoints with these recovery points are durable. None of the logs may
-    /// have been truncated below its recovery point or replaced by a copy since. The journal can
+    /// have been truncated below its recovery point, deleted, or replaced by a copy since. The journal can
     /// then forget earlier truncations and installed copies; if it cannot write, it keeps
     /// remembering them.
     pub fn checkpoints_written(&self, checkpoints: &[(TopicPartition, LogCheckpoint)]) {

@@ -304,17 +304,22 @@ impl LogDir {
             });
         }
         let is_there = self.set_strays_aside(topic_partition, topic_id)?;
+        let group = group_of(topic_partition, topic_id);
+        // A directory without a group is that of a new log whose journal records a power loss has taken.
+        if !is_there || !self.journal.knows(group) {
+            self.disown_checkpoints(topic_partition, group)
+                .map_err(journal_or_disk)?;
+        }
         match is_there {
             true => self.partitions.insert(topic_partition, topic_id),
             false => self.create(&directory, topic_partition, topic_id)?,
         }
-        let group = group_of(topic_partition, topic_id);
         // The next start deletes the old log.
         let _old = self
             .place_copy(topic_partition, group)
             .map_err(journal_or_disk)?;
         self.checkpoints().accept_reports(topic_partition);
-        let checkpoint = self.checkpoint(topic_partition).filter(|_| is_there);
+        let checkpoint = self.checkpoint(topic_partition);
         let open = OpenLog {
             place: LogLocation {
                 disk: self.fences.disk_for(topic_partition, &self.disk),

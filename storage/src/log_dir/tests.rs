@@ -1,3 +1,5 @@
+mod successors;
+
 use std::io::IoSlice;
 
 use klamm_model::{BrokerId, Offset, TopicId};
@@ -242,51 +244,6 @@ fn a_deleted_partition_disappears_at_once_and_its_files_with_the_ticket() {
     let nothing = world.dir.delete_log(&partition(), TOPIC_ID).unwrap();
     nothing.run().unwrap();
     assert_eq!(names(), ["orders-0"]);
-}
-
-/// Deletes the partition, and creates one of a new topic with the same name. Then `late` finishes work
-/// for the old log, which must leave the files of the new one alone.
-fn assert_successor_is_untouched(mut world: World, late: impl FnOnce(&mut Log)) {
-    let _files = world.dir.delete_log(&partition(), TOPIC_ID).unwrap();
-    let new_id = TopicId::from_bytes([4; 16]);
-    let new = world
-        .dir
-        .open_log(&partition(), new_id, small_config(), NOW);
-    let mut old = std::mem::replace(&mut world.log, led(new.unwrap()));
-    append_many(&mut world.log, 1);
-    let names = world.names();
-    late(&mut old);
-    assert_eq!(world.names(), names);
-}
-
-#[test]
-fn a_late_roll_of_a_deleted_log_adds_no_segment_to_its_successor() {
-    let mut world = World::new(small_config());
-    append_many(&mut world.log, 5);
-    let too_large = entries(&world.log, vec![batch(1, &[&"x".repeat(1_000)])]);
-    let ticket = world.log.begin_append(too_large, NOW).unwrap();
-    assert_successor_is_untouched(world, |old| drop(old.append_done(ticket.run())));
-}
-
-#[test]
-fn a_late_sync_of_a_deleted_log_adds_no_snapshot_to_its_successor() {
-    let mut world = World::new(LogConfig {
-        snapshot_bytes: 1,
-        ..LogConfig::default()
-    });
-    append_many(&mut world.log, 3);
-    let ticket = world.log.begin_sync().unwrap().unwrap();
-    assert_successor_is_untouched(world, |old| drop(old.sync_done(ticket.run())));
-}
-
-#[test]
-fn late_retention_of_a_deleted_log_removes_no_segment_of_its_successor() {
-    let mut world = World::new(small_config());
-    append_many(&mut world.log, 40);
-    let before = Offset::new(25);
-    let ticket = world.log.delete_records(before, before).unwrap().unwrap();
-    ticket.make_durable().unwrap();
-    assert_successor_is_untouched(world, |_| drop(ticket.run()));
 }
 
 /// Its topic was restored with the same id while the files of its first log still existed.

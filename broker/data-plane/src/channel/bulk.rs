@@ -119,6 +119,12 @@ fn write_from_file(stream: &TcpStream, piece: &Piece) -> Option<io::Result<usize
         );
         return None;
     }
+    // The response has begun, so the client learns only that its connection ends.
+    if let Err(error) = &written
+        && Errno::from_io_error(error) == Some(Errno::IO)
+    {
+        tracing::error!(%error, "the disk does not return records that are being sent");
+    }
     Some(written)
 }
 

@@ -133,8 +133,9 @@ impl PartitionDriver {
 
     // ---- The end ----
 
-    /// Stops the partition because another log is about to replace this one. No ticket may be in
-    /// progress.
+    /// Stops the partition because its log is about to be deleted or replaced. The results of tickets
+    /// that are in progress are ignored. Before a replacement they must have ended, because they use the
+    /// log's paths.
     pub fn retire(&mut self) {
         self.stop();
         self.log.retire();

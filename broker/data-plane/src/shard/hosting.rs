@@ -351,7 +351,14 @@ fn remove_partition(shard: &Rc<Shard>, partition: &Rc<Partition>, removed: &mut 
     let bytes = partition.driver().log().size_bytes();
     shard.disks.note_removed(bytes, shard.clock.now(), delay);
     retire(shard, partition);
+    stop_for_good(partition);
     removed.add(partition.id(), partition.topic_id(), delay);
+}
+
+/// Call before a partition's files are deleted. Steps that wait behind a slow write would otherwise reach
+/// the journal later. If the replica has returned by then, they would replace its entries and its vote.
+fn stop_for_good(partition: &Partition) {
+    partition.driver_mut().retire();
 }
 
 /// Deletes logs that are no longer needed. Their names are free when this returns, their files are
@@ -385,6 +392,7 @@ pub fn remove_topic(
         // Waiting requests are told that the topic is gone, before its files are.
         partition.delete();
         shard.settle(std::slice::from_ref(partition));
+        stop_for_good(partition);
     }
     let Some(name) = name else { return };
     // This includes partitions that could not be opened. A copy that somebody made under another

@@ -9,7 +9,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::metrics::of_one;
+use super::moves::reassign;
 use super::{Cluster, Follower, leader_as_told, metadata, numbers};
+use crate::binary::moves::{alter, arrives};
 use crate::binary::small_disk::SmallDisk;
 use crate::binary::strace;
 use crate::client::Client;
@@ -72,7 +74,6 @@ fn a_leader_whose_write_hangs_withdraws_and_returns() {
     let victim = cluster.leader("t", 0);
     let other = (victim + 1) % 3;
     let hanging = HangingCalls::writes(&cluster, victim, "t");
-    // strace attaches to one thread after the other.
     eventually("another broker leads", || {
         producer.produce();
         (cluster.leader("t", 0) != victim).then_some(())
@@ -95,6 +96,51 @@ fn a_leader_whose_write_hangs_withdraws_and_returns() {
         (cluster.leader("t", 0) == victim).then_some(())
     });
     assert_eq!(cluster.values("t", 0), numbers(producer.sent));
+}
+
+/// If the replica returned meanwhile, records of the removed one would replace its entries and its vote.
+#[test]
+fn a_replica_that_is_removed_during_a_write_adds_nothing_to_the_journal_afterwards() {
+    let cluster = Cluster::start_with(&[("klamm.log.writer", "offload"), ("log.dirs", "a,b")]);
+    cluster.create_topic("t", 1);
+    let mut producer = Follower::new(&cluster, "t");
+    producer.produce();
+    cluster.await_health(0);
+    let leader = cluster.leader("t", 0);
+    let victim = (leader + 1) % 3;
+    let staying = [leader, (leader + 2) % 3].map(|at| cluster.id_of(at));
+    // The metadata are in the first log directory, and must not wait behind the write.
+    let data = cluster.slots[victim].dir.join("b");
+    assert_eq!(alter(&mut cluster.client(victim), ("t", 0), &data), 0);
+    arrives(&mut cluster.client(victim), ("t", 0), &data);
+    let segment = first_segment(&data, "t", 0);
+    let hanging = HangingCalls::start(&cluster, victim, "pwritev", FOREVER, &[segment]);
+    // The first of them that reaches the victim hangs. The change of the members waits behind it.
+    for _ in 0..20 {
+        producer.produce();
+    }
+    assert_eq!(
+        reassign(&mut cluster.client(leader), "t", Some(&staying)),
+        0
+    );
+    eventually("the replica is removed", || {
+        (!data.join("t-0").exists()).then_some(())
+    });
+
+    // The broker is ready again when the write has ended.
+    await_readiness(&cluster, victim, 503);
+    drop(hanging);
+    await_readiness(&cluster, victim, 200);
+    let journal = data.join("klamm.journal");
+    let dump = cluster.out(victim, &format!("dump {}", journal.display()));
+    let (before, after) = dump
+        .rsplit_once(" record: DropGroup")
+        .expect("it is dropped");
+    let group = before
+        .lines()
+        .next_back()
+        .expect("the line names the group");
+    assert!(!after.contains(group), "{dump}");
 }
 
 #[test]

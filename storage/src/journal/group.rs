@@ -74,7 +74,7 @@ pub enum CopyState {
     /// topic.
     Unplaced(TopicName),
     /// The directory is renamed, but the checkpoints may still describe the replaced log. A new log begins
-    /// in this state too, because they may describe a deleted one.
+    /// in this state too if they may describe a deleted one.
     Placed,
 }
 

@@ -47,13 +47,16 @@ impl LogDir {
     /// a deleted log. After a crash, its start offset would hide the new log's records, and its recovery
     /// point would count missing ones as damage.
     ///
-    /// So the journal marks the log like a copy: starts ignore its checkpoints until one has been written
+    /// In that case the journal marks the log like a copy: starts ignore its checkpoints until one has been written
     /// for it. The mark needs no sync of its own, because the journal is synced before the first batch.
     pub(super) fn disown_checkpoints(
         &self,
         topic_partition: &TopicPartition,
         group: GroupId,
     ) -> Result<(), AppendError> {
+        if !self.checkpoints().may_be_in_files(topic_partition) {
+            return Ok(());
+        }
         self.checkpoints().forget(topic_partition);
         if self.journal.copy_state(group).is_none() {
             self.journal.copy_placed(group)?;
@@ -96,7 +99,9 @@ impl LogDir {
         write(RECOVERY_POINTS_FILE, |it| Some(it.recovery_point))?;
         write(HIGH_WATERMARKS_FILE, |it| Some(it.high_watermark))?;
         write(LOG_STARTS_FILE, |it| Some(it.log_start_offset))?;
-        write(CLEANED_FILE, |it| it.cleaned_to)
+        write(CLEANED_FILE, |it| it.cleaned_to)?;
+        self.checkpoints().files_replaced(checkpoints);
+        Ok(())
     }
 
     /// Records that the checkpoints with these recovery points are durable. None of the logs may
@@ -135,6 +140,8 @@ pub(super) struct Checkpoints {
     /// Partitions whose log was replaced by a copy and not opened since. Checkpoints reported for
     /// them describe the replaced log.
     replaced: BTreeSet<TopicPartition>,
+    /// Partitions whose checkpoints were forgotten, but may be in the files, or on their way there.
+    forgotten: BTreeSet<TopicPartition>,
 }
 
 impl Checkpoints {
@@ -161,6 +168,7 @@ impl Checkpoints {
             log_starts: read(LOG_STARTS_FILE)?,
             cleaned: read(CLEANED_FILE)?,
             replaced: BTreeSet::new(),
+            forgotten: BTreeSet::new(),
         })
     }
 
@@ -186,7 +194,7 @@ impl Checkpoints {
 
     /// Replaces the checkpoints of a partition.
     pub(super) fn note(&mut self, topic_partition: &TopicPartition, checkpoint: &LogCheckpoint) {
-        self.forget(topic_partition);
+        self.remove(topic_partition);
         let LogCheckpoint {
             recovery_point,
             high_watermark,
@@ -214,6 +222,27 @@ impl Checkpoints {
 
     /// Forgets the checkpoints of a partition, because they describe another log.
     pub(super) fn forget(&mut self, topic_partition: &TopicPartition) {
+        self.remove(topic_partition);
+        self.forgotten.insert(topic_partition.clone());
+    }
+
+    /// Whether a file may have a row with this name.
+    fn may_be_in_files(&self, topic_partition: &TopicPartition) -> bool {
+        self.get(topic_partition).is_some()
+            || self.cleaned.contains_key(topic_partition)
+            || self.forgotten.contains(topic_partition)
+    }
+
+    /// Call when all four files have only these rows. The rows for the next write are collected after this
+    /// one has ended, so those of a log that is already deleted cannot return.
+    fn files_replaced(&mut self, rows: &[(TopicPartition, LogCheckpoint)]) {
+        let forgotten = std::mem::take(&mut self.forgotten);
+        let names = rows.iter().map(|(topic_partition, _)| topic_partition);
+        let still_written = names.filter(|name| forgotten.contains(*name));
+        self.forgotten = still_written.cloned().collect();
+    }
+
+    fn remove(&mut self, topic_partition: &TopicPartition) {
         self.recovery_points.remove(topic_partition);
         self.high_watermarks.remove(topic_partition);
         self.log_starts.remove(topic_partition);

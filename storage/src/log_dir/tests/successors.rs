@@ -101,3 +101,29 @@ fn the_first_checkpoint_of_a_new_log_counts() {
     open_new(&dir);
     assert_eq!(dir.checkpoint(&partition()), Some(world.checkpoint()));
 }
+
+#[test]
+fn a_checkpoint_that_was_taken_before_the_deletion_is_not_inherited_either() {
+    let mut world = World::new(LogConfig::default());
+    append_many(&mut world.log, 20);
+    world.log.sync().unwrap();
+    let rows = [(partition(), world.checkpoint())];
+    let _files = world.dir.delete_log(&partition(), TOPIC_ID).unwrap();
+    led(open_new(&world.dir)).sync().unwrap();
+    world.dir.write_checkpoint_files(&rows).unwrap();
+    world.disk.restart(Crash::Kill);
+    let log = open_new(&open_dir(&world.disk).unwrap());
+    assert_eq!(log.log_end_offset(), Offset::ZERO);
+}
+
+#[test]
+fn a_new_log_is_marked_only_while_the_checkpoint_files_may_have_its_name() {
+    let is_marked = |dir: &LogDir| dir.journal().copy_state(open_new(dir).group()).is_some();
+    let (_disk, dir) = with_outdated_checkpoints();
+    dir.write_checkpoints(&[]).unwrap();
+    assert!(!is_marked(&dir));
+
+    let (disk, _dir) = with_outdated_checkpoints();
+    disk.restart(Crash::Kill);
+    assert!(is_marked(&open_dir(&disk).unwrap()));
+}

@@ -94,9 +94,15 @@ impl TableBuilder {
     ///
     /// # Panics
     ///
-    /// The batch is outside the range or comes before one that was already added.
+    /// The batch has records outside the range, or comes before one that was already added.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<(), SchemaWanted> {
-        let (mut first, end) = (batch.base_offset(), batch.next_offset());
+        let mut first = batch.base_offset();
+        let end = batch.next_offset();
+        // Records may have been dropped since the plan was made. One empty batch stands for all of them,
+        // and may end after the range. `finish` counts the rest of the range as a gap.
+        if batch.header().record_count() == 0 && end > self.plan.range.end() {
+            return Ok(());
+        }
         if self.next == self.plan.range.base() && end > self.next {
             first = first.max(self.next);
         }

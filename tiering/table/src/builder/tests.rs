@@ -165,6 +165,13 @@ fn a_plan_without_records_makes_no_file() {
 }
 
 #[test]
+fn the_placeholder_of_dropped_records_may_end_after_the_plan() {
+    let dropped = RecordBatch::placeholder(Offset::new(4)..Offset::new(20), LeaderEpoch(4), AT);
+    let files = build(plan(3, 10), &raw(), &[batch(3, &[b"kept"]), dropped]);
+    assert_eq!((files.audit.rows, files.audit.gaps), (1, 6));
+}
+
+#[test]
 #[should_panic(expected = "in order")]
 fn batches_must_be_added_in_order() {
     build(plan(0, 9), &raw(), &[batch(3, &[b"b"]), batch(3, &[b"b"])]);

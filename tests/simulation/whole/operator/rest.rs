@@ -70,6 +70,8 @@ impl World {
     }
 
     fn follow_advice(self: &Rc<Self>) {
+        // If most of the wrong clocks happen to agree, the other brokers withdraw.
+        self.hosts.iter().for_each(|host| host.wall_error_ms.set(0));
         let in_use = self.in_use().into_iter();
         if in_use.filter(|broker| !self.duty(*broker).drains()).count() < 3 {
             self.add_broker();

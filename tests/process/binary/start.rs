@@ -40,7 +40,7 @@ fn without_arguments_the_broker_starts_and_explains_how_to_stop_it() {
         process.says("listening: PLAINTEXT://127.0.0.1:9092");
         process.says("data: klamm-data");
         process.says("broker 1 of cluster");
-        let lines = process.lines().len();
+        let lines = process.lines_without_stalls().len();
         assert!(lines <= 6, "a few lines: {lines}");
         let mark = dir.join("klamm-data").join(CLEAN_MARK);
         assert!(!mark.exists());

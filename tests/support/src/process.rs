@@ -139,6 +139,14 @@ impl Process {
         self.log().state.lock().lines.clone()
     }
 
+    /// The lines for tests that count them. A broker reports a stall whenever the machine is busy, so those
+    /// reports are left out.
+    pub fn lines_without_stalls(&self) -> Vec<String> {
+        let mut lines = self.lines();
+        lines.retain(|line| !line.contains("the data plane has stalled"));
+        lines
+    }
+
     /// Waits for the first line that contains `text`. If there is none in time, or the process has
     /// ended, the error contains all its lines.
     pub fn line_with(&self, text: &str) -> Result<String, String> {

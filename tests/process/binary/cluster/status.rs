@@ -19,7 +19,7 @@ fn an_outage_is_one_error_and_status_explains_it_without_a_controller() {
     let mut lost = [cluster.id_of(1), cluster.id_of(2)];
     lost.sort_unstable();
     let advice = format!("start brokers {} and {}", lost[0], lost[1]);
-    let before = cluster.broker(0).process.lines().len();
+    let before = cluster.broker(0).process.lines_without_stalls().len();
     cluster.kill(1);
     cluster.kill(2);
     for text in ["20 partitions have no leader", "the metadata cannot change"] {
@@ -38,7 +38,7 @@ fn an_outage_is_one_error_and_status_explains_it_without_a_controller() {
     assert_eq!(of_one(&cluster, 0, "klamm_metadata_has_majority"), 0);
     // Supervisors restart a broker that fails this check, which would not help here.
     cluster.out(0, "cluster health --self");
-    let lines = cluster.broker(0).process.lines().split_off(before);
+    let lines = &cluster.broker(0).process.lines_without_stalls()[before..];
     assert_eq!(
         lines.len(),
         5,

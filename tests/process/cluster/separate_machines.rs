@@ -1,5 +1,8 @@
 //! The script that measures latency on separate machines, with network namespaces as machines.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use std::process::Output;
 
 use super::network::{self, Network};
@@ -26,12 +29,25 @@ fn ssh_into(network: &Network, folder: &TempDir) -> String {
     format!("sh {}", path.display())
 }
 
+/// Writes a program that starts `klamm`, and notes its arguments in `klamm.arguments`.
+fn noting_klamm(folder: &TempDir) -> PathBuf {
+    let script = format!(
+        "#!/bin/sh\necho \"$*\" >\"$0.arguments\"\nexec '{}' \"$@\"\n",
+        binary().display()
+    );
+    let path = folder.path().join("klamm");
+    std::fs::write(&path, script).expect("it is written");
+    std::fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("it exists");
+    path
+}
+
 #[test]
 fn the_script_measures_a_cluster_and_leaves_nothing_on_its_hosts_even_after_an_error() {
     network::require();
     let network = Network::new(BROKERS + 1);
     let folder = TempDir::new();
     let ssh = ssh_into(&network, &folder);
+    let klamm = noting_klamm(&folder);
     let data = folder.path().join("the brokers' data");
     std::fs::create_dir(&data).expect("it is created");
     let measure = |brokers: &str| -> Output {
@@ -39,7 +55,7 @@ fn the_script_measures_a_cluster_and_leaves_nothing_on_its_hosts_even_after_an_e
         script.args(["--brokers", brokers, "--ssh-command", &ssh]);
         script.args(["--clients", &network.address(CLIENT).to_string()]);
         script.arg("--data").arg(&data);
-        script.arg("--klamm").arg(binary());
+        script.arg("--klamm").arg(&klamm);
         script.arg("--remote-klamm").arg(binary());
         script.args([
             "--",
@@ -72,4 +88,6 @@ fn the_script_measures_a_cluster_and_leaves_nothing_on_its_hosts_even_after_an_e
     let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
     assert_eq!(result["messages"]["consumed"], 400, "{result}");
     assert_eq!(result["parameters"]["rate"], 200, "{result}");
+    let arguments = std::fs::read_to_string(klamm.with_extension("arguments")).expect("it has run");
+    assert!(arguments.contains("--replication 3"), "{arguments}");
 }

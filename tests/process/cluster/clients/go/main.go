@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -163,6 +164,13 @@ func assigned(ctx context.Context, client string, consumer *kgo.Client, given []
 	}
 }
 
+// isClosedByBroker recognizes the errors of a connection to a broker that is stuck. Such a broker closes its
+// clients' connections on purpose.
+func isClosedByBroker(err error) bool {
+	var closed *kgo.ErrFirstReadEOF
+	return errors.As(err, &closed) || errors.Is(err, syscall.ECONNRESET)
+}
+
 func poll(client string, consumer *kgo.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	fetches := consumer.PollRecords(ctx, 500)
@@ -171,7 +179,7 @@ func poll(client string, consumer *kgo.Client) {
 	fetches.EachError(func(_ string, _ int32, err error) {
 		// After an error of the group's session, franz-go joins again by itself.
 		var session *kgo.ErrGroupSession
-		joinsAgain := errors.As(err, &session) && isDialError(err)
+		joinsAgain := errors.As(err, &session) && (isDialError(err) || isClosedByBroker(err))
 		if joinsAgain {
 			consumer.ForceMetadataRefresh()
 		}

@@ -115,7 +115,7 @@ fn a_replica_that_is_removed_during_a_write_adds_nothing_to_the_journal_afterwar
     arrives(&mut cluster.client(victim), ("t", 0), &data);
     let segment = first_segment(&data, "t", 0);
     let hanging = HangingCalls::start(&cluster, victim, "pwritev", FOREVER, &[segment]);
-    // The first of them that reaches the victim hangs. The change of the members waits behind it.
+    // The first record that reaches the victim hangs. The change of the members waits behind it.
     for _ in 0..20 {
         producer.produce();
     }

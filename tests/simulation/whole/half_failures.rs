@@ -53,7 +53,7 @@ impl HalfFailure {
 
 impl World {
     pub(super) async fn run_with_a_half_failure(self: Rc<Self>, failure: HalfFailure) -> RunResult {
-        self.hosts.iter().for_each(|host| host.wall_error_ms.set(0));
+        self.set_clocks_right();
         self.begin_quietly(BEGINNING).await;
         self.await_health().await;
         let victim = self.leads_most();
@@ -72,7 +72,7 @@ impl World {
             sleep(PERIOD).await;
             self.check_progress(begun);
         }
-        self.hosts[victim].wall_error_ms.set(0);
+        self.set_clocks_right();
         self.heal().await;
         self.await_health().await;
         self.settle().await

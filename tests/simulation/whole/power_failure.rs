@@ -24,9 +24,7 @@ const WORKING_MS: u64 = 4_000;
 impl World {
     pub(super) async fn run_with_a_power_failure(self: Rc<Self>) -> RunResult {
         // Only the timeout ends a transaction whose producer is gone.
-        for host in &self.hosts {
-            host.wall_error_ms.set(0);
-        }
+        self.set_clocks_right();
         self.is_healed.set(true);
         self.begin();
         self.wait_for(BEGINNING, Self::is_led).await;

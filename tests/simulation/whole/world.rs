@@ -145,6 +145,12 @@ impl World {
 
     // ---- Random numbers ----
 
+    pub(super) fn set_clocks_right(&self) {
+        for host in &self.hosts {
+            host.wall_error_ms.set(0);
+        }
+    }
+
     pub(super) fn random(&self) -> RefMut<'_, Random> {
         self.random.borrow_mut()
     }

@@ -27,7 +27,7 @@ const CATCHING_UP: Duration = Duration::from_secs(60);
 impl World {
     pub(super) async fn run_with_wrong_archives(self: Rc<Self>) -> RunResult {
         mounts::reset();
-        self.hosts.iter().for_each(|host| host.wall_error_ms.set(0));
+        self.set_clocks_right();
         self.begin_quietly(BEGINNING).await;
         let older = mounts::copy();
         sleep(Duration::from_secs(1)).await;

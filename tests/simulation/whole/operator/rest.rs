@@ -71,7 +71,7 @@ impl World {
 
     fn follow_advice(self: &Rc<Self>) {
         // If most of the wrong clocks happen to agree, the other brokers withdraw.
-        self.hosts.iter().for_each(|host| host.wall_error_ms.set(0));
+        self.set_clocks_right();
         let in_use = self.in_use().into_iter();
         if in_use.filter(|broker| !self.duty(*broker).drains()).count() < 3 {
             self.add_broker();

@@ -54,7 +54,10 @@ fn find(
     }
     leader_epoch::check(wanted.current_leader_epoch, driver.leader_epoch())?;
     let asked = LeaderEpoch(wanted.leader_epoch);
-    Ok(partition
-        .epoch_end_offset(&driver, asked)
-        .map(|(epoch, end)| (epoch.0, end.get())))
+    let ended = partition.epoch_end_offset(&driver, asked);
+    // The epoch may be a successor's. If it were denied, the consumer would reset its position.
+    if ended.is_none() && driver.may_be_replaced(shard.clock.now()) {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+    Ok(ended.map(|(epoch, end)| (epoch.0, end.get())))
 }

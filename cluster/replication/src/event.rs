@@ -69,8 +69,8 @@ pub enum Event {
     /// lost, and perhaps entries that were not synced.
     PeerRestarted(ReplicaId),
     /// The broker of another replica is known to be down, so its followers need not wait for the
-    /// election timeout. They stand for election in the order of their ids, newcomers last. Ignored
-    /// by replicas that do not follow `leader`.
+    /// election timeout. They stand for election in the order of their ids, newcomers last. A
+    /// leader notes that it [may be replaced](crate::Replica::may_be_replaced).
     LeaderUnreachable {
         /// The replica on the broker that is down.
         leader: ReplicaId,

@@ -218,6 +218,7 @@ impl Replica {
             Event::LogBegins { first } => self.consensus.log_begins(first),
             Event::PeerRestarted(peer) => self.peer_restarted(peer),
             Event::LeaderUnreachable { leader, newcomers } => {
+                self.peers.became_unreachable(leader);
                 self.leader_unreachable(leader, &newcomers);
             }
             Event::ChangeMembers(wanted) => self.change_members(wanted, effects),

@@ -6,6 +6,7 @@ pub(super) mod connection;
 pub(super) mod consumer;
 pub(super) mod member;
 mod offsets;
+pub(super) mod outdated;
 pub(super) mod permissions;
 pub(super) mod producer;
 pub(super) mod reader;

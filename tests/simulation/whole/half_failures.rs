@@ -12,6 +12,7 @@ use klamm_operations::{Query, Verdict};
 use klamm_simulation::history::event::Event;
 use tokio::time::{Instant, sleep};
 
+use super::clients::outdated;
 use super::settle::RunResult;
 use super::world::World;
 
@@ -78,7 +79,7 @@ impl World {
         self.settle().await
     }
 
-    fn begin_half_failure(&self, failure: HalfFailure, victim: usize) {
+    fn begin_half_failure(self: &Rc<Self>, failure: HalfFailure, victim: usize) {
         let end = Instant::now() + WITHDRAWAL + PERIODS * PERIOD;
         match failure {
             HalfFailure::DiskHangs => self.hosts[victim].disk_stalls_until.set(end),
@@ -87,7 +88,10 @@ impl World {
                     .iter()
                     .for_each(|host| host.disk_stalls_until.set(end));
             }
-            HalfFailure::Isolation => self.network.isolated.set(Some(victim)),
+            HalfFailure::Isolation => {
+                outdated::start_for_leader(self, victim);
+                self.network.isolated.set(Some(victim));
+            }
             HalfFailure::CutLink => {
                 let mut others = self.in_use();
                 others.retain(|place| *place != victim);

@@ -44,7 +44,7 @@ pub(super) struct Plan {
     pub(super) version: i16,
     /// Whether the consumer may read from followers (KIP-392).
     pub(super) may_follow: bool,
-    shard: Rc<Shard>,
+    pub(super) shard: Rc<Shard>,
     listener: usize,
     context: FetchContext,
 }

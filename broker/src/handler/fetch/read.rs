@@ -178,7 +178,16 @@ fn read_partition(
     if planned.unreadable.get() {
         return Err(ErrorCode::KafkaStorageError.into());
     }
-    read_from(plan, planned, &mut partition.driver_mut(), limits)
+    let mut driver = partition.driver_mut();
+    match read_from(plan, planned, &mut driver, limits) {
+        // The offset may be a successor's. If it were denied, the consumer would reset its position.
+        Err(ReadObstacle::Refused(ErrorCode::OffsetOutOfRange))
+            if driver.may_be_replaced(plan.shard.clock.now()) =>
+        {
+            Err(ErrorCode::NotLeaderOrFollower.into())
+        }
+        result => result,
+    }
 }
 
 /// Replaces an error code that older clients do not know: they would give up, but look for another

@@ -143,6 +143,12 @@ impl PartitionDriver {
         replica.map_or(0, |replica| replica.responsive_voters(now, within))
     }
 
+    /// See [`Replica::may_be_replaced`].
+    pub fn may_be_replaced(&self, now: Instant) -> bool {
+        let replica = self.replica.get();
+        replica.is_some_and(|replica| replica.may_be_replaced(now))
+    }
+
     /// See [`Replica::written_by`].
     pub fn written_by(&self, count: usize) -> LogIndex {
         let replica = self.replica.get();

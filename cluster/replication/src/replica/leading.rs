@@ -6,6 +6,7 @@ use klamm_model::raft::{DataEntry, LogEntry, Placement};
 use klamm_model::{Instant, LogIndex, RecordBatch};
 
 use super::{Leadership, Replica};
+use crate::election::{ELECTION_TICKS, TICK};
 use crate::{Effect, Position, ReplicaId};
 
 impl Replica {
@@ -146,6 +147,23 @@ impl Replica {
             return voters.count();
         }
         voters.filter(responds).count()
+    }
+
+    /// Whether this replica leads, but the others may have elected a successor: a majority has been
+    /// silent for the shortest election timeout. raft-rs takes up to two timeouts to step down. Until then,
+    /// an offset or an epoch that this log lacks may exist nevertheless.
+    pub fn may_be_replaced(&self, now: Instant) -> bool {
+        // A sleeping leader is woken when a broker becomes unreachable.
+        if !self.consensus.is_leader() || self.is_asleep() {
+            return false;
+        }
+        let timeout = TICK * ELECTION_TICKS as u32;
+        // On waking up, all voters count as heard, even those that have been silent for a while.
+        let follows = |voter: ReplicaId| {
+            self.peers.was_heard(voter, now, timeout) && !self.peers.is_unreachable(voter)
+        };
+        let electorate = self.configurations.electorate(self.id);
+        !electorate.have_majority(|voter| voter == self.id || follows(voter))
     }
 
     /// The other members, and the last entry that each is known to have written. Only a leader

@@ -23,6 +23,8 @@ struct Peer {
     /// When the member last sent a message of the leader's term. raft-rs only records whether it
     /// did since the last check.
     heard: Option<Instant>,
+    /// Whether the member's broker was reported as unreachable since then.
+    is_unreachable: bool,
     /// The life in which the member has last reported that it may have lost entries.
     recovering_life: Option<u64>,
 }
@@ -34,6 +36,7 @@ impl Peer {
             written: LogIndex::ZERO,
             committed: LogIndex::ZERO,
             heard: None,
+            is_unreachable: false,
             recovering_life: None,
         }
     }
@@ -65,6 +68,13 @@ impl Peers {
     pub(super) fn heard(&mut self, peer: ReplicaId, now: Instant) {
         if let Some(peer) = self.of(peer) {
             peer.heard = Some(now);
+            peer.is_unreachable = false;
+        }
+    }
+
+    pub(super) fn became_unreachable(&mut self, peer: ReplicaId) {
+        if let Some(peer) = self.of(peer) {
+            peer.is_unreachable = true;
         }
     }
 
@@ -123,6 +133,11 @@ impl Peers {
         let peer = others.find(|other| other.id == peer);
         let heard = peer.and_then(|peer| peer.heard);
         heard.is_some_and(|heard| now <= heard + within)
+    }
+
+    pub(super) fn is_unreachable(&self, peer: ReplicaId) -> bool {
+        let mut others = self.others.iter();
+        others.any(|other| other.id == peer && other.is_unreachable)
     }
 
     pub(super) fn written(&self) -> impl Iterator<Item = (ReplicaId, LogIndex)> + '_ {

@@ -47,6 +47,7 @@ scripts! {
     "unreachable.txt": a_leader_that_is_known_to_be_gone_is_replaced_at_once,
     "preferred.txt": a_preferred_replica_does_not_wait_for_a_time_out,
     "responsive.txt": a_leader_knows_which_voters_respond,
+    "replaced_leader.txt": a_leader_knows_when_it_may_have_a_successor,
     "sleep.txt": an_idle_group_falls_asleep_together,
     "wake_leader.txt": whatever_happens_wakes_a_sleeping_leader,
     "wake_follower.txt": a_sleeping_follower_wakes_for_its_leader_and_without_it,
@@ -205,6 +206,10 @@ impl World {
                 format!("  {}\n", replica.wants_copy(end))
             }
             "responsive" => self.responsive(number(arguments[0])),
+            "replaced?" => {
+                let replica = self.replica.as_ref().unwrap();
+                format!("  {}\n", replica.may_be_replaced(self.now))
+            }
             "asleep?" => self.sleep(),
             "quiet-leader" => self.silently(&QUIET_LEADER),
             "sleeping-leader" => self.silently(&QUIET_LEADER) + &self.silently(&TO_SLEEP),

@@ -471,6 +471,7 @@ fn begin_serving(
         let configured = &shard.config().listeners[index];
         let acceptor = Acceptor {
             listener,
+            backlog: shard.config().network.listen_backlog,
             index,
             name: configured.name.as_str().into(),
             security: ListenerSecurity {

@@ -13,6 +13,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use super::connection::{Connection, FrameHandler, NetShared, Origin, Sender};
 use super::handshakes::{Handshakes, TlsListener};
 use super::session::Session;
+use super::watchdog::WatchedListener;
 use crate::channel::{Channel, Listener, Stream};
 use crate::clock::Clock;
 use crate::counters::Refusal;
@@ -76,6 +77,8 @@ pub struct ListenerSecurity {
 pub struct Acceptor {
     /// The listening socket, from [`bind`].
     pub listener: Listener,
+    /// The [backlog](SocketConfig::backlog) with which it was bound.
+    pub backlog: i32,
     /// Index into the configured list of listeners.
     pub index: usize,
     /// The listener's name. Its limits for connections apply to all listeners with this name.
@@ -94,12 +97,12 @@ pub struct Acceptor {
 
 impl Acceptor {
     /// Accepts until the task is dropped.
-    pub async fn run(self) {
-        let _watched = self.shared.watchdog.watch_listener(&self.listener);
+    pub async fn run(mut self) {
+        let watched = self.shared.watchdog.watch_listener(&self.listener);
         let failing = Cell::new(false);
         loop {
             self.wait_for_leave().await;
-            match self.listener.accept().await {
+            match self.accept(watched.as_deref()).await {
                 Ok((stream, peer)) => {
                     failing.set(false);
                     // Another listener may have used up the limit meanwhile.
@@ -114,6 +117,21 @@ impl Acceptor {
                     }
                     tokio::time::sleep(ACCEPT_ERROR_PAUSE).await;
                 }
+            }
+        }
+    }
+
+    /// Waits for the next connection. Restarts the listener if the watchdog has stopped it.
+    async fn accept(
+        &mut self,
+        watched: Option<&WatchedListener>,
+    ) -> io::Result<(Stream, SocketAddr)> {
+        loop {
+            match (self.listener.accept().await, watched) {
+                (Err(error), Some(watched)) if WatchedListener::is_stop(&error) => {
+                    self.listener = watched.restart(self.backlog)?;
+                }
+                (accepted, _) => return accepted,
             }
         }
     }

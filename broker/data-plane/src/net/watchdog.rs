@@ -2,13 +2,13 @@
 //!
 //! The other brokers take over its partitions after 1.5 s. But clients wait for their responses until
 //! their own timeouts, which are 30 to 60 s, and the system even accepts new connections. So a thread of
-//! its own closes both, and clients ask other brokers for the new leaders.
+//! its own closes the connections and stops the listeners, and clients ask other brokers for the new leaders.
 //!
 //! A producer that is disconnected sends its records again, which duplicates them unless it is idempotent.
 //! So clients are left alone if no other broker can take over.
 
 use std::io::{self, Read as _};
-use std::net::{Shutdown, TcpListener, TcpStream, ToSocketAddrs as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -28,7 +28,7 @@ pub const REPLICAS_FOR_TAKEOVER: usize = 3;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 /// How often the data plane's heartbeat is checked.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How often new connections are closed while it is stuck.
+/// How often the listeners are stopped while it is stuck. The data plane starts them again whenever it runs.
 const REFUSING_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The sockets of clients. The references are weak, so that they keep no socket open.
@@ -37,8 +37,48 @@ pub struct Watchdog {
     is_started: AtomicBool,
     /// The peer ports of the other brokers.
     other_brokers: Mutex<Vec<Address>>,
-    listeners: Mutex<Vec<Weak<TcpListener>>>,
+    listeners: Mutex<Vec<Weak<WatchedListener>>>,
     connections: Mutex<Vec<Arc<WatchedConnection>>>,
+}
+
+/// A listening socket that the watchdog can stop.
+#[derive(Debug)]
+pub(super) struct WatchedListener {
+    socket: TcpListener,
+    address: SocketAddr,
+}
+
+impl WatchedListener {
+    /// Makes the system refuse connections, as for a broker that is down. Accepting and closing them is not
+    /// enough: franz-go takes that for a wrong TLS setting, and does not look for another coordinator.
+    fn stop(&self) {
+        let socket = SockRef::from(&self.socket);
+        // Linux remembers the shutdown of a socket that is stopped already. All connections that are accepted
+        // later would inherit it, and end at once.
+        if socket.is_listener().unwrap_or(false) {
+            socket.shutdown(Shutdown::Read).ok();
+        }
+    }
+
+    /// Whether an error of `accept` means that the watchdog has stopped the listener.
+    pub(super) fn is_stop(error: &io::Error) -> bool {
+        error.kind() == io::ErrorKind::InvalidInput
+    }
+
+    /// Listens again after a stop. The result has to replace the former listener, which tokio regards as
+    /// closed for good.
+    pub(super) fn restart(&self, backlog: i32) -> io::Result<Listener> {
+        // Before listening, so that the restart is repeated if no file descriptor is left.
+        let duplicate = self.socket.try_clone()?;
+        let socket = SockRef::from(&self.socket);
+        // The stop has released the port only if the system had chosen it.
+        match socket.bind(&self.address.into()) {
+            Err(error) if error.kind() != io::ErrorKind::InvalidInput => return Err(error),
+            Ok(()) | Err(_) => socket.listen(backlog)?,
+        }
+        let listener = tokio::net::TcpListener::from_std(duplicate)?;
+        Ok(Listener::Tcp(listener))
+    }
 }
 
 /// The state that the watchdog shares with one connection.
@@ -89,7 +129,7 @@ impl Watchdog {
     }
 
     /// Watches a listener until the result is dropped.
-    pub(super) fn watch_listener(&self, listener: &Listener) -> Option<Arc<TcpListener>> {
+    pub(super) fn watch_listener(&self, listener: &Listener) -> Option<Arc<WatchedListener>> {
         let Listener::Tcp(listener) = listener else {
             return None;
         };
@@ -97,9 +137,12 @@ impl Watchdog {
             return None;
         }
         let duplicate = listener.as_fd().try_clone_to_owned().ok()?;
-        let duplicate = Arc::new(TcpListener::from(duplicate));
-        self.listeners.lock().push(Arc::downgrade(&duplicate));
-        Some(duplicate)
+        let watched = Arc::new(WatchedListener {
+            socket: duplicate.into(),
+            address: listener.local_addr().ok()?,
+        });
+        self.listeners.lock().push(Arc::downgrade(&watched));
+        Some(watched)
     }
 
     /// Watches a connection until it is closed.
@@ -131,6 +174,8 @@ impl Watchdog {
             if !self.can_others_take_over() || !is_stuck() {
                 continue;
             }
+            // First, so that clients cannot connect again.
+            self.refuse_new();
             let disconnected = self.disconnect_all();
             while is_stuck() {
                 self.refuse_new();
@@ -162,8 +207,7 @@ impl Watchdog {
 
     fn refuse_new(&self) {
         for listener in self.listeners.lock().iter().filter_map(Weak::upgrade) {
-            // The listener does not block, and dropping a connection closes it.
-            while listener.accept().is_ok() {}
+            listener.stop();
         }
     }
 }
@@ -184,4 +228,34 @@ fn probe(address: &Address) -> io::Result<()> {
 #[expect(clippy::disallowed_methods, reason = "this thread only waits")]
 fn sleep(time: Duration) {
     std::thread::sleep(time);
+}
+
+#[tokio::test]
+async fn a_stopped_listener_refuses_connections_until_it_is_restarted_on_the_same_port() {
+    let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
+    let mut listener = Listener::Tcp(socket);
+    let watchdog = Watchdog {
+        is_started: true.into(),
+        ..Watchdog::default()
+    };
+    let watched = watchdog.watch_listener(&listener).unwrap();
+    // The system has chosen the port for the first round, and the restart for the second.
+    for _ in 0..2 {
+        watchdog.refuse_new();
+        watchdog.refuse_new();
+        let refusal = TcpStream::connect(address).unwrap_err();
+        assert_eq!(refusal.kind(), io::ErrorKind::ConnectionRefused);
+        let error = listener.accept().await.unwrap_err();
+        assert!(WatchedListener::is_stop(&error), "{error}");
+
+        listener = watched.restart(1).unwrap();
+        let _client = TcpStream::connect(address).unwrap();
+        let (crate::channel::Stream::Tcp(accepted), _) = listener.accept().await.unwrap() else {
+            panic!("it is a socket of the system");
+        };
+        let read = accepted.into_std().unwrap().read(&mut [0]);
+        let is_open = read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+        assert!(is_open, "the connection has inherited a shutdown");
+    }
 }

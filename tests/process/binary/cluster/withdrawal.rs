@@ -2,6 +2,7 @@
 //!
 //! The simulation checks the time limits, and has cut links and wrong clocks.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::Duration;
@@ -152,12 +153,11 @@ fn clients_are_disconnected_while_the_data_plane_is_stuck() {
     let port = cluster.slots[victim].client_port;
     let mut client = cluster.client(victim);
     let hanging = HangingCalls::writes(&cluster, victim, "t");
-    let is_closed = |client: &mut Client| {
-        let request = produce_request("t", 0, ALL, &batch(&[b"a"]));
-        client.send_produce(&request).is_err() || client.is_closed_by_broker()
-    };
-    assert!(is_closed(&mut client), "the client waits for its response");
-    assert!(is_closed(&mut Client::connect(port)), "a new client waits");
+    let request = produce_request("t", 0, ALL, &batch(&[b"a"]));
+    client.send_produce(&request).expect("it is connected");
+    assert!(client.is_closed_by_broker(), "the client waits");
+    let refusal = Client::try_connect(port).err().map(|error| error.kind());
+    assert_eq!(refusal, Some(ErrorKind::ConnectionRefused));
     let successor = leader_as_told(&mut cluster.client((victim + 1) % 3), "t", 0);
     assert!(successor.is_some_and(|successor| successor != i32::from(port)));
 
@@ -166,6 +166,7 @@ fn clients_are_disconnected_while_the_data_plane_is_stuck() {
         .broker(victim)
         .says("its clients were sent to other brokers");
     cluster.await_health(victim);
+    assert!(leader_as_told(&mut Client::connect(port), "t", 0).is_some());
 }
 
 /// Longer than the watchdog needs to notice a data plane that is stuck.

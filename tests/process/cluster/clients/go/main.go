@@ -164,13 +164,6 @@ func assigned(ctx context.Context, client string, consumer *kgo.Client, given []
 	}
 }
 
-// isClosedByBroker recognizes the errors of a connection to a broker that is stuck. Such a broker closes its
-// clients' connections on purpose.
-func isClosedByBroker(err error) bool {
-	var closed *kgo.ErrFirstReadEOF
-	return errors.As(err, &closed) || errors.Is(err, syscall.ECONNRESET)
-}
-
 func poll(client string, consumer *kgo.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	fetches := consumer.PollRecords(ctx, 500)
@@ -178,8 +171,9 @@ func poll(client string, consumer *kgo.Client) {
 	defer consumer.AllowRebalance()
 	fetches.EachError(func(_ string, _ int32, err error) {
 		// After an error of the group's session, franz-go joins again by itself.
+		// A stuck broker resets the connections that it has not accepted yet.
 		var session *kgo.ErrGroupSession
-		joinsAgain := errors.As(err, &session) && (isDialError(err) || isClosedByBroker(err))
+		joinsAgain := errors.As(err, &session) && (isDialError(err) || errors.Is(err, syscall.ECONNRESET))
 		if joinsAgain {
 			consumer.ForceMetadataRefresh()
 		}

@@ -27,7 +27,7 @@ const RECORDS: u32 = 1_000;
 /// Number of records with callgrind, which makes brokers about fifty times slower.
 const RECORDS_OF_CALLGRIND: u32 = 300;
 /// Number of measurements that may exceed the limits. Requests that arrive together cost one wake-up
-/// instead of two, so the same broker needs up to a third more instructions in some measurements.
+/// instead of two, so the counts of the same broker differ between measurements.
 const MEASUREMENTS_MAX: u32 = 3;
 const VALUE: [u8; 200] = [b'x'; 200];
 
@@ -143,6 +143,9 @@ fn under_callgrind(command: Command) -> Command {
     callgrind
         .arg(command.get_program())
         .args(command.get_args());
+    // Callgrind makes writes so slow that the broker may hand them to another thread, which costs a third
+    // more instructions. The other counts are measured with the default.
+    callgrind.args(["--set", "klamm.log.writer=inline"]);
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => callgrind.env(name, value),

@@ -1,4 +1,4 @@
-//! Charts as SVG: p99 against the rate, with logarithmic axes, and [`bars`] for all other figures.
+//! Charts as SVG: p99 against the rate, with logarithmic axes, and [`bars`] for the other parts.
 
 pub(crate) mod bars;
 

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::chart::bars::{self, Bar, Group};
+use crate::chart::bars::{self, Bar, Figure};
 use crate::chart::{self, Curve};
 use crate::cluster::Cluster;
 use crate::contestant::{Contestant, Setting};
@@ -265,26 +265,28 @@ impl Plan {
         }
         for &part in &self.parts {
             let chart = match part {
-                Part::Latency => chart::draw(&self.curves(report)),
+                Part::Latency => Some(chart::draw(&self.curves(report))),
                 _ => bars::draw(part.name(), &self.bars(report, part)),
             };
-            write(&folder.join(format!("{}.svg", part.name())), &chart)?;
+            if let Some(chart) = chart {
+                write(&folder.join(format!("{}.svg", part.name())), &chart)?;
+            }
         }
         Ok(())
     }
 
     /// The medians of each figure of a part.
-    fn bars<'a>(&self, report: &'a Report, part: Part) -> Vec<Group<'a>> {
-        let group = |title| {
+    fn bars<'a>(&self, report: &'a Report, part: Part) -> Vec<Figure<'a>> {
+        let figure = |name| {
             let bar = |contestant: &Contestant| Bar {
                 name: contestant.name(),
-                value: report.median(*contestant, title),
+                value: report.median(*contestant, name),
             };
             let bars = self.contestants.iter().map(bar).collect();
-            Group { title, bars }
+            Figure { name, bars }
         };
         let names = report.names(|other| other == part);
-        names.into_iter().map(group).collect()
+        names.into_iter().map(figure).collect()
     }
 
     /// The p99 of each broker and of the floor, with librdkafka and without linger.

@@ -240,17 +240,18 @@ async fn a_stopped_listener_refuses_connections_until_it_is_restarted_on_the_sam
         ..Watchdog::default()
     };
     let watched = watchdog.watch_listener(&listener).unwrap();
+    let connect = || TcpStream::connect_timeout(&address, Duration::from_secs(30));
     // The system has chosen the port for the first round, and the restart for the second.
     for _ in 0..2 {
         watchdog.refuse_new();
         watchdog.refuse_new();
-        let refusal = TcpStream::connect(address).unwrap_err();
+        let refusal = connect().unwrap_err();
         assert_eq!(refusal.kind(), io::ErrorKind::ConnectionRefused);
         let error = listener.accept().await.unwrap_err();
         assert!(WatchedListener::is_stop(&error), "{error}");
 
         listener = watched.restart(1).unwrap();
-        let _client = TcpStream::connect(address).unwrap();
+        let _client = connect().unwrap();
         let (crate::channel::Stream::Tcp(accepted), _) = listener.accept().await.unwrap() else {
             panic!("it is a socket of the system");
         };

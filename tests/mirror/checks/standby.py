@@ -70,6 +70,9 @@ def test_after_a_disaster_the_old_primary_is_fenced_and_resynced():
         west.commit("ahead", "orders", 4)
         eventually("the offset is copied", lambda: east.committed("ahead") == {"orders": 4})
         east.mirror("pause", "west")
+        # A fetch that waits at the source could still bring the next records. A restart ends it.
+        west.cluster.kill()
+        west.brokers[0].start()
         west.write("orders", ["lost", "also lost"])
         west.cluster.kill()
         east.mirror("resume", "west")

@@ -143,13 +143,13 @@ impl World {
         u64::try_from(self.elapsed().as_micros()).expect("simulations are short")
     }
 
-    // ---- Random numbers ----
-
     pub(super) fn set_clocks_right(&self) {
         for host in &self.hosts {
             host.wall_error_ms.set(0);
         }
     }
+
+    // ---- Random numbers ----
 
     pub(super) fn random(&self) -> RefMut<'_, Random> {
         self.random.borrow_mut()

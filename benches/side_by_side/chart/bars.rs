@@ -4,6 +4,7 @@
 //! share a scale that begins at zero, so that situations can be compared as well as brokers.
 
 use super::{COLOURS, document, text};
+use crate::latency;
 use crate::report::shown;
 
 const MARGIN: f64 = 16.0;
@@ -16,7 +17,7 @@ const LESS: &str = "less is better";
 const MORE: &str = "more is better";
 /// The quantities that are drawn, each with a hint for the reader.
 const QUANTITIES: [(&str, &str); 11] = [
-    ("p99, ms", LESS),
+    (latency::P99, LESS),
     ("commit p50, ms", LESS),
     ("per second, one producer", MORE),
     ("MiB/s", MORE),
@@ -24,7 +25,7 @@ const QUANTITIES: [(&str, &str); 11] = [
     ("the reader's MiB/s", MORE),
     ("accepted records/s", MORE),
     ("MiB per second of broker CPU", MORE),
-    ("broker CPU per message, µs", LESS),
+    (latency::CPU, LESS),
     ("broker CPU per MiB produced, ms", LESS),
     ("broker CPU per 1,000 records, µs", LESS),
 ];

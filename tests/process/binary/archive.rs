@@ -232,11 +232,19 @@ fn retention_limits_include_the_archive() {
     let whole = [&ARCHIVED[..], &[("retention.bytes", "30000")]].concat();
     client.create_topic("t", &whole);
     fill(&mut client, "t", 0, 200);
-    // Retention may delete more between the two requests.
     let left = eventually("old records leave the archive", || {
         let start = offset_of(&mut client, "t", EARLIEST).expect("it is known");
-        let left = (start >= 130).then(|| client.read_all("t", 0))?;
-        (left.first()?.offset == start).then_some(left)
+        if start < 130 {
+            return None;
+        }
+        let read = client.try_read_from("t", 0, start);
+        // Retention may delete more during the read, which then fails.
+        if offset_of(&mut client, "t", EARLIEST) != Ok(start) {
+            return None;
+        }
+        let left = read.expect("all records from the start are readable");
+        assert_eq!(left[0].offset, start);
+        Some(left)
     });
     assert!(left.len() >= 40, "30,000 bytes are kept: {}", left.len());
     broker.assert_no_errors();

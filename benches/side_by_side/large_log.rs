@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::contestant::{Contestant, PARTITIONS, Setting};
 use crate::latency::{self, Client, Load};
 use crate::throughput::{self, RECORD_BYTES};
-use crate::{admin, machine, start};
+use crate::{admin, start};
 
 /// The names of figures that the README shows.
 pub(crate) const CONSUME: &str = "consume, 10 GiB from the beginning";
@@ -32,12 +32,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     let mut figures = latency_with("0.1 GiB", &broker)?;
     throughput::produce(&broker, setting, TOPIC, LARGE_RECORDS - SMALL_RECORDS)?;
     figures.extend(latency_with("10 GiB", &broker)?);
-    let read_before = machine::disk_read_mib(broker.pid())?;
     let consumed = throughput::consume(&broker, setting, TOPIC, LARGE_RECORDS)?;
     figures.extend(consumed.figures(CONSUME));
-    // The CPU time depends on how much of the log the machine has kept in memory.
-    let from_disk = machine::disk_read_mib(broker.pid())? - read_before;
-    figures.push((format!("{CONSUME}: MiB read from the disk"), from_disk));
     broker.kill(0);
     let took = start::from_start_to_produce(&mut broker)?;
     figures.push((RESTART.into(), took.as_secs_f64() * 1e3));

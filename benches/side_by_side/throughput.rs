@@ -36,13 +36,19 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
 pub(crate) struct ToolThroughput {
     mib_per_second: f64,
     mib_per_cpu_second: f64,
+    /// A reader's CPU time depends on how much of the log the machine has kept in memory.
+    mib_from_disk: f64,
 }
 
 impl ToolThroughput {
-    pub(crate) fn figures(&self, what: &str) -> [(String, f64); 2] {
+    pub(crate) fn figures(&self, what: &str) -> [(String, f64); 3] {
         [
             (format!("{what}: MiB/s"), self.mib_per_second),
             (per_cpu_second(what), self.mib_per_cpu_second),
+            (
+                format!("{what}: MiB read from the disk"),
+                self.mib_from_disk,
+            ),
         ]
     }
 }
@@ -107,10 +113,12 @@ fn measure(
     records: u64,
     rate: impl Fn(&str) -> Option<f64>,
 ) -> Result<ToolThroughput, String> {
-    let before = machine::cpu_time(broker.pid())?;
+    let cpu_before = machine::cpu_time(broker.pid())?;
+    let read_before = machine::disk_read_mib(broker.pid())?;
     let output = command.stdin(Stdio::null()).output();
     let output = output.map_err(|error| format!("java cannot be started: {error}"))?;
-    let cpu = machine::cpu_time(broker.pid())? - before;
+    let cpu = machine::cpu_time(broker.pid())? - cpu_before;
+    let mib_from_disk = machine::disk_read_mib(broker.pid())? - read_before;
     let text = String::from_utf8_lossy(&output.stdout);
     let said = || format!("{text}{}", String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {
@@ -122,5 +130,6 @@ fn measure(
     Ok(ToolThroughput {
         mib_per_second,
         mib_per_cpu_second: mib / cpu.as_secs_f64(),
+        mib_from_disk,
     })
 }

@@ -63,7 +63,8 @@ impl Mapping {
         // SAFETY: a mapping is sound as long as the bytes read through it do not change. No other
         // process writes to files of a log directory (mode 0600, and the directory is locked).
         // Klamm only appends to them with `pwritev`, beyond the range that readers may ask for, and
-        // truncates them only after readers of the truncated part are gone.
+        // truncates only records that consumers cannot see and of which followers get copies. For the
+        // loss of acknowledged records, see the limits in `docs/development/design/disk-io.md`.
         let map = unsafe { memmap2::MmapOptions::new().len(length).map(file)? };
         Ok(Self {
             inner: MappingKind::Mapped(Bytes::from_owner(Pages(ClosedBy::new(closer, map)))),

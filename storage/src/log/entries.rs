@@ -67,6 +67,8 @@ impl Log {
     /// Like [`entries`](Self::entries), but also returns the bytes of the batches: at most
     /// `bytes_max` in total, and at least one batch. Includes existing records below the log start
     /// offset, because followers need them.
+    ///
+    /// The bytes are slices of the mapping. The caller has to copy those that a truncation may remove.
     pub fn read_entries(
         &mut self,
         from: LogIndex,

@@ -148,8 +148,8 @@ impl SendQueue {
         } = &mut envelope.message
             && *count > 0
         {
-            let Some(found) = self.entries_for(to, log, previous.index.next(), *count as usize)
-            else {
+            let first = previous.index.next();
+            let Some(found) = self.entries_for(to, log, first, *count as usize, committed) else {
                 return;
             };
             entries = found;
@@ -172,6 +172,7 @@ impl SendQueue {
         log: &mut Log,
         first: LogIndex,
         count: usize,
+        committed: Offset,
     ) -> Option<Vec<LogEntry>> {
         if let Some(entries) = self.recent.read(first, count, self.message_bytes) {
             return Some(entries);
@@ -185,7 +186,7 @@ impl SendQueue {
         match attempt {
             Ok(Attempt::Done(read)) => {
                 self.loads.note_read(to);
-                Some(entries_of(log, first, read))
+                Some(entries_of(log, first, read, committed))
             }
             Ok(Attempt::Cold(ticket)) => {
                 self.loads.begin(to, ticket);
@@ -269,10 +270,20 @@ fn refer_to_copy(envelope: &mut Envelope, log: &Log, is_large: impl FnOnce() -> 
 }
 
 /// The entries that were read from the log, up to the first damaged one.
-fn entries_of(log: &Log, first: LogIndex, read: Vec<(EntryInfo, Bytes)>) -> Vec<LogEntry> {
+fn entries_of(
+    log: &Log,
+    first: LogIndex,
+    read: Vec<(EntryInfo, Bytes)>,
+    committed: Offset,
+) -> Vec<LogEntry> {
     let mut entries = Vec::new();
     let mut next = first;
-    for (info, bytes) in read {
+    for (info, mut bytes) in read {
+        // The message may wait for a slow connection until a new leader has truncated this log. A slice
+        // of the mapping would then have other content, or raise SIGBUS. Committed entries stay.
+        if info.next_offset > committed {
+            bytes = Bytes::copy_from_slice(&bytes);
+        }
         let entry = entry(log, &info, bytes).filter(|_| info.index == next);
         let Some(entry) = entry else {
             break;

@@ -10,7 +10,7 @@ use klamm_model::{
     TopicName, TopicPartition,
 };
 use klamm_storage::log_dir::{LogDirIdentity, LogDirOptions};
-use klamm_storage::{Crash, Fault, LogDir, MemDisk, OpenLogError};
+use klamm_storage::{Crash, Disk, Fault, LogDir, MemDisk, OpenLogError};
 
 use super::*;
 
@@ -24,6 +24,7 @@ mod room;
 mod segments;
 mod times;
 mod transactions;
+mod truncation;
 mod unclean;
 mod writes;
 
@@ -42,16 +43,7 @@ impl Fixture {
     }
 
     fn on(disk: MemDisk) -> Self {
-        let options = LogDirOptions {
-            identity: LogDirIdentity {
-                cluster_id: "test".to_owned(),
-                node_id: BrokerId(1),
-                directory_id: TopicId::from_bytes([1; 16]),
-            },
-            ballast_bytes: 0,
-            mappings_max: 4,
-        };
-        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), options).unwrap();
+        let dir = log_dir(Arc::new(disk.clone()), Path::new("/data"));
         Self { disk, dir }
     }
 
@@ -108,6 +100,19 @@ impl Fixture {
         driver.journal_synced(NOW, &result, &mut outcomes);
         outcomes
     }
+}
+
+fn log_dir(disk: Arc<dyn Disk>, path: &Path) -> LogDir {
+    let options = LogDirOptions {
+        identity: LogDirIdentity {
+            cluster_id: "test".to_owned(),
+            node_id: BrokerId(1),
+            directory_id: TopicId::from_bytes([1; 16]),
+        },
+        ballast_bytes: 0,
+        mappings_max: 4,
+    };
+    LogDir::open(disk, path, options).unwrap()
 }
 
 fn strict() -> LogConfig {

@@ -2,7 +2,6 @@
 
 use klamm_model::raft::{LogEntry, Placement};
 use klamm_replication::frame::{self, Format};
-use klamm_storage::Disk;
 
 use super::*;
 
@@ -13,6 +12,8 @@ pub(super) struct Group {
     pub(super) format: Format,
     /// Placements of the sent entries with records, since the last new batches or members.
     pub(super) said: Vec<Placement>,
+    /// The replica whose messages an exchange loses, in both directions.
+    pub(super) isolated: Option<ReplicaId>,
 }
 
 pub(super) fn id(at: usize) -> ReplicaId {
@@ -44,21 +45,27 @@ impl Group {
             nodes,
             format: Format::Two,
             said: Vec::new(),
+            isolated: None,
         }
     }
 
     /// A group of `count` initial voters, of which the first leads.
     pub(super) fn of_voters(count: usize) -> Self {
-        let members = Members::of_voters((0..count).map(id));
-        let node = |at| {
-            let fixture = Fixture::new();
+        Self::of_voters_on((0..count).map(|_| Fixture::new()).collect())
+    }
+
+    /// Like [`of_voters`](Self::of_voters), with one voter on each fixture.
+    pub(super) fn of_voters_on(fixtures: Vec<Fixture>) -> Self {
+        let members = Members::of_voters((0..fixtures.len()).map(id));
+        let node = |(at, fixture): (usize, Fixture)| {
             let driver = fixture.driver_as(id(at), 0, LogConfig::default(), members.clone());
             (fixture, driver)
         };
         let mut group = Self {
-            nodes: (0..count).map(node).collect(),
+            nodes: fixtures.into_iter().enumerate().map(node).collect(),
             format: Format::Two,
             said: Vec::new(),
+            isolated: None,
         };
         for (_, driver) in &mut group.nodes {
             driver.start(NOW, &mut Vec::new());
@@ -105,6 +112,11 @@ impl Group {
             // Messages to other replicas are lost.
             let nodes = self.nodes.len() as u64;
             messages.retain(|message| message.envelope.to.get() <= nodes);
+            if let Some(isolated) = self.isolated {
+                messages.retain(|message| {
+                    message.envelope.from != isolated && message.envelope.to != isolated
+                });
+            }
             if messages.is_empty() {
                 return;
             }

@@ -49,11 +49,14 @@ pub(crate) const STEPS: &[Step] = &[
         .what("dependency directions, vocabulary, links, crate headers")
         .after(BUILD)
         .needs(&[GIT]),
-    // First in its lane, so that clippy does not take the target directory from `build`.
-    step("simulation", Always, Background, Target("simulation", ""))
+    // One of these two is first in its lane, so that clippy does not take the target directory from `build`.
+    step("simulation-short", Short, Background, Function(short_simulation))
+        .what("the simulations with fewer seeds, and without planted faults")
+        .after(BUILD),
+    step("simulation", Full, Background, Target("simulation", ""))
         .what("brokers and clusters in virtual time, with faults")
         .after(BUILD),
-    step("doctests", Always, Background, Tests("cargo test --workspace --doc"))
+    step("doctests", Full, Background, Tests("cargo test --workspace --doc"))
         .what("the examples in the documentation")
         .after(BUILD),
     step("clippy", Always, Background, Check(CLIPPY))
@@ -84,7 +87,10 @@ pub(crate) const STEPS: &[Step] = &[
         .what("three brokers in network namespaces lose nothing in a storm of faults")
         .after(BUILD)
         .uses(&[UTIL_LINUX, IP, NFT, FAKETIME]),
-    step("conformance-sasl", Always, Main, Target("conformance", THREE_WITH_LOGINS))
+    step("conformance-short", Short, Main, Target("conformance", MAIN_CASES_WITH_LOGINS))
+        .what("groups, codecs and full speed of Java's client and librdkafka, on three brokers with SASL_SSL")
+        .after(&["clients"]),
+    step("conformance-sasl", Full, Main, Target("conformance", THREE_WITH_LOGINS))
         .what("Java's client and librdkafka against three brokers, with SASL_SSL")
         .after(&["clients"]),
     step("comparison-short", Short, Main, Target("conformance", "comparison"))
@@ -272,6 +278,9 @@ const ARCHIVE: &str = "python3 tests/archive --jobs 3 T1 T2 T3 T5 T6 T7 T9 T11 T
 
 const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
 
+const MAIN_CASES_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new/group java-new/codec \
+    java-new/busy confluent-kafka/group confluent-kafka/codec confluent-kafka/busy";
+
 /// Clients with different implementations of finding brokers and leaders: Java's, librdkafka, and
 /// those in Go and JavaScript.
 const THREE_BROKERS: &str =
@@ -326,6 +335,18 @@ fn unit_tests(job: &Job) -> Outcome {
 fn install(job: &Job, groups: &str) -> Outcome {
     let command = executables::target("conformance", &format!("install {groups}"));
     Outcome::of_check(job.run(command))
+}
+
+fn short_simulation(job: &Job) -> Outcome {
+    // These tests check the simulations themselves: that they notice a planted fault, and are repeatable.
+    let mut command = executables::target("simulation", "--skip _noticed --skip _twice");
+    command.envs([
+        ("KLAMM_SEEDS", "50"),
+        ("KLAMM_CLUSTER_SEEDS", "50"),
+        ("KLAMM_WHOLE_SEEDS", "10"),
+        ("KLAMM_POWER_SEEDS", "5"),
+    ]);
+    job.tests(command, "debug")
 }
 
 fn long_simulation(job: &Job) -> Outcome {

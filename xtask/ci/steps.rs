@@ -343,7 +343,6 @@ fn short_simulation(job: &Job) -> Outcome {
     command.envs([
         ("KLAMM_SEEDS", "50"),
         ("KLAMM_CLUSTER_SEEDS", "50"),
-        ("KLAMM_WHOLE_SEEDS", "10"),
         ("KLAMM_POWER_SEEDS", "5"),
     ]);
     job.tests(command, "debug")

@@ -30,8 +30,12 @@ fn produce_until_full(client: &mut Client, value: &[u8]) -> i64 {
 
 #[test]
 fn a_full_disk_refuses_producers_until_there_is_free_space_but_serves_readers() {
-    let disk = SmallDisk::mount(24);
+    let disk = SmallDisk::mount(40);
     let broker = disk.start(&[("replica.high.watermark.checkpoint.interval.ms", "50")]);
+    assert!(
+        disk.path("klamm.ballast").exists(),
+        "the restart needs the ballast if records take the last page"
+    );
     let mut client = broker.client();
     client.create_topic("t", &[("segment.bytes", "1048576")]);
     let value = vec![b'x'; 100_000];

@@ -76,6 +76,9 @@ final class TransactionChecks {
                 if (i % 7 == 3) {
                     producer.abortTransaction();
                 } else {
+                    // The client's sender looks for unsent batches first, and for a commit afterwards. If it
+                    // is preempted in between, it commits before it sends the records, which brokers refuse.
+                    producer.flush();
                     producer.commitTransaction();
                     committed += 2;
                 }

@@ -14,6 +14,7 @@ from confluent_kafka import (
     Consumer,
     ConsumerGroupTopicPartitions,
     KafkaError,
+    KafkaException,
     Producer,
     TopicPartition,
 )
@@ -185,8 +186,17 @@ class Side:
         return [record.value.decode() for record in self.records(topic)]
 
     def commit(self, group, topic, offset):
+        def is_committed():
+            try:
+                return consumer.commit(offsets=[TopicPartition(topic, 0, offset, "a note")], asynchronous=False)
+            except KafkaException as refusal:
+                # librdkafka gives up before a new Kafka on a busy machine has loaded its coordinator.
+                if refusal.args[0].code() not in (KafkaError.COORDINATOR_LOAD_IN_PROGRESS, KafkaError.NOT_COORDINATOR):
+                    raise
+                return None
+
         with contextlib.closing(self.consumer(group)) as consumer:
-            consumer.commit(offsets=[TopicPartition(topic, 0, offset, "a note")], asynchronous=False)
+            eventually(f"{group} has committed", is_committed)
 
     def committed(self, group):
         """The offset of each topic's first partition."""

@@ -15,7 +15,9 @@ use klamm_tiering::ObjectKey;
 use parquet::column::writer::ColumnCloseResult;
 use parquet::data_type::ByteArray;
 use parquet::errors::{ParquetError, Result};
-use parquet::file::metadata::RowGroupMetaData;
+use parquet::file::metadata::{
+    PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
+};
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::TypePtr;
@@ -142,6 +144,16 @@ impl Input {
         klamm_table::seal(rewriter.writer).map_err(damaged())
     }
 
+    /// The footer with the index of all pages; `None` if there is none, or if no row group is worth copying.
+    fn page_index(&self) -> Option<ParquetMetaData> {
+        if (self.content.len() as i64) < COPIED_BYTES_MIN {
+            return None;
+        }
+        let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
+        let footer = reader.parse_and_finish(&self.content).ok()?;
+        footer.offset_index().is_some().then_some(footer)
+    }
+
     /// The partition and offset of each row.
     pub(crate) fn positions(&self) -> Result<Vec<(PartitionIndex, Offset)>> {
         let (Values::Int(partitions), Values::Long(offsets)) =
@@ -249,6 +261,7 @@ impl Rewriter {
     pub(crate) fn add(&mut self, inputs: &[Input]) -> Result<(), LakeError> {
         let mut small = Vec::new();
         for input in inputs {
+            let index = input.page_index();
             let mut first = 0;
             for group in 0..input.reader.num_row_groups() {
                 let piece = Piece {
@@ -258,9 +271,10 @@ impl Rewriter {
                 };
                 first += piece.rows();
                 self.rows += piece.rows() - piece.dropped();
-                if self.can_copy(piece) {
+                if let Some(index) = index.as_ref().filter(|_| self.can_copy(piece)) {
                     self.encode(&std::mem::take(&mut small))?;
-                    self.copy(piece).map_err(LakeError::damaged(&input.key))?;
+                    self.copy(piece, index)
+                        .map_err(LakeError::damaged(&input.key))?;
                 } else if piece.dropped() < piece.rows() {
                     small.push(piece);
                 }
@@ -281,16 +295,21 @@ impl Rewriter {
             && piece.metadata().schema_descr() == self.writer.schema_descr()
     }
 
-    fn copy(&mut self, piece: Piece<'_>) -> Result<()> {
+    /// Copies a row group with its page index. The writer panics if only some row groups have one.
+    fn copy(&mut self, piece: Piece<'_>, index: &ParquetMetaData) -> Result<()> {
         let mut group = self.writer.next_row_group()?;
-        for column in piece.metadata().columns() {
+        for (leaf, column) in piece.metadata().columns().iter().enumerate() {
             let copied = ColumnCloseResult {
                 bytes_written: column.compressed_size().cast_unsigned(),
                 rows_written: piece.rows(),
                 metadata: column.clone(),
                 bloom_filter: None,
-                column_index: None,
-                offset_index: None,
+                column_index: index
+                    .column_index()
+                    .map(|all| all[piece.group][leaf].clone()),
+                offset_index: index
+                    .offset_index()
+                    .map(|all| all[piece.group][leaf].clone()),
             };
             group.append_column(&piece.input.content, copied)?;
         }

@@ -5,6 +5,11 @@ use klamm_table::{
     TableSchema, ValueFormat,
 };
 use klamm_tiering::ObjectName;
+use parquet::basic::Compression;
+use parquet::file::properties::WriterProperties;
+use parquet::file::serialized_reader::ReadOptionsBuilder;
+use parquet::record::RowAccessor;
+use parquet::schema::parser::parse_message_type;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -114,5 +119,56 @@ proptest! {
         values.retain(|(offset, _)| !dropped.contains(offset));
         let expected = (!values.is_empty()).then(|| rows(file(&values, true, columns).0));
         prop_assert_eq!(rewriter.finish().unwrap().map(rows), expected);
+    }
+}
+
+/// A file as an engine could write it, with a row for each of these sizes of a value, each in its own row group.
+fn foreign_file(value_sizes: &[usize], codec: Compression) -> Bytes {
+    let schema = parse_message_type("message row { required binary value = 1000; }").unwrap();
+    let properties = WriterProperties::builder().set_compression(codec).build();
+    let mut writer =
+        SerializedFileWriter::new(Vec::new(), schema.into(), properties.into()).unwrap();
+    for size in value_sizes {
+        let mut group = writer.next_row_group().unwrap();
+        let mut column = group.next_column().unwrap().unwrap();
+        let values = Values::Bytes(vec![vec![7; *size].into()]);
+        values.write(&mut column, &[0], &[0]).unwrap();
+        column.close().unwrap();
+        group.close().unwrap();
+    }
+    writer.into_inner().unwrap().into()
+}
+
+/// The sizes of the values that a file has without its first row. Finds the pages by their index.
+fn sizes_without_first_row(content: Bytes) -> Vec<usize> {
+    let mut input = Input::open(key(), content).unwrap();
+    input.dropped.insert(0);
+    let options = ReadOptionsBuilder::new().with_page_index().build();
+    let reader =
+        SerializedFileReader::new_with_options(input.without_dropped().unwrap(), options).unwrap();
+    let rows = reader.get_row_iter(None).unwrap();
+    rows.map(|row| row.unwrap().get_bytes(0).unwrap().len())
+        .collect()
+}
+
+#[test]
+fn copied_and_encoded_row_groups_share_a_file() {
+    let large = COPIED_BYTES_MIN as usize;
+    let content = foreign_file(&[1, 2, large, 3], Compression::UNCOMPRESSED);
+    assert_eq!(sizes_without_first_row(content), [2, large, 3]);
+}
+
+#[test]
+fn files_with_the_usual_codecs_are_read() {
+    for codec in [
+        "snappy",
+        "gzip(6)",
+        "brotli(1)",
+        "lz4",
+        "lz4_raw",
+        "zstd(1)",
+    ] {
+        let content = foreign_file(&[1, 200], codec.parse().unwrap());
+        assert_eq!(sizes_without_first_row(content), [200], "{codec}");
     }
 }

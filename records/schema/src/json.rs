@@ -165,8 +165,7 @@ impl JsonType {
     pub(crate) fn decode(&self, bytes: &Bytes, rules: RowRules) -> Result<(Value, u64), String> {
         let (value, mismatches) = match rules {
             RowRules::Original => (original::decode(self, bytes)?, 0),
-            RowRules::Strict(_) => decode::decode(self, bytes, false)?,
-            RowRules::Lenient(_) => decode::decode(self, bytes, true)?,
+            RowRules::Strict(_) | RowRules::Lenient(_) => decode::decode(self, bytes, rules)?,
         };
         let columns = match value {
             columns @ Value::Struct(_) => columns,

@@ -33,6 +33,8 @@ pub enum Edition {
     /// types have columns of their own, except where [earlier columns](crate::EarlierColumns) exist.
     /// A time outside the years 1 to 9999 is a mismatch, and half of a surrogate pair an error.
     Level11,
+    /// In addition, a whole number in JSON is a mismatch if a `double` would change its digits.
+    Level16,
 }
 
 impl RowRules {
@@ -56,7 +58,7 @@ impl RowRules {
         }
     }
 
-    /// The name in schemas. The original rules have none, and those of level 11 are stored as an
+    /// The name in schemas. The original rules have none, and those from level 11 on are stored as an
     /// addition to a name.
     pub fn name(self) -> Option<&'static str> {
         let mut named = Self::NAMED.into_iter();

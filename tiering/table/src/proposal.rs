@@ -12,7 +12,7 @@ use crate::definition::hive_type;
 use crate::format::Payload;
 use crate::schema::TableSchema;
 
-const RULES: RowRules = RowRules::Lenient(Edition::Level11);
+const RULES: RowRules = RowRules::Lenient(Edition::Level16);
 
 /// The settings that suit some records.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -71,7 +71,7 @@ impl TableSchema {
     /// The edition of the rules for new plans. `supported` is the newest that all brokers support.
     pub fn next_edition(&self, supported: Edition) -> Edition {
         match self.rules.edition() {
-            _ if supported == Edition::Level11 => supported,
+            current if supported >= Edition::Level11 && current <= Some(supported) => supported,
             // A broker may not know yet that the level was raised.
             Some(edition) if edition > Edition::Level6 => edition,
             _ if supported == Edition::Level6 || self.columns.is_empty() => supported,

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_metadata::{
-    EXACT_FOLDERS_LEVEL, FIELD_COLUMNS_LEVEL, KLAMM_VERSION, ROW_RULES_LEVEL, TableSettings,
+    EXACT_FOLDERS_LEVEL, FIELD_COLUMNS_LEVEL, KLAMM_VERSION, ROW_RULES_LEVEL,
+    TABLE_PARTITIONS_LEVEL, TableSettings,
 };
 use klamm_model::TopicId;
 use klamm_table::{Edition, RowRules, TableSchema};
@@ -85,6 +86,7 @@ fn next_rules(archiver: &Archiver, settings: &TableSettings, schema: &TableSchem
         return schema.rules();
     }
     let edition = schema.next_edition(match level {
+        Some(TABLE_PARTITIONS_LEVEL..) => Edition::Level16,
         Some(FIELD_COLUMNS_LEVEL..) => Edition::Level11,
         Some(EXACT_FOLDERS_LEVEL..) => Edition::Level7,
         _ => Edition::Level6,

@@ -9,22 +9,24 @@ use bytes::Bytes;
 use super::number::{integer, is_number};
 use super::raw::{RawJson, RawKind};
 use super::{JsonType, NameMatching, column_value, short};
+use crate::rules::{Edition, RowRules};
 use crate::value::{VALUES_MAX, Value};
 
 /// Decodes a value by its schema and returns it with the number of fields that did not match.
 ///
-/// If `is_lenient`, such a field becomes null, and its value is kept together with the fields that
+/// With lenient rules, such a field becomes null, and its value is kept together with the fields that
 /// the schema does not describe. Otherwise it is an error.
 pub(super) fn decode(
     schema: &JsonType,
     bytes: &Bytes,
-    is_lenient: bool,
+    rules: RowRules,
 ) -> Result<(Value, u64), String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?;
     let json = RawJson::parse(text).map_err(|error| error.to_string())?;
     let mut reader = Reader {
         bytes,
-        is_lenient,
+        is_lenient: matches!(rules, RowRules::Lenient(_)),
+        rounds_whole_numbers: !rules.include(Edition::Level16),
         left: VALUES_MAX,
         mismatches: 0,
     };
@@ -39,6 +41,7 @@ struct Reader<'a> {
     /// The record's bytes, of which text values are slices.
     bytes: &'a Bytes,
     is_lenient: bool,
+    rounds_whole_numbers: bool,
     /// Number of values that may still be decoded. A few bytes can stand for an object with many
     /// fields.
     left: usize,
@@ -64,7 +67,7 @@ impl Reader<'_> {
             (JsonType::Any, _) => Some(self.text(Cow::Borrowed(written))),
             (JsonType::Boolean, RawKind::Boolean) => boolean(written),
             (JsonType::Integer, RawKind::Number) => integer(written).map(Value::BigInt),
-            (JsonType::Number, RawKind::Number) => double(written),
+            (JsonType::Number, RawKind::Number) => self.double(written),
             (JsonType::Array(element), RawKind::Array) => {
                 let values = json.elements().map(|value| self.value(element, value));
                 Some(Value::List(values.collect::<Result<_, _>>()?))
@@ -112,9 +115,13 @@ impl Reader<'_> {
             }
             (JsonType::Boolean, RawKind::Text) => boolean(&json.text()?),
             (JsonType::Integer, RawKind::Text) => integer(&number_in(json)?).map(Value::BigInt),
-            (JsonType::Number, RawKind::Text) => double(&number_in(json)?),
+            (JsonType::Number, RawKind::Text) => self.double(&number_in(json)?),
             _ => None,
         }
+    }
+
+    fn double(&self, number: &str) -> Option<Value> {
+        double(number).filter(|_| self.rounds_whole_numbers || !loses_digits(number))
     }
 
     fn object(
@@ -237,9 +244,40 @@ fn double(number: &str) -> Option<Value> {
     number.is_finite().then_some(Value::Double(number))
 }
 
+/// Whether this is a whole number, such as an id, that a double would turn into another one.
+fn loses_digits(number: &str) -> bool {
+    /// A double holds every number with this many digits.
+    const EXACT_DIGITS: usize = 15;
+    if number.len() <= EXACT_DIGITS || number.contains(['.', 'e', 'E']) {
+        return false;
+    }
+    // Programs print a large double either exactly, or with zeros after its significant digits.
+    let is_same = |nearest: f64| format!("{nearest:.0}") == number || nearest.to_string() == number;
+    !number.parse().is_ok_and(is_same)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_whole_number_is_not_rounded_from_level_16_on() {
+        let fits = |number: &'static str, edition| {
+            decode(&JsonType::Number, &number.into(), RowRules::Strict(edition)).is_ok()
+        };
+        for exact in [
+            "9007199254740992",
+            "18446744073709551616",
+            "123456789012345680000",
+            "0.12345678901234567890",
+        ] {
+            assert!(fits(exact, Edition::Level16), "{exact}");
+        }
+        for rounded in ["9007199254740993", "-1234567890123456789"] {
+            assert!(fits(rounded, Edition::Level11), "{rounded}");
+            assert!(!fits(rounded, Edition::Level16), "{rounded}");
+        }
+    }
 
     #[test]
     fn numbers_become_the_nearest_double() {

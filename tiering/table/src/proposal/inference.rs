@@ -53,8 +53,7 @@ fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
         return Some(json!({"type": "array", "items": of_values(&items, depth + 1)?}));
     }
     if let Some(numbers) = usual(Value::is_number) {
-        let are_whole = numbers.iter().all(|number| number.is_i64());
-        return Some(json!({"type": if are_whole { "integer" } else { "number" }}));
+        return Some(of_numbers(&numbers));
     }
     let is_time = |value: &Value| {
         value
@@ -74,6 +73,20 @@ fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
             _ => json!({"type": "string"}),
         },
     )
+}
+
+fn of_numbers(numbers: &[&Value]) -> Value {
+    if numbers.iter().all(|number| number.is_i64()) {
+        json!({"type": "integer"})
+    } else if numbers
+        .iter()
+        .all(|number| number.is_i64() || number.is_u64())
+    {
+        // Ids of 64 bits without a sign, which a double would round.
+        json!({"type": "integer", COLUMN_TYPE: "decimal(20,0)"})
+    } else {
+        json!({"type": "number"})
+    }
 }
 
 fn of_objects(objects: &[&Value], depth: usize, names_max: usize) -> Option<Value> {
@@ -96,4 +109,10 @@ fn of_objects(objects: &[&Value], depth: usize, names_max: usize) -> Option<Valu
         .filter_map(|(name, values)| Some(((*name).to_owned(), of_values(values, depth + 1)?)));
     let properties: Map<_, _> = known.collect();
     (!properties.is_empty()).then(|| json!({"type": "object", "properties": properties}))
+}
+
+#[test]
+fn ids_above_a_bigint_get_a_decimal() {
+    let schema = schema_of(&[br#"{"id": -1}"#, br#"{"id": 18446744073709551557}"#]);
+    assert!(schema.unwrap().contains("decimal(20,0)"));
 }

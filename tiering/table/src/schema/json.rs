@@ -9,7 +9,7 @@
 //!
 //! | key | meaning |
 //! |---|---|
-//! | `"level": 11` | the rules apply; `rules` then names those that created the earlier columns |
+//! | `"level": 11` or `16` | the rules of that level apply; `rules` then names those that created the earlier columns |
 //! | `"earlier_ids": 1002` | columns with lower ids were created by earlier rules |
 //! | `"field": "userId"`, `"holds": "rest"` | the source of a column |
 
@@ -40,9 +40,6 @@ const SOURCES: &[(&str, Source)] = &[
     ("unparsed", Source::Unparsed),
 ];
 
-/// The level of `klamm.version` that stands for [`Edition::Level11`].
-const LEVEL: u64 = 11;
-
 /// Writes the format that [`TableSchema::parse`] reads.
 impl fmt::Display for TableSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,7 +48,12 @@ impl fmt::Display for TableSchema {
             json!({"version": self.version, "next_id": self.next_id, "columns": columns});
         let mut rules = self.rules;
         if rules.include(Edition::Level11) {
-            schema["level"] = LEVEL.into();
+            let level = if rules.include(Edition::Level16) {
+                16
+            } else {
+                11
+            };
+            schema["level"] = level.into();
             rules = rules.in_edition(self.upgrade.map_or(Edition::Level7, |it| it.edition));
         }
         if let Some(upgrade) = self.upgrade {
@@ -94,7 +96,8 @@ impl TableSchema {
             columns: read_columns(&schema["columns"]).ok_or_else(|| invalid("columns"))?,
             rules: match schema["level"].as_u64() {
                 None => named,
-                Some(LEVEL) => named.in_edition(Edition::Level11),
+                Some(11) => named.in_edition(Edition::Level11),
+                Some(16) => named.in_edition(Edition::Level16),
                 Some(_) => return Err(invalid("level")),
             },
         })

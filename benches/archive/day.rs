@@ -166,7 +166,7 @@ impl Day {
             "  after {seconds} flushes of {PARTITIONS} files: {} live files, {most} at most; {} KB of metadata; \
              {objects} objects; {} MB were merged",
             version.file_count(),
-            version.json().to_string().len() / 1000,
+            version.metadata_text().len() / 1000,
             merged_bytes / 1_000_000,
         );
         Ok(())

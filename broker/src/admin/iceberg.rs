@@ -58,9 +58,14 @@ pub(super) async fn within_namespace(call: Call<'_>) -> Outcome {
                 .ask(async move |broker| iceberg::load(&broker.archiver, &table).await)
                 .await?
             {
-                Ok(it) => Ok(json(
-                    &json!({"metadata-location": it.location(), "metadata": it.json(), "config": {}}),
-                )),
+                Ok(version) => {
+                    let location = json!(version.location());
+                    let metadata = version.metadata_text();
+                    let body = format!(
+                        r#"{{"metadata-location":{location},"metadata":{metadata},"config":{{}}}}"#
+                    );
+                    Ok(response::whole(StatusCode::OK, response::JSON, body))
+                }
                 Err(why) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)),
             }
         }

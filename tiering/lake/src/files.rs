@@ -6,7 +6,6 @@ use bytes::Bytes;
 use klamm_model::Timestamp;
 use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError};
 use parquet::errors::ParquetError;
-use serde_json::Value;
 use tokio::task::JoinSet;
 
 use crate::error::LakeError;
@@ -15,13 +14,14 @@ use crate::format::data_file::NewFile;
 use crate::format::manifest::{self, Entry};
 use crate::format::manifest_list::{self, ManifestFile};
 use crate::format::metadata::{DaySpec, Metadata};
+use crate::format::snapshot::Snapshot;
 
 /// The largest file that is read.
 pub(crate) const BYTES_MAX: u64 = 4 << 30;
 /// The end of a Parquet file that is read in the hope that it has the whole footer.
 const FOOTER_BYTES: u64 = 64 << 10;
 /// Requests that one operation sends at the same time.
-const AT_ONCE: usize = 16;
+pub(crate) const AT_ONCE: usize = 16;
 /// Objects in one page of a listing.
 const PAGE_KEYS: usize = 1000;
 
@@ -104,6 +104,11 @@ impl Files {
         }
     }
 
+    pub(crate) async fn delete_all(&self, keys: Vec<ObjectKey>) -> Result<(), LakeError> {
+        let delete = |files: Self, key| async move { Ok(files.store.delete(&key).await?) };
+        self.for_all(keys, delete).await.map(drop)
+    }
+
     pub(crate) async fn metadata(&self, uri: &str) -> Result<Metadata, LakeError> {
         let key = self.folder.key_of(uri)?;
         let content = self.get(&key).await?;
@@ -121,15 +126,16 @@ impl Files {
         metadata: &Metadata,
     ) -> Result<String, LakeError> {
         let key = self.folder.metadata_key(version, self.host.random());
-        self.put(&key, metadata.json().to_string().into()).await?;
+        self.put(&key, metadata.to_text().into()).await?;
         Ok(self.folder.uri(&key))
     }
 
     /// The manifests of a snapshot.
-    pub(crate) async fn manifests(&self, snapshot: &Value) -> Result<Vec<ManifestFile>, LakeError> {
-        let key = self
-            .folder
-            .key_of(snapshot["manifest-list"].as_str().unwrap_or_default())?;
+    pub(crate) async fn manifests(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<ManifestFile>, LakeError> {
+        let key = self.folder.key_of(&snapshot.manifest_list)?;
         manifest_list::read(&self.get(&key).await?).map_err(LakeError::damaged(&key))
     }
 

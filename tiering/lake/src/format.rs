@@ -10,3 +10,4 @@ pub(crate) mod manifest;
 pub(crate) mod manifest_list;
 pub(crate) mod metadata;
 pub(crate) mod schema;
+pub(crate) mod snapshot;

@@ -98,6 +98,7 @@ impl Keeper {
             .zip([&rows, &errors])
             .zip(&mut self.tables)
         {
+            lake.table(side).delete_superseded(version).await?;
             if let Some(file_bytes) = settings.file_bytes {
                 memory
                     .merge(

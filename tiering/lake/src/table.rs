@@ -6,7 +6,7 @@ mod append;
 mod replace;
 mod snapshot;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub(crate) use self::replace::blocking;
 pub(crate) use self::snapshot::Change;
 use crate::catalog::{Catalog, Listing, Lookup, TOPIC_PROPERTY, resolve};
 use crate::error::LakeError;
-use crate::files::Files;
+use crate::files::{AT_ONCE, Files};
 use crate::folder::{uuid, version_of};
 use crate::format::data_file::NewFile;
 use crate::format::manifest_list::ManifestFile;
@@ -32,6 +32,11 @@ const ATTEMPTS_MAX: u32 = 12;
 const UNANSWERED_MAX: u32 = 3;
 /// The longest pause after the first attempt. It grows by this much with each one.
 const PAUSE: Duration = Duration::from_millis(40);
+/// Metadata files that stay for readers which have just asked the catalogue. Each can have megabytes, so the others
+/// do not wait for the delete delay.
+const SUPERSEDED_KEPT: usize = 100;
+/// More of them are left to the search for unused files.
+const SUPERSEDED_MAX: usize = 1000;
 
 /// A table. All its operations may run concurrently, on any number of brokers.
 pub struct Table {
@@ -41,6 +46,8 @@ pub struct Table {
     name: String,
     /// The version that was read or committed last. It saves reading the same files again.
     known: Mutex<Option<Arc<Version>>>,
+    /// The metadata files that this broker's commits have replaced, the oldest first.
+    superseded: Mutex<VecDeque<ObjectKey>>,
     /// Held during a commit, so that those of one broker do not compete.
     turn: tokio::sync::Mutex<()>,
     waiting: Mutex<Vec<append::PendingAppend>>,
@@ -53,6 +60,7 @@ impl Table {
             catalog,
             name,
             known: Mutex::default(),
+            superseded: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             waiting: Mutex::default(),
         }
@@ -240,10 +248,11 @@ impl Table {
                 .await
             {
                 Ok(Some((location, metadata))) => {
+                    self.note_superseded(&base);
                     // A REST catalogue may answer with a later version.
                     if metadata
                         .snapshot()
-                        .is_some_and(|it| it["snapshot-id"] == update.snapshot["snapshot-id"])
+                        .is_some_and(|it| it.id == update.snapshot["snapshot-id"])
                     {
                         let mut pointer = base.pointer.clone();
                         pointer.location = location;
@@ -260,6 +269,28 @@ impl Table {
             tokio::time::sleep(PAUSE * attempt * share / 1000).await;
         }
         Err(LakeError::Contended)
+    }
+
+    fn note_superseded(&self, version: &Version) {
+        // A REST catalogue writes the metadata itself, and deletes it as the table's properties say.
+        let is_own = !matches!(*self.catalog, Catalog::Rest(_));
+        let mut superseded = self.superseded.lock();
+        if is_own && superseded.len() < SUPERSEDED_MAX {
+            superseded.extend(self.files.folder.key_of(version.location()));
+        }
+    }
+
+    /// Deletes the metadata files that were replaced many commits before a version.
+    pub(crate) async fn delete_superseded(&self, version: &Version) -> Result<(), LakeError> {
+        if !version.metadata.allows_deleting() {
+            return Ok(());
+        }
+        let due = {
+            let mut superseded = self.superseded.lock();
+            let surplus = superseded.len().saturating_sub(SUPERSEDED_KEPT);
+            superseded.drain(..surplus).collect()
+        };
+        self.files.delete_all(due).await
     }
 
     /// Describes files in the archive from their footers.
@@ -311,18 +342,26 @@ impl Table {
             .for_each(&mut add);
         // Most manifests are in many snapshots.
         let mut read = BTreeSet::new();
-        for snapshot in metadata.snapshots() {
-            add(snapshot["manifest-list"].as_str().unwrap_or_default());
-            for manifest in files.manifests(snapshot).await? {
-                if read.insert(manifest.path.clone()) {
-                    add(&manifest.path);
-                    files
-                        .entries(&manifest, metadata.spec)
-                        .await?
-                        .iter()
-                        .for_each(|entry| add(&entry.file.path));
+        for snapshots in metadata.snapshots().chunks(AT_ONCE) {
+            snapshots
+                .iter()
+                .for_each(|snapshot| add(&snapshot.manifest_list));
+            let lists = files.for_all(snapshots.to_vec(), |files, snapshot| async move {
+                files.manifests(&snapshot).await
+            });
+            let mut manifests = lists.await?.concat();
+            manifests.retain(|manifest| read.insert(manifest.path.clone()));
+            manifests.iter().for_each(|manifest| add(&manifest.path));
+            let paths = files.for_all(manifests, |files, manifest| {
+                let metadata = metadata.clone();
+                async move {
+                    let entries = files.entries(&manifest, metadata.spec).await?;
+                    Ok(Vec::from_iter(
+                        entries.into_iter().map(|entry| entry.file.path),
+                    ))
                 }
-            }
+            });
+            paths.await?.iter().flatten().for_each(|path| add(path));
         }
         Ok(())
     }

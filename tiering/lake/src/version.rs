@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klamm_model::PartitionIndex;
-use serde_json::Value;
 
 use crate::catalog::Pointer;
 use crate::error::LakeError;
@@ -70,9 +69,9 @@ impl Version {
         &self.pointer.location
     }
 
-    /// The metadata.
-    pub fn json(&self) -> &Value {
-        self.metadata.json()
+    /// The metadata, in JSON.
+    pub fn metadata_text(&self) -> String {
+        self.metadata.to_text()
     }
 
     /// How far a partition is listed; `None` before its first commit.

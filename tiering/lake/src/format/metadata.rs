@@ -2,30 +2,49 @@
 //!
 //! It stays JSON, so that a commit keeps everything that other engines have added.
 
+mod expiry;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
 use super::manifest_list::SnapshotNumbers;
 use super::schema::{self, DAY_ID, Field};
+use super::snapshot::Snapshot;
 use crate::error::LakeError;
 
-/// Snapshots that are kept, unless the table's property says otherwise. At one commit a second,
-/// Iceberg's default of five days would make the metadata larger than Glue accepts.
-const SNAPSHOTS_KEPT: usize = 100;
-const SNAPSHOTS_KEPT_PROPERTY: &str = "history.expire.min-snapshots-to-keep";
-const SNAPSHOT_AGE_PROPERTY: &str = "history.expire.max-snapshot-age-ms";
 /// Earlier metadata files that the current one names.
 const PREVIOUS_KEPT: usize = 10;
 
 /// One version of a table's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Metadata {
+    /// Everything but the snapshots and their history.
     json: Value,
+    snapshots: Vec<Arc<Snapshot>>,
+    history: Vec<HistoryEntry>,
     /// The columns of the current schema.
     pub(crate) columns: Vec<Field>,
     pub(crate) spec: DaySpec,
+}
+
+/// An entry of the `snapshot-log`, which says since when a snapshot was the current one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct HistoryEntry {
+    snapshot_id: Option<i64>,
+    /// The entry in JSON.
+    text: Arc<str>,
+}
+
+impl HistoryEntry {
+    fn of(json: &Value) -> Self {
+        Self {
+            snapshot_id: json["snapshot-id"].as_i64(),
+            text: json.to_string().into(),
+        }
+    }
 }
 
 /// The partition spec by `dt`, with which Klamm writes even if another engine has added others.
@@ -44,7 +63,7 @@ pub(crate) struct Update {
     pub(crate) snapshot: Value,
     pub(crate) properties: BTreeMap<String, String>,
     /// The ids of snapshots to remove.
-    pub(crate) expired: Vec<i64>,
+    pub(crate) expired: BTreeSet<i64>,
 }
 
 impl DaySpec {
@@ -93,14 +112,10 @@ impl Metadata {
             },
             "refs": {}, "snapshots": [], "snapshot-log": [], "metadata-log": [],
         });
-        Self {
-            json,
-            columns,
-            spec,
-        }
+        Self::parse(json).expect("a new table is valid")
     }
 
-    pub(crate) fn parse(json: Value) -> Result<Self, LakeError> {
+    pub(crate) fn parse(mut json: Value) -> Result<Self, LakeError> {
         let unsupported = |what: &str| LakeError::Unsupported(what.to_owned());
         if json["format-version"] != 2 {
             return Err(unsupported("another format version than 2"));
@@ -117,15 +132,33 @@ impl Metadata {
         let spec = items(&json["partition-specs"]).iter().find_map(DaySpec::of);
         let spec = spec.filter(|_| columns.iter().any(|column| column.id == DAY_ID));
         let spec = spec.ok_or_else(|| unsupported("no column dt"))?;
+        let fields = json.as_object_mut().expect("it has a format version");
+        let snapshots = fields.remove("snapshots").unwrap_or_default();
+        let history = fields.remove("snapshot-log").unwrap_or_default();
+        let snapshots: Option<_> = items(&snapshots)
+            .iter()
+            .map(|it| Snapshot::parse(it).map(Arc::new))
+            .collect();
         Ok(Self {
+            snapshots: snapshots.ok_or_else(|| unsupported("a malformed snapshot"))?,
+            history: items(&history).iter().map(HistoryEntry::of).collect(),
             json,
             columns,
             spec,
         })
     }
 
-    pub(crate) fn json(&self) -> &Value {
-        &self.json
+    /// The content of the metadata file.
+    pub(crate) fn to_text(&self) -> String {
+        let others = self.json.to_string();
+        let others = others.strip_suffix('}').expect("the metadata is an object");
+        let snapshots: Vec<_> = self.snapshots.iter().map(|it| it.text.as_str()).collect();
+        let history: Vec<_> = self.history.iter().map(|it| &*it.text).collect();
+        format!(
+            r#"{others},"snapshot-log":[{}],"snapshots":[{}]}}"#,
+            history.join(","),
+            snapshots.join(",")
+        )
     }
 
     pub(crate) fn property(&self, name: &str) -> Option<&str> {
@@ -149,16 +182,20 @@ impl Metadata {
         self.json["last-sequence-number"].as_i64().unwrap_or(0)
     }
 
-    pub(crate) fn snapshots(&self) -> &[Value] {
-        items(&self.json["snapshots"])
+    pub(crate) fn snapshots(&self) -> &[Arc<Snapshot>] {
+        &self.snapshots
     }
 
     /// The current snapshot.
-    pub(crate) fn snapshot(&self) -> Option<&Value> {
-        let id = self.json["current-snapshot-id"].as_i64()?;
-        self.snapshots()
+    pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
+        self.snapshot_by_id(self.json["current-snapshot-id"].as_i64()?)
+    }
+
+    pub(crate) fn snapshot_by_id(&self, id: i64) -> Option<&Snapshot> {
+        self.snapshots
             .iter()
-            .rfind(|snapshot| snapshot["snapshot-id"] == id)
+            .map(Arc::as_ref)
+            .rfind(|snapshot| snapshot.id == id)
     }
 
     /// The URIs of the earlier metadata files that this one names.
@@ -171,9 +208,7 @@ impl Metadata {
     pub(crate) fn next_snapshot(&self, random: u64) -> SnapshotNumbers {
         SnapshotNumbers {
             id: (random >> 1).cast_signed(),
-            parent_id: self
-                .snapshot()
-                .and_then(|parent| parent["snapshot-id"].as_i64()),
+            parent_id: self.snapshot().map(|parent| parent.id),
             sequence: self.sequence() + 1,
         }
     }
@@ -214,37 +249,6 @@ impl Metadata {
         }))
     }
 
-    /// The snapshots that the next commit removes.
-    pub(crate) fn expired(&self, now: Timestamp) -> Vec<i64> {
-        let number = |name| self.property(name)?.parse::<u64>().ok();
-        let kept = number(SNAPSHOTS_KEPT_PROPERTY).map_or(SNAPSHOTS_KEPT, |kept| kept as usize);
-        let age_max = number(SNAPSHOT_AGE_PROPERTY).unwrap_or(0);
-        let mut snapshots: Vec<_> = self.snapshots().iter().collect();
-        snapshots.sort_by_key(|snapshot| snapshot["sequence-number"].as_i64());
-        snapshots.truncate((snapshots.len() + 1).saturating_sub(kept.max(2)));
-        let is_old = |snapshot: &&Value| {
-            let time = snapshot["timestamp-ms"].as_i64().unwrap_or(0);
-            age_max == 0 || time.saturating_add_unsigned(age_max) < now.millis()
-        };
-        self.removable(snapshots.into_iter().filter(is_old))
-    }
-
-    /// The ids of those snapshots that no tag or other branch has.
-    pub(crate) fn removable<'a>(&self, snapshots: impl Iterator<Item = &'a Value>) -> Vec<i64> {
-        let refs = self.json["refs"].as_object().into_iter().flatten();
-        let named: Vec<_> = refs.filter(|(name, _)| *name != "main").collect();
-        snapshots
-            .filter_map(|snapshot| snapshot["snapshot-id"].as_i64())
-            .filter(|id| named.iter().all(|(_, named)| named["snapshot-id"] != *id))
-            .filter(|_| self.allows_deleting())
-            .collect()
-    }
-
-    /// Whether snapshots and files may be deleted. Iceberg's engines honour the same property.
-    pub(crate) fn allows_deleting(&self) -> bool {
-        self.property("gc.enabled") != Some("false")
-    }
-
     /// The metadata after a commit. `location` is the URI of this version.
     pub(crate) fn after(&self, update: &Update, location: &str) -> Result<Self, LakeError> {
         let mut json = self.json.clone();
@@ -256,20 +260,26 @@ impl Metadata {
             list(&mut json, "schemas").push(schema.clone());
             json["current-schema-id"] = schema["schema-id"].clone();
         }
-        let is_expired = |it: &Value| update.expired.iter().any(|id| it["snapshot-id"] == *id);
-        for name in ["snapshots", "statistics", "partition-statistics"] {
-            list(&mut json, name).retain(|entry| !is_expired(entry));
+        let is_expired = |id: Option<i64>| id.is_some_and(|id| update.expired.contains(&id));
+        for name in ["statistics", "partition-statistics"] {
+            list(&mut json, name).retain(|entry| !is_expired(entry["snapshot-id"].as_i64()));
         }
-        list(&mut json, "snapshots").push(update.snapshot.clone());
-        // A history with a gap would answer queries for that time with an earlier state.
-        let history = list(&mut json, "snapshot-log");
-        history.drain(
-            ..history
-                .iter()
-                .rposition(is_expired)
-                .map_or(0, |last| last + 1),
+        let mut snapshots = self.snapshots.clone();
+        snapshots.retain(|snapshot| !update.expired.contains(&snapshot.id));
+        snapshots.push(
+            Snapshot::parse(&update.snapshot)
+                .expect("a new snapshot is complete")
+                .into(),
         );
-        history.push(json!({"snapshot-id": id, "timestamp-ms": time}));
+        // A history with a gap would answer queries for that time with an earlier state.
+        let last_gap = self
+            .history
+            .iter()
+            .rposition(|entry| is_expired(entry.snapshot_id));
+        let mut history = self.history[last_gap.map_or(0, |gap| gap + 1)..].to_vec();
+        history.push(HistoryEntry::of(
+            &json!({"snapshot-id": id, "timestamp-ms": time}),
+        ));
         let previous = list(&mut json, "metadata-log");
         previous
             .push(json!({"metadata-file": location, "timestamp-ms": self.json["last-updated-ms"]}));
@@ -281,7 +291,11 @@ impl Metadata {
         for (name, value) in &update.properties {
             json["properties"][name] = value.as_str().into();
         }
-        Self::parse(json)
+        Ok(Self {
+            snapshots,
+            history,
+            ..Self::parse(json)?
+        })
     }
 
     /// The same commit as a request to a REST catalogue. Source: "Apache Iceberg REST Catalog API".
@@ -305,7 +319,7 @@ impl Metadata {
         if !update.expired.is_empty() {
             updates.push(json!({"action": "remove-snapshots", "snapshot-ids": update.expired}));
         }
-        let parent = self.snapshot().map(|parent| &parent["snapshot-id"]);
+        let parent = self.snapshot().map(|parent| parent.id);
         let requirements = json!([
             {"type": "assert-table-uuid", "uuid": self.json["table-uuid"]},
             {"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": parent},
@@ -341,20 +355,4 @@ fn list<'a>(json: &'a mut Value, name: &str) -> &'a mut Vec<Value> {
         json[name] = json!([]);
     }
     json[name].as_array_mut().expect("it is a list now")
-}
-
-#[test]
-fn snapshots_stay_as_long_as_the_properties_say() {
-    let check = |properties: Value, expected: usize| {
-        let mut metadata = Metadata::new("", "", ("a", "b"), Timestamp(0));
-        let snapshot = |at| json!({"snapshot-id": at, "sequence-number": at, "timestamp-ms": at});
-        metadata.json["snapshots"] = (0..300).map(snapshot).collect();
-        metadata.json["properties"] = properties;
-        let expired = metadata.expired(Timestamp(300));
-        assert_eq!(expired.len(), expected, "{}", metadata.json["properties"]);
-    };
-    check(json!({}), 201);
-    check(json!({SNAPSHOT_AGE_PROPERTY: "250"}), 50);
-    check(json!({SNAPSHOTS_KEPT_PROPERTY: "200"}), 101);
-    check(json!({"gc.enabled": "false"}), 0);
 }

@@ -14,7 +14,6 @@ use klamm_tiering::{Crc64Nvme, ObjectKey, layout};
 
 use super::KeeperSettings;
 use crate::error::LakeError;
-use crate::files::Files;
 use crate::folder::{FileOrigin, version_of};
 use crate::lake::Lake;
 use crate::table::Change;
@@ -109,8 +108,7 @@ impl Sweeper {
             listed.await?;
         }
         let count = due.len() as u64;
-        let delete = |files: Files, key| async move { Ok(files.store.delete(&key).await?) };
-        files.for_all(due, delete).await?;
+        files.delete_all(due).await?;
         (self.last, self.unused) = (Some((now, seen)), unused);
         if awaits_generation {
             let next = versions.rows.generation().max(versions.errors.generation()) + 1;

@@ -121,7 +121,7 @@ pub(super) async fn write(
         snapshot,
         properties: change.properties,
         expired: match change.ends_history {
-            true => metadata.removable(metadata.snapshots().iter()),
+            true => metadata.all_removable(),
             false => metadata.expired(now),
         },
     };
@@ -233,7 +233,7 @@ fn summary(base: &Version, change: &Change, manifests: &[ManifestFile]) -> Value
         of_data().map(|it| it.live_rows().unsigned_abs()).sum(),
     );
     let before = |name: &str| match base.metadata.snapshot() {
-        Some(parent) => parent["summary"][name].as_str()?.parse::<u64>().ok(),
+        Some(parent) => parent.summary()[name].as_str()?.parse::<u64>().ok(),
         None => Some(0),
     };
     let [more, less] =

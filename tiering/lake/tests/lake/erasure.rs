@@ -7,7 +7,7 @@ use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
 use klamm_tiering::{ObjectName, ObjectStore};
 
-use crate::world::{TOPIC_ID, World, check_all, tend};
+use crate::world::{TOPIC_ID, World, check_all, commits, tend};
 
 /// The keys of the offsets 3 and 19, which is an error.
 struct Keys;
@@ -56,10 +56,7 @@ async fn small_files_share_commits() {
     let world = World::new(0);
     let lake = world.broker();
     world.fill(&lake, 0, 40).await;
-    let sequence = async || {
-        let version = lake.rows.current().await.unwrap();
-        version.json()["last-sequence-number"].as_i64().unwrap()
-    };
+    let sequence = async || commits(&lake.rows).await;
     let before = sequence().await;
     let in_each_file = |_: PartitionIndex, offset: Offset| offset.get() % 5 == 0;
     let mut search = RowSearch::new(

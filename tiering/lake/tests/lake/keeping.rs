@@ -17,7 +17,7 @@ async fn files_and_metadata_stop_growing() {
         world.pass(HOUR);
         tend(&mut keeper, &lake, LARGE).await.unwrap();
         let version = lake.rows.current().await.unwrap();
-        sizes.push(version.json().to_string().len());
+        sizes.push(version.metadata_text().len());
         assert!(version.file_count() < 64);
     }
     assert!(
@@ -42,6 +42,7 @@ async fn a_reader_has_an_hour_after_its_snapshot_has_expired() {
         tend(&mut keeper, &lake, LARGE).await.unwrap().merged_files,
         64
     );
+    world.pass(2 * HOUR);
     world.fill(&lake, 0, 100).await;
     let mut are_there = Vec::new();
     for _ in 0..3 {

@@ -21,6 +21,7 @@ use klamm_tiering::{
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore, SeedableRng};
+use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use crate::memory_store::MemoryStore;
@@ -201,6 +202,17 @@ pub(crate) async fn tend(
         turns: Arc::new(Semaphore::new(1)),
     };
     keeper.tend(lake, &settings).await
+}
+
+pub(crate) async fn metadata(table: &Table) -> Value {
+    serde_json::from_str(&table.current().await.unwrap().metadata_text()).unwrap()
+}
+
+/// Number of commits so far.
+pub(crate) async fn commits(table: &Table) -> i64 {
+    metadata(table).await["last-sequence-number"]
+        .as_i64()
+        .unwrap()
 }
 
 /// The offsets of a partition's rows, in order. Reads all files.

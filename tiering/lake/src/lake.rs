@@ -18,6 +18,7 @@ use crate::error::LakeError;
 use crate::files::{Files, Host};
 use crate::folder::{Folder, Side};
 use crate::format::data_file::{NewFile, day_of};
+use crate::format::metadata::ColumnChanges;
 use crate::progress::Progress;
 use crate::table::{Append, Change, Condition, Table};
 use crate::version::{LiveFile, Version};
@@ -258,7 +259,13 @@ impl Lake {
         let last = last.metadata.property(&property);
         let mut note = (last.map_or(0, |last| parse_redrive(last).0) + 1).to_string();
         let files = &self.rows.files;
+        let table = self.rows.current().await?;
         for file in rows {
+            // The commit that removes the errors cannot be undone, so the rows have to fit before it.
+            let new = NewFile::of(file.key.clone(), &file.content)?;
+            table
+                .metadata
+                .schema_for(std::iter::once(&*new.columns), &ColumnChanges::default())?;
             let day = klamm_table::day_of(file.key.as_str()).map(day_of);
             let key = files
                 .folder
@@ -301,8 +308,13 @@ impl Lake {
             };
             if is_due(&rows) {
                 let added = self.rows.describe(keys).await?;
+                // An earlier version of Klamm has decided redrives without checking their keys.
+                let columns = ColumnChanges {
+                    makes_keys_binary: added.iter().any(NewFile::has_binary_keys),
+                };
                 let change = Change {
                     added,
+                    columns,
                     ..Change::default()
                 }
                 .setting(&property, number);

@@ -256,7 +256,7 @@ fn contains(table: &Value, input: &Value) -> bool {
     }
 }
 
-/// `input` with the description, the owner and the parameters that users have added to a table. An update
+/// `input` with the description, the owner, the comments and the parameters that users have added to a table. An update
 /// replaces everything.
 fn overlaid(table: &Value, input: &Value) -> Value {
     let mut input = input.clone();
@@ -265,6 +265,7 @@ fn overlaid(table: &Value, input: &Value) -> Value {
             input[name] = table[name].clone();
         }
     }
+    keep_comments(table, &mut input);
     let is_ours =
         |name: &str| name.starts_with("projection.") || name == "storage.location.template";
     for (name, value) in table["Parameters"].as_object().into_iter().flatten() {
@@ -273,6 +274,33 @@ fn overlaid(table: &Value, input: &Value) -> Value {
         }
     }
     input
+}
+
+/// Gives the columns without a comment those that they have in the table.
+fn keep_comments(table: &Value, input: &mut Value) {
+    const COLUMNS: &str = "/StorageDescriptor/Columns";
+    let known = table.pointer(COLUMNS).and_then(Value::as_array);
+    let columns = input.pointer_mut(COLUMNS).and_then(Value::as_array_mut);
+    for column in columns
+        .into_iter()
+        .flatten()
+        .filter(|column| column["Comment"].is_null())
+    {
+        let namesake = known
+            .into_iter()
+            .flatten()
+            .find(|it| it["Name"] == column["Name"]);
+        if let Some(comment) = namesake.and_then(|it| it.get("Comment")) {
+            column["Comment"] = comment.clone();
+        }
+    }
+}
+
+/// A comment as Glue accepts it: one line of 255 characters at most.
+fn short_comment(comment: &str) -> String {
+    let mut line = comment.replace(char::is_control, " ");
+    line.truncate(line.floor_char_boundary(255));
+    line
 }
 
 /// Glue's `TableInput` for an Iceberg table. Engines take the columns from the metadata; these are for
@@ -284,7 +312,12 @@ fn iceberg_input(files: &Files, name: &str, location: &str, metadata: &Metadata)
             "iceberg.field.optional": (!column.is_required).to_string(),
             "iceberg.field.current": "true",
         });
-        json!({"Name": column.name, "Type": column.kind.hive_name(), "Parameters": parameters})
+        let mut described =
+            json!({"Name": column.name, "Type": column.kind.hive_name(), "Parameters": parameters});
+        if let Some(comment) = column.comment() {
+            described["Comment"] = short_comment(comment).into();
+        }
+        described
     };
     let columns: Vec<_> = metadata.columns.iter().map(column).collect();
     json!({
@@ -297,4 +330,13 @@ fn iceberg_input(files: &Files, name: &str, location: &str, metadata: &Metadata)
         },
         "StorageDescriptor": {"Location": files.folder.location(), "Columns": columns},
     })
+}
+
+#[test]
+fn an_update_keeps_the_comments_of_columns() {
+    let table = |columns| json!({"StorageDescriptor": {"Columns": columns}});
+    let old = json!([{"Name": "a", "Comment": "kept"}, {"Name": "b", "Comment": "old"}]);
+    let new = json!([{"Name": "b", "Comment": "new"}, {"Name": "a"}]);
+    let expected = json!([{"Name": "b", "Comment": "new"}, {"Name": "a", "Comment": "kept"}]);
+    assert_eq!(overlaid(&table(old), &table(new)), table(expected));
 }

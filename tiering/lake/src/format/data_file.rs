@@ -10,7 +10,7 @@ use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::statistics::Statistics;
 
-use super::schema::{self, Field, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
+use super::schema::{self, Field, KEY_ID, Kind, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use crate::error::LakeError;
 
 /// The columns with bounds in manifests. With all columns, the manifests of a wide table would be larger
@@ -129,6 +129,12 @@ impl NewFile {
             columns: schema::fields_of(footer.file_metadata().schema())?.into(),
             key,
         })
+    }
+
+    pub(crate) fn has_binary_keys(&self) -> bool {
+        self.columns
+            .iter()
+            .any(|column| column.id == KEY_ID && column.kind == Kind::primitive("binary"))
     }
 
     /// Whether the file belongs in the table of errors.

@@ -2,6 +2,7 @@
 //!
 //! It stays JSON, so that a commit keeps everything that other engines have added.
 
+mod columns;
 mod expiry;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
+pub(crate) use self::columns::ColumnChanges;
 use super::manifest_list::SnapshotNumbers;
 use super::schema::{self, DAY_ID, Field};
 use super::snapshot::Snapshot;
@@ -217,36 +219,6 @@ impl Metadata {
     pub(crate) fn next_time(&self, now: Timestamp) -> i64 {
         now.millis()
             .max(self.json["last-updated-ms"].as_i64().unwrap_or(0))
-    }
-
-    /// The schema that can also hold files with these columns; `None` if the current one can.
-    pub(crate) fn schema_for<'a>(
-        &self,
-        files: impl Iterator<Item = &'a [Field]>,
-    ) -> Result<Option<Value>, LakeError> {
-        let schemas = items(&self.json["schemas"]);
-        let (mut dropped, mut current) = (BTreeSet::new(), BTreeSet::new());
-        schema::collect_ids(&self.columns, &mut current);
-        let mut columns = self.columns.clone();
-        for file in files {
-            let mut ids = BTreeSet::new();
-            schema::collect_ids(file, &mut ids);
-            if dropped.is_empty() && !ids.is_subset(&current) {
-                let earlier = schemas.iter().filter_map(schema::parse);
-                earlier.for_each(|fields| schema::collect_ids(&fields, &mut dropped));
-                dropped.retain(|id| !current.contains(id));
-            }
-            schema::admit(&mut columns, file, &dropped)?;
-        }
-        Ok((columns != self.columns).then(|| {
-            let ids = schemas
-                .iter()
-                .filter_map(|schema| schema["schema-id"].as_i64());
-            let mut next = self.schema().clone();
-            next["schema-id"] = (ids.max().unwrap_or(0) + 1).into();
-            next["fields"] = schema::to_json(&columns);
-            next
-        }))
     }
 
     /// The metadata after a commit. `location` is the URI of this version.

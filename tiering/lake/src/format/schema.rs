@@ -18,6 +18,8 @@ pub(crate) const PARTITION_ID: i32 = 1;
 pub(crate) const OFFSET_ID: i32 = 2;
 /// The id of `kafka_timestamp`.
 pub(crate) const TIMESTAMP_ID: i32 = 3;
+/// The id of `kafka_key`.
+pub(crate) const KEY_ID: i32 = 6;
 /// The id of `dt`, by which tables are partitioned. Other engines number their new columns from the
 /// highest id on, so this also keeps them away from the ids that Klamm will use.
 pub(crate) const DAY_ID: i32 = 1_000_000;
@@ -53,6 +55,11 @@ impl Field {
             kind,
             other: Map::new(),
         }
+    }
+
+    /// The comment that an engine has added.
+    pub(crate) fn comment(&self) -> Option<&str> {
+        self.other.get("doc")?.as_str()
     }
 
     fn parse(field: &Value) -> Option<Self> {

@@ -12,7 +12,7 @@ use crate::files::Files;
 use crate::format::data_file::{DataFile, NewFile};
 use crate::format::manifest::{self, Entry, Status};
 use crate::format::manifest_list::{self, ManifestFile, SnapshotNumbers};
-use crate::format::metadata::{DaySpec, Update};
+use crate::format::metadata::{ColumnChanges, DaySpec, Update};
 use crate::version::{LiveFile, Version};
 
 /// Files in a full manifest.
@@ -24,6 +24,7 @@ const SMALL_MANIFESTS_MAX: usize = 8;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Change {
     pub(crate) added: Vec<NewFile>,
+    pub(crate) columns: ColumnChanges,
     pub(crate) removal: Option<Removal>,
     pub(crate) properties: BTreeMap<String, String>,
     /// Whether all earlier snapshots are removed, except those of tags and other branches.
@@ -66,7 +67,11 @@ pub(super) async fn write(
     {
         return Ok(None);
     }
-    let schema = metadata.schema_for(change.added.iter().map(|file| &file.columns[..]))?;
+    let next = metadata.schema_for(
+        change.added.iter().map(|file| &file.columns[..]),
+        &change.columns,
+    )?;
+    let schema = next.json;
     let mut writer = ManifestWriter {
         files,
         schema: schema.as_ref().unwrap_or(metadata.schema()),
@@ -119,7 +124,11 @@ pub(super) async fn write(
     let update = Update {
         schema,
         snapshot,
-        properties: change.properties,
+        properties: change
+            .properties
+            .into_iter()
+            .chain(next.properties)
+            .collect(),
         expired: match change.ends_history {
             true => metadata.all_removable(),
             false => metadata.expired(now),

@@ -11,6 +11,8 @@ use super::{Field, Kind, decimal};
 
 /// The size of all decimals, as in the files of plans.
 const DECIMAL_BYTES: i32 = 16;
+/// The ids of a header and its name. They are optional in tables: DuckDB cannot write an empty list otherwise.
+const HEADER_IDS: [i32; 2] = [9, 10];
 
 /// The columns of a file that Klamm has written.
 pub(crate) fn fields_of(group: &Type) -> Result<Vec<Field>> {
@@ -38,7 +40,7 @@ fn field_of(field: &Type) -> Result<Field> {
         Some(LogicalType::Map) => Kind::Map(repeated()?.try_into().map_err(|_| unknown())?),
         _ => Kind::Struct(fields_of(field)?),
     };
-    let is_required = info.repetition() == Repetition::REQUIRED;
+    let is_required = info.repetition() == Repetition::REQUIRED && !HEADER_IDS.contains(&info.id());
     Ok(Field::new(info.id(), info.name(), is_required, kind))
 }
 

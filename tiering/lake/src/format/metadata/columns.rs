@@ -1,0 +1,118 @@
+//! Works out the schema that a table needs for new files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{Metadata, items};
+use crate::error::LakeError;
+use crate::format::schema::{self, DAY_ID, Field, KEY_ID, Kind};
+
+/// The ids of all columns that Klamm has ever added, such as `1-12,1000-1003`. Those that the table lacks were
+/// dropped on purpose. Earlier schemas would show that too, but engines remove them.
+const IDS_PROPERTY: &str = "klamm.column-ids";
+
+/// Changes of a schema that new files do not cause by themselves.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ColumnChanges {
+    /// Whether `kafka_key` becomes binary. Parquet stores text in the same way, so all files stay readable.
+    pub(crate) makes_keys_binary: bool,
+}
+
+/// The columns of a table after a commit.
+pub(crate) struct NextSchema {
+    pub(crate) columns: Vec<Field>,
+    /// The schema; `None` if it stays the same.
+    pub(crate) json: Option<Value>,
+    /// The properties that the commit has to set.
+    pub(crate) properties: BTreeMap<String, String>,
+}
+
+impl Metadata {
+    /// The schema that can also hold files with these columns.
+    pub(crate) fn schema_for<'a>(
+        &self,
+        files: impl Iterator<Item = &'a [Field]>,
+        changes: &ColumnChanges,
+    ) -> Result<NextSchema, LakeError> {
+        let mut all_ids = self.ids_so_far();
+        let mut current = BTreeSet::new();
+        schema::collect_ids(&self.columns, &mut current);
+        let dropped = &all_ids - &current;
+
+        let mut columns = self.columns.clone();
+        if changes.makes_keys_binary
+            && let Some(key) = columns.iter_mut().find(|column| column.id == KEY_ID)
+        {
+            key.kind = Kind::primitive("binary");
+        }
+        for file in files {
+            schema::admit(&mut columns, file, &dropped)?;
+        }
+        schema::collect_ids(&columns, &mut all_ids);
+
+        let mut properties = BTreeMap::from([(IDS_PROPERTY.to_owned(), format_ids(&all_ids))]);
+        properties.retain(|name, value| self.property(name) != Some(value));
+        let json = (columns != self.columns).then(|| self.schema_with(&columns));
+        Ok(NextSchema {
+            columns,
+            json,
+            properties,
+        })
+    }
+
+    /// The columns of each schema that the metadata still has, the newest first.
+    pub(super) fn all_schemas(&self) -> impl Iterator<Item = Vec<Field>> {
+        items(&self.json["schemas"])
+            .iter()
+            .rev()
+            .filter_map(schema::parse)
+    }
+
+    fn ids_so_far(&self) -> BTreeSet<i32> {
+        let mut ids = parse_ids(self.property(IDS_PROPERTY).unwrap_or_default());
+        // Earlier versions of Klamm add columns without setting the property.
+        self.all_schemas()
+            .for_each(|columns| schema::collect_ids(&columns, &mut ids));
+        ids
+    }
+
+    fn schema_with(&self, columns: &[Field]) -> Value {
+        let ids = items(&self.json["schemas"])
+            .iter()
+            .filter_map(|schema| schema["schema-id"].as_i64());
+        let mut next = self.schema().clone();
+        next["schema-id"] = (ids.max().unwrap_or(0) + 1).into();
+        next["fields"] = schema::to_json(columns);
+        next
+    }
+}
+
+fn format_ids(ids: &BTreeSet<i32>) -> String {
+    let own: Vec<_> = ids.range(..=DAY_ID).copied().collect();
+    let runs = own.chunk_by(|id, next| id + 1 == *next);
+    Vec::from_iter(runs.map(|run| format!("{}-{}", run[0], run[run.len() - 1]))).join(",")
+}
+
+fn parse_ids(text: &str) -> BTreeSet<i32> {
+    let range = |text: &str| {
+        let (first, last) = text.split_once('-')?;
+        Some(first.parse().ok()?..=DAY_ID.min(last.parse().ok()?))
+    };
+    text.split(',').filter_map(range).flatten().collect()
+}
+
+#[test]
+fn a_dropped_column_stays_out_although_no_schema_has_it() {
+    let file = [Field::new(1000, "email", false, Kind::primitive("string"))];
+    let next = |metadata: &Metadata| {
+        metadata
+            .schema_for([&file[..]].into_iter(), &ColumnChanges::default())
+            .unwrap()
+    };
+    let mut metadata = Metadata::new("", "", ("a", "b"), klamm_model::Timestamp(0));
+    let first = next(&metadata);
+    assert!(first.columns.contains(&file[0]));
+    metadata.json["properties"] = serde_json::json!(first.properties);
+    assert_eq!(next(&metadata).json, None);
+}

@@ -13,6 +13,7 @@ use crate::file::TableFile;
 use crate::files::Files;
 use crate::format::Payload;
 use crate::lineage::Origin;
+use crate::partitioning::Partitioning;
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::schema::TableSchema;
@@ -66,15 +67,30 @@ pub struct SchemaChanged(pub TableSchema);
 impl TableBuilder {
     /// Starts the files of `plan`.
     pub fn new(plan: TablePlan, config: TableConfig) -> Self {
-        let files = |key, more, place| {
+        let files = |key, more, partitioning: &Option<Partitioning>, place| {
             let columns = [lineage::columns(key), more].concat();
-            Files::new(columns, place, &plan, &config)
+            Files::new(columns, partitioning.as_ref(), place, &plan, &config)
         };
         let payload = Payload::new(&config.value, plan.schema.clone());
+        // Errors lack the columns that the settings name.
+        let by_day = config
+            .partitioning
+            .as_ref()
+            .map(|_| Partitioning::default());
         let (rows, errors) = (payload.columns(), fault::columns());
         Self {
-            rows: files(config.key, rows, layout::of_rows(&plan, &config)),
-            errors: files(KeyFormat::Binary, errors, layout::of_errors(&plan, &config)),
+            rows: files(
+                config.key,
+                rows,
+                &config.partitioning,
+                layout::of_rows(&plan, &config),
+            ),
+            errors: files(
+                KeyFormat::Binary,
+                errors,
+                &by_day,
+                layout::of_errors(&plan, &config),
+            ),
             payload,
             audit: Audit::default(),
             last_fault: None,
@@ -192,8 +208,7 @@ impl TableBuilder {
         }
         self.held_bytes += payload.iter().map(Value::count).sum::<usize>() * size_of::<Value>();
         let row = self.row(batch, record, payload);
-        let (time, value) = (record.timestamp, record.value.as_ref());
-        self.rows.append(record.offset, time, value, row);
+        self.rows.append(record, row);
     }
 
     /// The lineage columns of the record, followed by `rest`.
@@ -201,15 +216,18 @@ impl TableBuilder {
         let schema_id = self.payload.schema_id(record);
         let origin = Origin::of(batch.header());
         let lineage = lineage::values(self.plan.partition, origin, record, schema_id);
-        lineage.into_iter().chain(rest).collect()
+        // One more for `dt`.
+        let mut row = Vec::with_capacity(lineage.len() + rest.len() + 1);
+        row.extend(lineage);
+        row.extend(rest);
+        row
     }
 
     fn add_error(&mut self, batch: &RecordBatch, record: Record, fault: &Fault, offsets: u64) {
         self.last_fault = Some((record.offset, fault.clone()));
         let fault = fault::values(fault, record.value.clone(), offsets);
         let row = self.row(batch, &record, fault);
-        let (time, value) = (record.timestamp, record.value.as_ref());
-        self.errors.append(record.offset, time, value, row);
+        self.errors.append(&record, row);
         self.audit.errors += offsets;
     }
 

@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use klamm_schema::JsonSchema;
+use klamm_schema::{Edition, JsonSchema, RowRules};
 
+use crate::format::Payload;
+use crate::lineage;
+use crate::partitioning::{InvalidPartitioning, Partitioning};
 use crate::prefix::Prefix;
+use crate::schema::TableSchema;
 
 /// The format of a topic's values, as set by `klamm.table.value.format`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +47,8 @@ pub struct TableConfig {
     pub prefix: Option<Prefix>,
     /// The folders for errors, in the same way.
     pub errors_prefix: Option<Prefix>,
+    /// The partitions of an Iceberg table. They take the place of the folders below the roots of the prefixes.
+    pub partitioning: Option<Partitioning>,
     /// The Zstandard level, from 1 to 22.
     pub compression_level: i32,
     /// Number of bytes of records to hold before they are encoded. This is the size of a row group,
@@ -84,6 +90,29 @@ impl ValueFormat {
     }
 }
 
+impl TableConfig {
+    /// Checks that the partitioning names suitable columns. Without the table's `schema`, those that come from a
+    /// registry are unknown, and every name passes.
+    ///
+    /// # Errors
+    /// A column is missing, or has another type.
+    pub fn check_partitioning(
+        &self,
+        schema: Option<&TableSchema>,
+    ) -> Result<(), InvalidPartitioning> {
+        let Some(partitioning) = &self.partitioning else {
+            return Ok(());
+        };
+        let empty = || TableSchema::default().with_rules(RowRules::Lenient(Edition::Level16));
+        let payload =
+            Payload::new(&self.value, schema.cloned().unwrap_or_else(empty)).needed_columns();
+        if payload.is_empty() {
+            return Ok(());
+        }
+        partitioning.check(&[lineage::columns(self.key), payload].concat())
+    }
+}
+
 impl Default for TableConfig {
     fn default() -> Self {
         const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -92,6 +121,7 @@ impl Default for TableConfig {
             key: KeyFormat::Binary,
             prefix: None,
             errors_prefix: None,
+            partitioning: None,
             compression_level: 1,
             row_group_bytes: 128 << 20,
             inflated_batch_bytes_max: 256 << 20,

@@ -8,7 +8,7 @@ use klamm_model::Offset;
 use klamm_schema::{Column, Value};
 use klamm_tiering::ObjectKey;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
-use parquet::file::metadata::SortingColumn;
+use parquet::file::metadata::{KeyValue, SortingColumn};
 use parquet::file::properties::{
     EnabledStatistics, WriterProperties, WriterPropertiesBuilder, WriterPropertiesPtr,
 };
@@ -21,6 +21,10 @@ use crate::config::TableConfig;
 use crate::leaf::{Leaf, append_row, leaves_of};
 use crate::lineage::OFFSET_COLUMN;
 use crate::plan_note::PlanNote;
+
+/// A file with this name in its footer has no NaN. Parquet's statistics leave NaN out without saying so, and an
+/// engine that trusts them would delete such a row along with all others.
+pub const NO_NANS_NOTE: &str = "klamm.no-nans";
 
 /// A finished file, to be written to the archive unless its key exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +46,8 @@ pub(crate) struct FileWriter {
     /// Rows that are not encoded yet.
     leaves: Vec<Leaf>,
     has_rows: bool,
+    /// Whether an encoded row has a NaN.
+    has_nans: bool,
     pub(crate) rows: u64,
     pub(crate) offsets: RangeInclusive<Offset>,
 }
@@ -59,6 +65,7 @@ impl FileWriter {
             leaves: leaves_of(&columns),
             columns,
             has_rows: false,
+            has_nans: false,
             rows: 0,
             offsets: first..=first,
         }
@@ -81,10 +88,34 @@ impl FileWriter {
         for leaf in &mut self.leaves {
             let column = group.next_column().expect(MEMORY);
             let mut column = column.expect("a leaf for each column that is declared");
+            self.has_nans |= leaf.has_nans();
             leaf.write(&mut column);
             column.close().expect(MEMORY);
         }
         group.close().expect(MEMORY);
+    }
+
+    /// Adds an entry to the footer.
+    pub(crate) fn add_note(&mut self, note: KeyValue) {
+        self.writer.append_key_value_metadata(note);
+    }
+
+    /// Adds [`NO_NANS_NOTE`] if it is true. No row may follow.
+    pub(crate) fn note_nans(&mut self) {
+        self.end_row_group();
+        if !self.has_nans {
+            self.add_note(KeyValue::new(NO_NANS_NOTE.to_owned(), "true".to_owned()));
+        }
+    }
+
+    /// Like [`finish`](Self::finish), for a file with this key.
+    pub(crate) fn finish_as(self, key: ObjectKey, note: &PlanNote) -> TableFile {
+        TableFile {
+            key,
+            rows: self.rows,
+            offsets: self.offsets.clone(),
+            content: self.finish(note),
+        }
     }
 
     /// Encodes the remaining rows and returns the whole file.

@@ -208,6 +208,14 @@ impl Leaf {
         }
     }
 
+    pub(crate) fn has_nans(&self) -> bool {
+        match &self.values {
+            Values::Float(values) => values.iter().any(|value| value.is_nan()),
+            Values::Double(values) => values.iter().any(|value| value.is_nan()),
+            _ => false,
+        }
+    }
+
     /// Encodes the collected values and clears them.
     pub(crate) fn write(&mut self, column: &mut SerializedColumnWriter<'_>) {
         let levels = (self.definitions.as_deref(), self.repetitions.as_deref());

@@ -47,10 +47,12 @@ mod fault;
 mod file;
 mod files;
 mod firehose;
+mod folder_files;
 mod format;
 mod layout;
 mod leaf;
 mod lineage;
+mod partitioning;
 mod plan;
 mod plan_note;
 mod prefix;
@@ -70,12 +72,13 @@ pub use counts::{LastError, TableCounts};
 pub use definition::{
     Engine, IcebergDefinition, NoDefinition, TableDefinition, table_name, unique_table_name,
 };
-pub use file::{TableFile, encoding, seal};
+pub use file::{NO_NANS_NOTE, TableFile, encoding, seal};
 pub use firehose::{FirehoseImport, NotFirehose};
 pub use klamm_schema::{
     Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, RowRules, SchemaId,
 };
 pub use layout::{TableFileName, day_of, hour_of};
+pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionValue, Partitioning};
 pub use plan::{AbortedProducer, TablePlan};
 pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};

@@ -9,6 +9,8 @@ use crate::config::KeyFormat;
 
 /// The index of the column `kafka_offset`, by which rows are sorted.
 pub(crate) const OFFSET_COLUMN: i32 = 1;
+/// The index of the column `kafka_timestamp`.
+pub(crate) const TIMESTAMP_COLUMN: usize = 2;
 
 /// The first column id of the payload. Lower ones are reserved for lineage and errors.
 pub(crate) const FIRST_PAYLOAD_ID: i32 = 1000;

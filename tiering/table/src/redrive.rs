@@ -24,6 +24,7 @@ use crate::fault;
 use crate::file::{FileWriter, TableFile, properties};
 use crate::files::Files;
 use crate::format::Payload;
+use crate::partitioning::{day_column, record_day};
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::{layout, lineage};
@@ -91,7 +92,7 @@ pub fn redrive<E>(
     let mut payload = Payload::new(&config.value, plan.schema.clone());
     let columns = [lineage::columns(config.key), payload.columns()].concat();
     let place = layout::of_rows_again(plan, config, attempt);
-    let mut rows = Files::new(columns, place, plan, config);
+    let mut rows = Files::new(columns, config.partitioning.as_ref(), place, plan, config);
     let mut rest = rest(plan, config);
     let mut count = 0;
     for error in errors
@@ -114,11 +115,13 @@ pub fn redrive<E>(
             Ok(values) => {
                 count += 1;
                 let row = [lineage(plan, &payload, &error), values].concat();
-                let record = &error.record;
-                rows.append(record.offset, record.timestamp, record.value.as_ref(), row);
+                rows.append(&error.record, row);
             }
             Err(fault) => {
-                let row = [lineage(plan, &payload, &error), fault].concat();
+                let mut row = [lineage(plan, &payload, &error), fault].concat();
+                if config.partitioning.is_some() {
+                    row.push(record_day(&row).map_or(Value::Null, Value::Int));
+                }
                 rest.append(error.record.offset, row);
             }
         }
@@ -146,7 +149,8 @@ pub fn redrive<E>(
 
 /// A new error file without rows.
 fn rest(plan: &TablePlan, config: &TableConfig) -> FileWriter {
-    let columns = [lineage::columns(KeyFormat::Binary), fault::columns()].concat();
+    let mut columns = [lineage::columns(KeyFormat::Binary), fault::columns()].concat();
+    columns.extend(config.partitioning.is_some().then(day_column));
     let properties = properties(config);
     FileWriter::new(columns.into(), properties, plan.range.base())
 }

@@ -7,6 +7,7 @@ mod parquet;
 
 use std::collections::BTreeSet;
 
+pub(crate) use klamm_table::DAY_ID;
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::parquet::{declare, fields_of};
@@ -20,9 +21,6 @@ pub(crate) const OFFSET_ID: i32 = 2;
 pub(crate) const TIMESTAMP_ID: i32 = 3;
 /// The id of `kafka_key`.
 pub(crate) const KEY_ID: i32 = 6;
-/// The id of `dt`, by which tables are partitioned. Other engines number their new columns from the
-/// highest id on, so this also keeps them away from the ids that Klamm will use.
-pub(crate) const DAY_ID: i32 = 1_000_000;
 
 /// A column, a field of a struct, the element of a list, or the key or value of a map.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,203 @@
+//! Takes the day and the partition values from a row. Source: "Iceberg Table Spec", appendices B and D.
+
+use klamm_schema::{Column, ColumnKind, Source, Value};
+
+use super::{DAY_ID, InvalidPartitioning, PartitionField, PartitionValue, Partitioning};
+use crate::lineage::TIMESTAMP_COLUMN;
+
+const DAY_MICROS: i64 = 24 * 60 * 60 * 1_000_000;
+/// Longer values get no partition of their own, because each manifest list would repeat them.
+const VALUE_BYTES_MAX: usize = 256;
+
+/// The values of a row in the partition fields besides `dt`, serialized as in [`PartitionValue`].
+pub(super) type FieldValues = Vec<Option<Vec<u8>>>;
+
+/// A [`Partitioning`] for the columns of one plan. It leaves out the columns that the table does not have yet.
+pub(super) struct PartitionSource {
+    time: Option<ColumnPath>,
+    fields: Vec<FieldSource>,
+}
+
+struct FieldSource {
+    column: ColumnPath,
+    buckets: Option<u32>,
+}
+
+/// The place of a column in a row.
+struct ColumnPath {
+    /// The index in the row, and then in each struct.
+    indexes: Vec<usize>,
+    id: i32,
+}
+
+impl Partitioning {
+    /// Checks that the settings name suitable ones among these columns.
+    pub(crate) fn check(&self, columns: &[Column]) -> Result<(), InvalidPartitioning> {
+        if let Some(name) = &self.time_column
+            && ColumnPath::find(columns, name, &has_days).is_none()
+        {
+            return Err(InvalidPartitioning::Time(name.clone()));
+        }
+        match self
+            .fields
+            .iter()
+            .find(|field| FieldSource::find(columns, field).is_none())
+        {
+            Some(field) => Err(InvalidPartitioning::Column(field.column.clone())),
+            None => Ok(()),
+        }
+    }
+}
+
+impl PartitionSource {
+    pub(super) fn new(partitioning: &Partitioning, columns: &[Column]) -> Self {
+        let time = partitioning.time_column.as_ref();
+        Self {
+            time: time.and_then(|name| ColumnPath::find(columns, name, &has_days)),
+            fields: partitioning
+                .fields
+                .iter()
+                .filter_map(|field| FieldSource::find(columns, field))
+                .collect(),
+        }
+    }
+
+    /// The value of `dt`: the day in the time column or, if that is null, the day of the record.
+    pub(super) fn day(&self, row: &[Value]) -> Option<i32> {
+        let of_column = self
+            .time
+            .as_ref()
+            .and_then(|column| day_of(column.value(row)));
+        of_column.or_else(|| record_day(row))
+    }
+
+    /// The values besides `dt`; none if one of them is too long.
+    pub(super) fn values(&self, row: &[Value]) -> FieldValues {
+        let mut values: FieldValues = self.fields.iter().map(|field| field.value(row)).collect();
+        if values
+            .iter()
+            .flatten()
+            .any(|value| value.len() > VALUE_BYTES_MAX)
+        {
+            values.clear();
+        }
+        values
+    }
+
+    /// Adds their fields to the results of [`day`](Self::day) and [`values`](Self::values).
+    pub(super) fn describe(&self, day: Option<i32>, values: FieldValues) -> Vec<PartitionValue> {
+        let others = self
+            .fields
+            .iter()
+            .zip(values)
+            .map(|(field, value)| PartitionValue {
+                source_id: field.column.id,
+                transform: match field.buckets {
+                    Some(count) => format!("bucket[{count}]"),
+                    None => PartitionValue::IDENTITY.to_owned(),
+                },
+                value,
+            });
+        std::iter::once(PartitionValue::of_day(day))
+            .chain(others)
+            .collect()
+    }
+}
+
+impl FieldSource {
+    fn find(columns: &[Column], field: &PartitionField) -> Option<Self> {
+        let is_suitable = |kind: &ColumnKind| match kind {
+            ColumnKind::Int | ColumnKind::BigInt | ColumnKind::Date | ColumnKind::Text => true,
+            ColumnKind::Boolean => field.buckets.is_none(),
+            ColumnKind::Binary => field.buckets.is_some(),
+            _ => false,
+        };
+        Some(Self {
+            column: ColumnPath::find(columns, &field.column, &is_suitable)?,
+            buckets: field.buckets,
+        })
+    }
+
+    fn value(&self, row: &[Value]) -> Option<Vec<u8>> {
+        let bytes = match self.column.value(row) {
+            Value::Boolean(value) => vec![u8::from(*value)],
+            // The hash stays the same if the column is widened.
+            Value::Int(value) if self.buckets.is_some() => i64::from(*value).to_le_bytes().to_vec(),
+            Value::Int(value) => value.to_le_bytes().to_vec(),
+            Value::BigInt(value) => value.to_le_bytes().to_vec(),
+            Value::Bytes(value) => value.to_vec(),
+            _ => return None,
+        };
+        let Some(count) = self.buckets else {
+            return Some(bytes);
+        };
+        let hash =
+            murmur3::murmur3_32(&mut &bytes[..], 0).expect("reading from memory cannot fail");
+        let bucket = (hash & i32::MAX.cast_unsigned()) % count;
+        Some(bucket.to_le_bytes().to_vec())
+    }
+}
+
+impl ColumnPath {
+    /// A field whose type has changed has several columns. The name of any of them stands for the newest.
+    fn find(
+        columns: &[Column],
+        path: &str,
+        is_suitable: &dyn Fn(&ColumnKind) -> bool,
+    ) -> Option<Self> {
+        let (name, within) = path.split_once('.').unwrap_or((path, ""));
+        let named = columns.iter().find(|column| column.name == name)?;
+        let is_of_field = |column: &Column| {
+            column.id == named.id
+                || named.source != Source::Unknown && column.source == named.source
+        };
+        let mut of_field = columns
+            .iter()
+            .enumerate()
+            .rev()
+            .filter(|(_, column)| is_of_field(column));
+        of_field.find_map(|(index, column)| {
+            let mut found = match &column.kind {
+                ColumnKind::Struct(fields) => Self::find(fields, within, is_suitable)?,
+                kind if within.is_empty() && is_suitable(kind) => Self {
+                    indexes: Vec::new(),
+                    id: column.id,
+                },
+                _ => return None,
+            };
+            found.indexes.insert(0, index);
+            Some(found)
+        })
+    }
+
+    fn value<'a>(&self, row: &'a [Value]) -> &'a Value {
+        let (top, within) = self.indexes.split_first().expect("a path has a column");
+        within.iter().fold(&row[*top], |value, index| match value {
+            Value::Struct(fields) => &fields[*index],
+            null => null,
+        })
+    }
+}
+
+/// The column `dt`, which is the last in a file.
+pub(crate) fn day_column() -> Column {
+    Column::new(DAY_ID, "dt", ColumnKind::Date)
+}
+
+/// The day of a row's `kafka_timestamp`.
+pub(crate) fn record_day(row: &[Value]) -> Option<i32> {
+    day_of(&row[TIMESTAMP_COLUMN])
+}
+
+fn has_days(kind: &ColumnKind) -> bool {
+    matches!(kind, ColumnKind::Timestamp | ColumnKind::Date)
+}
+
+/// Days since 1970, for a date or a timestamp.
+fn day_of(value: &Value) -> Option<i32> {
+    match value {
+        Value::Int(day) => Some(*day),
+        Value::BigInt(micros) => micros.div_euclid(DAY_MICROS).try_into().ok(),
+        _ => None,
+    }
+}

@@ -9,5 +9,7 @@ pub(crate) mod data_file;
 pub(crate) mod manifest;
 pub(crate) mod manifest_list;
 pub(crate) mod metadata;
+pub(crate) mod metrics;
 pub(crate) mod schema;
 pub(crate) mod snapshot;
+pub(crate) mod value;

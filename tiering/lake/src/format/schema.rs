@@ -11,6 +11,7 @@ pub(crate) use klamm_table::DAY_ID;
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::parquet::{declare, fields_of};
+use super::value::ValueType;
 use crate::error::LakeError;
 
 /// The id of `kafka_partition`.
@@ -187,6 +188,37 @@ pub(crate) fn collect_ids(fields: &[Field], ids: &mut BTreeSet<i32>) {
     }
 }
 
+/// A column or a field of a struct that has no parts, and is in no list or map.
+pub(crate) struct PlainColumn {
+    pub(crate) id: i32,
+    /// Its name after those of the structs around it: `device.site`.
+    pub(crate) path: String,
+    /// `None` for a type that Klamm does not know.
+    pub(crate) kind: Option<ValueType>,
+}
+
+/// The columns that can have bounds, and be partition fields.
+pub(crate) fn plain_columns(fields: &[Field]) -> Vec<PlainColumn> {
+    let mut plain = Vec::new();
+    for field in fields {
+        match &field.kind {
+            Kind::Primitive(name) => plain.push(PlainColumn {
+                id: field.id,
+                path: field.name.clone(),
+                kind: ValueType::parse(name),
+            }),
+            Kind::Struct(within) => {
+                plain.extend(plain_columns(within).into_iter().map(|column| PlainColumn {
+                    path: format!("{}.{}", field.name, column.path),
+                    ..column
+                }))
+            }
+            Kind::List(_) | Kind::Map(_) => {}
+        }
+    }
+    plain
+}
+
 /// Adds and widens columns of a table, so that it can hold a file. Columns with an id in `dropped` stay
 /// out of the table.
 pub(crate) fn admit(
@@ -248,7 +280,7 @@ fn holds(table: &str, file: &str) -> bool {
 }
 
 /// Precision and scale, if the type is a decimal.
-fn decimal(name: &str) -> Option<(i32, i32)> {
+pub(super) fn decimal(name: &str) -> Option<(i32, i32)> {
     let numbers = name.strip_prefix("decimal(")?.strip_suffix(')')?;
     let (precision, scale) = numbers.split_once(',')?;
     Some((precision.parse().ok()?, scale.parse().ok()?))

@@ -6,14 +6,15 @@ use bytes::Bytes;
 use klamm_model::Timestamp;
 use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError};
 use parquet::errors::ParquetError;
+use parquet::file::metadata::ParquetMetaData;
 use tokio::task::JoinSet;
 
 use crate::error::LakeError;
 use crate::folder::Folder;
-use crate::format::data_file::NewFile;
-use crate::format::manifest::{self, Entry};
+use crate::format::data_file::{NewFile, parse_footer};
+use crate::format::manifest::{self, Entry, Status};
 use crate::format::manifest_list::{self, ManifestFile};
-use crate::format::metadata::{DaySpec, Metadata};
+use crate::format::metadata::Metadata;
 use crate::format::snapshot::Snapshot;
 
 /// The largest file that is read.
@@ -52,6 +53,14 @@ impl Files {
             Err(StoreError::NotFound(_)) => Ok(None),
             read => read.map(Some),
         }
+    }
+
+    /// Like [`get`](Self::get), for a file that a table refers to.
+    pub(crate) async fn get_listed(&self, key: &ObjectKey) -> Result<Bytes, LakeError> {
+        self.get_if_any(key)
+            .await?
+            .ok_or("it is missing")
+            .map_err(LakeError::damaged(key))
     }
 
     /// Writes a file whose name is random. If it exists, the response to the first attempt was lost.
@@ -111,7 +120,7 @@ impl Files {
 
     pub(crate) async fn metadata(&self, uri: &str) -> Result<Metadata, LakeError> {
         let key = self.folder.key_of(uri)?;
-        let content = self.get(&key).await?;
+        let content = self.get_listed(&key).await?;
         let json = match content.starts_with(&[0x1f, 0x8b]) {
             true => serde_json::from_reader(flate2::read::GzDecoder::new(&content[..])),
             false => serde_json::from_slice(&content),
@@ -136,35 +145,51 @@ impl Files {
         snapshot: &Snapshot,
     ) -> Result<Vec<ManifestFile>, LakeError> {
         let key = self.folder.key_of(&snapshot.manifest_list)?;
-        manifest_list::read(&self.get(&key).await?).map_err(LakeError::damaged(&key))
+        manifest_list::read(&self.get_listed(&key).await?).map_err(LakeError::damaged(&key))
     }
 
     /// The files of a manifest that are part of the table.
     pub(crate) async fn entries(
         &self,
         of: &ManifestFile,
-        spec: DaySpec,
+        metadata: &Metadata,
     ) -> Result<Vec<Entry>, LakeError> {
         if of.live_files() == 0 {
             return Ok(Vec::new());
         }
         let key = self.folder.key_of(&of.path)?;
-        manifest::read(&self.get(&key).await?, of, &spec).map_err(LakeError::damaged(&key))
+        let spec = metadata
+            .spec(of.spec_id)
+            .ok_or("the table lacks its partition spec")
+            .map_err(LakeError::damaged(&key))?;
+        let mut entries = manifest::read(&self.get_listed(&key).await?, of, spec)
+            .map_err(LakeError::damaged(&key))?;
+        entries.retain(|entry| entry.status != Status::Deleted);
+        Ok(entries)
     }
 
     /// Describes a file from its footer.
     pub(crate) async fn describe(&self, key: ObjectKey) -> Result<NewFile, LakeError> {
         let size = self.store.head(&key).await?.size_bytes;
-        let mut tail = FOOTER_BYTES;
-        loop {
-            let content = self
-                .store
-                .get_range(&key, size.saturating_sub(tail)..size)
-                .await?;
-            match NewFile::parse(key.clone(), &content, size) {
-                Err(ParquetError::NeedMoreData(more)) if more as u64 > tail => tail = more as u64,
-                parsed => return parsed.map_err(LakeError::damaged(&key)),
-            }
+        let footer = read_footer(&*self.store, &key, size).await?;
+        NewFile::of_footer(key, &footer, size)
+    }
+}
+
+/// Reads the footer of a Parquet file of this size.
+pub(crate) async fn read_footer(
+    store: &dyn ObjectStore,
+    key: &ObjectKey,
+    size: u64,
+) -> Result<ParquetMetaData, LakeError> {
+    let mut tail = FOOTER_BYTES;
+    loop {
+        let content = store
+            .get_range(key, size.saturating_sub(tail)..size)
+            .await?;
+        match parse_footer(&content, size) {
+            Err(ParquetError::NeedMoreData(more)) if more as u64 > tail => tail = more as u64,
+            parsed => return parsed.map_err(LakeError::damaged(key)),
         }
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod manifest;
 pub(crate) mod manifest_list;
 pub(crate) mod metadata;
 pub(crate) mod metrics;
+pub(crate) mod partition;
 pub(crate) mod schema;
 pub(crate) mod snapshot;
 pub(crate) mod value;

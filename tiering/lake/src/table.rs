@@ -3,6 +3,8 @@
 //! A commit whose outcome is unknown is never undone. Reading the table shows whether it has succeeded.
 
 mod append;
+mod deletes;
+mod manifests;
 mod replace;
 mod snapshot;
 
@@ -15,6 +17,7 @@ use klamm_tiering::ObjectKey;
 use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
+pub use self::deletes::Deletes;
 pub(crate) use self::replace::blocking;
 pub(crate) use self::snapshot::Change;
 use crate::catalog::{Catalog, Listing, Lookup, TOPIC_PROPERTY, resolve};
@@ -238,8 +241,7 @@ impl Table {
             let Some(change) = decide(&base) else {
                 return Ok(false);
             };
-            let Some((update, manifests)) = snapshot::write(&self.files, &base, change).await?
-            else {
+            let Some((update, manifests)) = snapshot::write(self, &base, change).await? else {
                 return Ok(false);
             };
             match self
@@ -355,7 +357,7 @@ impl Table {
             let paths = files.for_all(manifests, |files, manifest| {
                 let metadata = metadata.clone();
                 async move {
-                    let entries = files.entries(&manifest, metadata.spec).await?;
+                    let entries = files.entries(&manifest, &metadata).await?;
                     Ok(Vec::from_iter(
                         entries.into_iter().map(|entry| entry.file.path),
                     ))
@@ -371,18 +373,11 @@ impl Table {
         version: &Version,
         of: &ManifestFile,
     ) -> Result<Vec<LiveFile>, LakeError> {
-        let (spec, manifest) = (version.metadata.spec, Arc::<str>::from(&*of.path));
-        let live = |entry| LiveFile {
-            entry,
-            manifest: manifest.clone(),
-            has_day_spec: of.spec_id == spec.id,
-        };
-        Ok(self
-            .files
-            .entries(of, spec)
-            .await?
+        let manifest = Arc::<str>::from(&*of.path);
+        let entries = self.files.entries(of, &version.metadata).await?;
+        Ok(entries
             .into_iter()
-            .map(live)
+            .map(|entry| LiveFile::new(entry, manifest.clone()))
             .collect())
     }
 }

@@ -11,6 +11,8 @@ use crate::format::data_file::DataFile;
 use crate::format::manifest::Entry;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Metadata;
+use crate::format::metrics::OWN_IDS;
+use crate::format::schema::DELETED_PATH_ID;
 use crate::progress::{self, Progress};
 
 /// Counts the keeper's searches for unused files. See [`Version::generation`].
@@ -31,11 +33,25 @@ pub struct LiveFile {
     pub(crate) entry: Entry,
     /// The URI of its manifest.
     pub(crate) manifest: Arc<str>,
-    /// Whether it is partitioned by `dt` alone.
-    pub(crate) has_day_spec: bool,
 }
 
 impl LiveFile {
+    /// Keeps only the figures that Klamm needs, because there may be very many files.
+    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>) -> Self {
+        let file = &mut entry.file;
+        if let Some(paths) = file.metrics.0.get(&DELETED_PATH_ID)
+            && paths.lower == paths.upper
+            && file.details.referenced_file.is_none()
+        {
+            file.details.referenced_file = paths
+                .lower
+                .clone()
+                .and_then(|path| String::from_utf8(path).ok());
+        }
+        file.metrics.0.retain(|id, _| OWN_IDS.contains(id));
+        Self { entry, manifest }
+    }
+
     /// The table's description of the file.
     pub fn file(&self) -> &DataFile {
         &self.entry.file

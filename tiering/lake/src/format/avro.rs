@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 use bytes::{BufMut, Bytes};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::partition::size_of_named_type;
 use crate::error::FormatError;
 
 const MAGIC: &[u8] = b"Obj\x01";
@@ -158,7 +159,8 @@ impl Shape {
                 let fields = schema["fields"].as_array().ok_or(BAD_SCHEMA)?;
                 Self::Record(fields.iter().map(field).collect::<Result<_, _>>()?)
             }
-            _ => return Err(BAD_SCHEMA),
+            // A second partition field of the same type refers to it by the name that Iceberg gives it.
+            other => Self::Fixed(size_of_named_type(other).ok_or(BAD_SCHEMA)?),
         })
     }
 }
@@ -262,6 +264,11 @@ impl Output {
         self.0.put_slice(bytes.as_ref());
     }
 
+    /// A value whose size the schema gives.
+    pub(super) fn fixed(&mut self, bytes: &[u8]) {
+        self.0.put_slice(bytes);
+    }
+
     /// A union of null and another type.
     pub(super) fn optional<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {
         self.number(value.is_some());
@@ -306,6 +313,18 @@ pub(super) fn write<T>(
         file.0.put_slice(SYNC);
     }
     file.0.into()
+}
+
+pub(super) fn record(name: &str, fields: &[Value]) -> Value {
+    json!({"type": "record", "name": name, "fields": fields})
+}
+
+pub(super) fn field(id: i64, name: &str, kind: Value) -> Value {
+    json!({"name": name, "type": kind, "field-id": id})
+}
+
+pub(super) fn optional(id: i64, name: &str, kind: Value) -> Value {
+    json!({"name": name, "type": ["null", kind], "default": null, "field-id": id})
 }
 
 #[cfg(test)]

@@ -1,21 +1,21 @@
-//! What a table knows about one Parquet file.
+//! What a table knows about one of its files.
 
 use std::borrow::Cow;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{Offset, PartitionIndex, Timestamp};
+use klamm_table::PartitionValue;
 use klamm_tiering::ObjectKey;
-use parquet::errors::{ParquetError, Result};
+use parquet::errors::ParquetError;
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
-use parquet::file::statistics::Statistics;
+use serde::{Deserialize, Serialize};
 
-use super::schema::{self, Field, KEY_ID, Kind, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
+use super::metrics::Metrics;
+use super::schema::{self, DAY_ID, Field, KEY_ID, Kind, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
+use super::value;
 use crate::error::LakeError;
-
-/// The columns with bounds in manifests. With all columns, the manifests of a wide table would be larger
-/// than its small files.
-pub(crate) const BOUNDED: [i32; 3] = [PARTITION_ID, OFFSET_ID, TIMESTAMP_ID];
 
 /// The id of `error_code`, which only files of errors have.
 const ERROR_CODE_ID: i32 = 101;
@@ -25,62 +25,95 @@ pub(crate) const PARQUET: &str = "PARQUET";
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// A file in a manifest.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataFile {
     pub(crate) content: Content,
     /// The URI.
     pub(crate) path: String,
     /// [`PARQUET`], unless another engine has written the file.
     pub(crate) format: Cow<'static, str>,
-    /// The value of `dt` for all rows, in days since 1970.
-    pub(crate) day: Option<i32>,
+    /// One for each field of its partition spec.
+    pub(crate) partition_values: Vec<PartitionValue>,
     /// Number of rows.
     pub rows: u64,
     /// The size in bytes.
     pub bytes: u64,
-    /// For each column of [`BOUNDED`].
-    pub(crate) bounds: [Bounds; 3],
+    pub(crate) metrics: Metrics,
+    pub(crate) details: FileDetails,
 }
 
 /// The meaning of the rows in a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Content {
-    Data,
+    #[default]
+    Data = 0,
     /// Rows of other files that an engine has deleted, by file and position.
-    PositionDeletes,
+    PositionDeletes = 1,
     /// The same, by the values of columns.
-    EqualityDeletes,
+    EqualityDeletes = 2,
 }
 
-/// The values of a column of numbers, as far as they are known.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Bounds {
-    /// The lowest and the highest.
-    pub(crate) range: Option<(i64, i64)>,
-    pub(crate) nulls: Option<i64>,
+/// The optional fields of a file. A manifest that is written again has to keep them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FileDetails {
+    pub(crate) split_offsets: Vec<i64>,
+    pub(crate) equality_ids: Vec<i64>,
+    pub(crate) sort_order_id: Option<i64>,
+    pub(crate) first_row_id: Option<i64>,
+    /// The URI of the only data file to which these deletes apply.
+    pub(crate) referenced_file: Option<String>,
+    /// The start of a deletion vector within its file.
+    pub(crate) content_offset: Option<i64>,
+    /// The size of that vector.
+    pub(crate) content_bytes: Option<i64>,
 }
 
 impl DataFile {
-    /// The partition of all rows; `None` if there may be several.
+    /// Describes a Parquet file, except for its path and partition.
+    pub(crate) fn of_footer(footer: &ParquetMetaData, bytes: u64) -> Self {
+        Self {
+            format: PARQUET.into(),
+            rows: footer.file_metadata().num_rows().unsigned_abs(),
+            bytes,
+            metrics: Metrics::of_footer(footer),
+            ..Self::default()
+        }
+    }
+
+    /// The topic's partition that all rows come from; `None` if there may be several.
     pub fn partition(&self) -> Option<PartitionIndex> {
-        let (first, last) = self.bounds[0].range?;
-        i32::try_from(first)
-            .ok()
-            .filter(|_| first == last)
-            .map(PartitionIndex)
+        self.metrics.only_value(PARTITION_ID).map(PartitionIndex)
     }
 
     /// Whether the file may have a row of this partition at or after an offset.
     pub fn may_have(&self, partition: PartitionIndex, from: Offset) -> bool {
-        let [partitions, offsets, _] = self.bounds.map(|bounds| bounds.range);
-        partitions.is_none_or(|(first, last)| (first..=last).contains(&partition.0.into()))
-            && offsets.is_none_or(|(_, last)| last >= from.get())
+        self.metrics
+            .range(PARTITION_ID)
+            .is_none_or(|partitions| partitions.contains(&partition.0.into()))
+            && self
+                .metrics
+                .range(OFFSET_ID)
+                .is_none_or(|offsets| *offsets.end() >= from.get())
     }
 
-    /// The last moment of the day under which the rows are filed.
+    /// The day under which all rows are filed, counted from 1970.
+    pub(crate) fn day(&self) -> Option<i32> {
+        let mut values = self.partition_values.iter();
+        let day =
+            values.find(|it| it.source_id == DAY_ID && it.transform == PartitionValue::IDENTITY)?;
+        value::number(day.value.as_ref()?)?.try_into().ok()
+    }
+
+    /// The last moment of that day.
     pub fn end_of_day(&self) -> Option<Timestamp> {
-        self.day
+        self.day()
             .map(|day| Timestamp((i64::from(day) + 1) * DAY_MS - 1))
+    }
+
+    /// The days of the earliest and the latest `kafka_timestamp`.
+    pub(crate) fn record_days(&self) -> Option<RangeInclusive<i32>> {
+        let micros = self.metrics.range(TIMESTAMP_ID)?;
+        Some(day_of_micros(*micros.start())..=day_of_micros(*micros.end()))
     }
 }
 
@@ -90,44 +123,48 @@ pub struct NewFile {
     pub(crate) key: ObjectKey,
     /// Without its path, which depends on the location of the archive.
     pub(crate) file: DataFile,
+    /// The columns that the table needs for it; none if it was made from the table's files.
     pub(crate) columns: Arc<[Field]>,
+    /// The age of its rows, if they were in the table before. Equality deletes apply to them as they did, and
+    /// they do not make their day look busy.
+    pub(crate) sequence: Option<i64>,
 }
 
 impl NewFile {
-    /// Describes a file that is in memory.
+    /// Describes the file of a plan, which is in memory.
     ///
     /// # Errors
     /// Klamm has not written it.
-    pub fn of(key: ObjectKey, content: &Bytes) -> std::result::Result<Self, LakeError> {
-        let damaged = LakeError::damaged(&key);
-        Self::parse(key, content, content.len() as u64).map_err(damaged)
+    pub fn of(key: ObjectKey, content: &Bytes) -> Result<Self, LakeError> {
+        let bytes = content.len() as u64;
+        let footer = parse_footer(content, bytes).map_err(LakeError::damaged(&key))?;
+        Self::of_footer(key, &footer, bytes)
     }
 
-    /// Describes a file from its last bytes, which contain its footer.
-    pub(crate) fn parse(key: ObjectKey, tail: &Bytes, bytes: u64) -> Result<Self> {
-        let mut reader = ParquetMetaDataReader::new();
-        reader.try_parse_sized(tail, bytes)?;
-        let footer = reader.finish()?;
-        let bounds = BOUNDED.map(|id| bounds_of(&footer, id));
-        // The folders of other prefixes may span several days.
-        let [first, last] =
-            [|(first, _)| first, |(_, last)| last].map(|pick: fn((i64, i64)) -> i64| {
-                Some(day_of(Timestamp(pick(bounds[2].range?) / 1000)))
+    pub(crate) fn of_footer(
+        key: ObjectKey,
+        footer: &ParquetMetaData,
+        bytes: u64,
+    ) -> Result<Self, LakeError> {
+        let mut file = DataFile::of_footer(footer, bytes);
+        file.partition_values =
+            PartitionValue::of_footer(footer.file_metadata()).unwrap_or_else(|| {
+                // The file was written for a folder. That may be of another day than its rows, or of none.
+                let of_rows = file
+                    .record_days()
+                    .filter(|days| days.start() == days.end())
+                    .map(|days| *days.start());
+                vec![PartitionValue::of_day(
+                    of_rows.or(klamm_table::day_of(key.as_str()).map(day_of)),
+                )]
             });
-        let of_rows = first.filter(|_| first == last);
-        let rows = u64::try_from(footer.file_metadata().num_rows());
+        let columns =
+            schema::fields_of(footer.file_metadata().schema()).map_err(LakeError::damaged(&key))?;
         Ok(Self {
-            file: DataFile {
-                content: Content::Data,
-                path: String::new(),
-                format: PARQUET.into(),
-                day: klamm_table::day_of(key.as_str()).map(day_of).or(of_rows),
-                rows: rows.map_err(|error| ParquetError::General(error.to_string()))?,
-                bytes,
-                bounds,
-            },
-            columns: schema::fields_of(footer.file_metadata().schema())?.into(),
             key,
+            file,
+            columns: columns.into(),
+            sequence: None,
         })
     }
 
@@ -143,12 +180,23 @@ impl NewFile {
     }
 }
 
+/// Parses the last bytes of a Parquet file of this size.
+pub(crate) fn parse_footer(tail: &Bytes, bytes: u64) -> Result<ParquetMetaData, ParquetError> {
+    let mut reader = ParquetMetaDataReader::new();
+    reader.try_parse_sized(tail, bytes)?;
+    reader.finish()
+}
+
 /// Days since 1970.
 pub(crate) fn day_of(time: Timestamp) -> i32 {
     time.millis()
         .div_euclid(DAY_MS)
         .try_into()
         .unwrap_or(i32::MAX)
+}
+
+pub(crate) fn day_of_micros(micros: i64) -> i32 {
+    day_of(Timestamp(micros.div_euclid(1000)))
 }
 
 /// The index of the column with this id among those that a file stores.
@@ -162,34 +210,4 @@ pub(crate) fn leaf_of(footer: &ParquetMetaData, id: i32) -> Option<usize> {
             let info = leaf.self_type().get_basic_info();
             info.has_id() && info.id() == id
         })
-}
-
-fn bounds_of(footer: &ParquetMetaData, id: i32) -> Bounds {
-    let Some(leaf) = leaf_of(footer, id) else {
-        return Bounds::default();
-    };
-    let (mut range, mut nulls): (Option<(i64, i64)>, _) = (None, 0);
-    for group in footer.row_groups() {
-        let statistics = group.column(leaf).statistics();
-        let Some(count) = statistics.and_then(Statistics::null_count_opt) else {
-            return Bounds::default();
-        };
-        nulls += count.cast_signed();
-        let (first, last) = match statistics {
-            Some(Statistics::Int32(it)) => (
-                it.min_opt().map(|&it| it.into()),
-                it.max_opt().map(|&it| it.into()),
-            ),
-            Some(Statistics::Int64(it)) => (it.min_opt().copied(), it.max_opt().copied()),
-            _ => (None, None),
-        };
-        match (first.zip(last), range) {
-            (Some(new), Some(known)) => range = Some((new.0.min(known.0), new.1.max(known.1))),
-            (Some(new), None) => range = Some(new),
-            (None, _) if count.cast_signed() == group.num_rows() => {}
-            (None, _) => return Bounds::default(),
-        }
-    }
-    let nulls = Some(nulls);
-    Bounds { range, nulls }
 }

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::avro::{self, Datum, Output};
-use super::manifest::{Entry, Status, field, optional, record};
+use super::avro::{self, Datum, Output, field, optional, record};
+use super::manifest::{Entry, ManifestHeader, Status};
+use super::partition::SpecField;
+use super::value::{self, ValueType};
 use crate::error::FormatError;
 
 /// A manifest in a list.
@@ -25,6 +27,8 @@ pub(crate) struct ManifestFile {
     rows: [i64; 3],
     /// One for each field of the partition spec.
     partitions: Option<Vec<PartitionRange>>,
+    /// In format version 3, the id of the first row among the files that have no id of their own.
+    pub(crate) first_row_id: Option<i64>,
 }
 
 /// The values that a partition field has in a manifest.
@@ -42,15 +46,39 @@ pub(crate) struct SnapshotNumbers {
     pub(crate) id: i64,
     pub(crate) parent_id: Option<i64>,
     pub(crate) sequence: i64,
+    /// The next free id of a row; `None` in format version 2, which has no such ids.
+    pub(crate) first_row_id: Option<i64>,
+}
+
+impl SnapshotNumbers {
+    pub(super) fn format_version(self) -> u8 {
+        if self.first_row_id.is_some() { 3 } else { 2 }
+    }
+}
+
+impl PartitionRange {
+    fn of<'a>(kind: ValueType, values: impl Iterator<Item = Option<&'a [u8]>> + Clone) -> Self {
+        let is_nan = |value: &[u8]| kind.is_float() && value::float(value).is_some_and(f64::is_nan);
+        let mut sorted: Vec<_> = values
+            .clone()
+            .flatten()
+            .filter(|value| !is_nan(value))
+            .collect();
+        sorted.sort_by(|one, other| kind.compare(one, other));
+        Self {
+            has_null: values.clone().any(|value| value.is_none()),
+            has_nan: Some(values.flatten().any(is_nan)),
+            bounds: [sorted.first(), sorted.last()].map(|bound| Some(kind.normalized(bound?))),
+        }
+    }
 }
 
 impl ManifestFile {
-    /// Describes a new manifest of data files.
+    /// Describes a new manifest.
     pub(crate) fn of(
         path: String,
         bytes: usize,
-        spec_id: i64,
-        snapshot: SnapshotNumbers,
+        header: &ManifestHeader<'_>,
         entries: &[Entry],
     ) -> Self {
         let statuses = [Status::Added, Status::Existing, Status::Deleted];
@@ -58,17 +86,20 @@ impl ManifestFile {
         let live = entries
             .iter()
             .filter(|entry| entry.status != Status::Deleted);
-        let days = || entries.iter().filter_map(|entry| entry.file.day);
-        let days = PartitionRange {
-            has_null: days().count() < entries.len(),
-            has_nan: Some(false),
-            bounds: [days().min(), days().max()].map(|day| Some(day?.to_le_bytes().to_vec())),
+        let snapshot = header.snapshot;
+        let range = |(index, field): (usize, &SpecField)| {
+            PartitionRange::of(
+                field.known_kind(),
+                entries
+                    .iter()
+                    .map(|entry| entry.file.partition_values[index].value.as_deref()),
+            )
         };
         Self {
             path,
             bytes: bytes as i64,
-            spec_id,
-            has_deletes: false,
+            spec_id: header.spec.id,
+            has_deletes: header.has_deletes,
             sequence: snapshot.sequence,
             sequence_min: live
                 .map(|it| it.sequence)
@@ -77,7 +108,8 @@ impl ManifestFile {
             snapshot_id: snapshot.id,
             files: statuses.map(|status| with(status).count() as i64),
             rows: statuses.map(|status| with(status).map(|it| it.file.rows.cast_signed()).sum()),
-            partitions: Some(vec![days]),
+            partitions: Some(header.spec.fields.iter().enumerate().map(range).collect()),
+            first_row_id: None,
         }
     }
 
@@ -89,6 +121,11 @@ impl ManifestFile {
     /// Number of rows in these files.
     pub(crate) fn live_rows(&self) -> i64 {
         self.rows[0].saturating_add(self.rows[1])
+    }
+
+    /// Whether it still describes files that its snapshot has removed.
+    pub(crate) fn has_removed_files(&self) -> bool {
+        self.files[2] > 0
     }
 
     fn read(manifest: &Datum<'_>) -> Option<Self> {
@@ -109,6 +146,7 @@ impl ManifestFile {
             snapshot_id: number(503)?,
             files: [number(504)?, number(505)?, number(506)?],
             rows: [number(512)?, number(513)?, number(514)?],
+            first_row_id: number(520),
             partitions: partitions.map(|it| it.items().iter().map(range).collect()),
         })
     }
@@ -157,17 +195,22 @@ pub(crate) fn write(manifests: &[ManifestFile], snapshot: SnapshotNumbers) -> By
         ("snapshot-id", id.as_str()),
         ("parent-snapshot-id", &parent_id),
         ("sequence-number", &sequence),
-        ("format-version", "2"),
+        ("format-version", &snapshot.format_version().to_string()),
     ];
     avro::write(
-        &avro_schema().to_string(),
+        &avro_schema(snapshot).to_string(),
         &header,
         manifests,
-        |output, it| it.write(output),
+        |output, manifest| {
+            manifest.write(output);
+            if snapshot.format_version() >= 3 {
+                output.optional(manifest.first_row_id, Output::number);
+            }
+        },
     )
 }
 
-fn avro_schema() -> Value {
+fn avro_schema(snapshot: SnapshotNumbers) -> Value {
     let range = [
         field(509, "contains_null", json!("boolean")),
         optional(518, "contains_nan", json!("boolean")),
@@ -193,6 +236,9 @@ fn avro_schema() -> Value {
     let plain = plain
         .into_iter()
         .map(|(id, name, kind)| field(id, name, json!(kind)));
-    let fields: Vec<_> = plain.chain([optional(507, "partitions", ranges)]).collect();
+    let mut fields: Vec<_> = plain.chain([optional(507, "partitions", ranges)]).collect();
+    if snapshot.format_version() >= 3 {
+        fields.push(optional(520, "first_row_id", json!("long")));
+    }
     record("manifest_file", &fields)
 }

@@ -4,6 +4,7 @@
 
 mod columns;
 mod expiry;
+mod specs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,9 @@ use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
 pub(crate) use self::columns::ColumnChanges;
+pub(crate) use self::specs::NextSpecs;
 use super::manifest_list::SnapshotNumbers;
+use super::partition::PartitionSpec;
 use super::schema::{self, DAY_ID, Field};
 use super::snapshot::Snapshot;
 use crate::error::LakeError;
@@ -29,7 +32,7 @@ pub(crate) struct Metadata {
     history: Vec<HistoryEntry>,
     /// The columns of the current schema.
     pub(crate) columns: Vec<Field>,
-    pub(crate) spec: DaySpec,
+    specs: Vec<PartitionSpec>,
 }
 
 /// An entry of the `snapshot-log`, which says since when a snapshot was the current one.
@@ -49,59 +52,40 @@ impl HistoryEntry {
     }
 }
 
-/// The partition spec by `dt`, with which Klamm writes even if another engine has added others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DaySpec {
-    pub(crate) id: i64,
-    pub(crate) field_id: i64,
-}
-
 /// The changes of one commit. Each adds a snapshot, even without files, because that is the condition
 /// which REST catalogues can check.
 #[derive(Clone, Debug)]
 pub(crate) struct Update {
     /// A new current schema.
     pub(crate) schema: Option<Value>,
+    /// New partition specs.
+    pub(crate) specs: Vec<PartitionSpec>,
     pub(crate) snapshot: Value,
     pub(crate) properties: BTreeMap<String, String>,
     /// The ids of snapshots to remove.
     pub(crate) expired: BTreeSet<i64>,
 }
 
-impl DaySpec {
-    pub(crate) fn fields(&self) -> Value {
-        json!([{"name": "dt", "transform": "identity", "source-id": DAY_ID, "field-id": self.field_id}])
-    }
-
-    fn of(spec: &Value) -> Option<Self> {
-        let [field] = items(&spec["fields"]) else {
-            return None;
-        };
-        let found = Self {
-            id: spec["spec-id"].as_i64()?,
-            field_id: field["field-id"].as_i64()?,
-        };
-        (field["source-id"] == DAY_ID && field["transform"] == "identity").then_some(found)
+impl Update {
+    /// The spec with which other engines write from now on: one that the topic's settings have brought.
+    fn default_spec(&self) -> Option<&PartitionSpec> {
+        self.specs.iter().rfind(|spec| spec.fields.len() > 1)
     }
 }
 
 impl Metadata {
     /// A table without rows.
     pub(crate) fn new(uuid: &str, location: &str, own: (&str, &str), now: Timestamp) -> Self {
-        let (columns, spec) = (
-            schema::initial(),
-            DaySpec {
-                id: 0,
-                field_id: 1000,
-            },
-        );
+        let columns = schema::initial();
+        let day =
+            json!({"name": "dt", "transform": "identity", "source-id": DAY_ID, "field-id": 1000});
         let json = json!({
             "format-version": 2, "table-uuid": uuid, "location": location,
             "last-sequence-number": 0, "last-updated-ms": now.millis(), "last-column-id": DAY_ID,
             "schemas": [{"type": "struct", "schema-id": 0, "fields": schema::to_json(&columns)}],
             "current-schema-id": 0,
-            "partition-specs": [{"spec-id": spec.id, "fields": spec.fields()}],
-            "default-spec-id": spec.id, "last-partition-id": spec.field_id,
+            "partition-specs": [{"spec-id": 0, "fields": [day]}],
+            "default-spec-id": 0, "last-partition-id": 1000,
             "sort-orders": [{"order-id": 0, "fields": []}], "default-sort-order-id": 0,
             "properties": {
                 own.0: own.1,
@@ -131,9 +115,6 @@ impl Metadata {
         }
         let columns =
             schema::parse(current_schema(&json)).ok_or_else(|| unsupported("this schema"))?;
-        let spec = items(&json["partition-specs"]).iter().find_map(DaySpec::of);
-        let spec = spec.filter(|_| columns.iter().any(|column| column.id == DAY_ID));
-        let spec = spec.ok_or_else(|| unsupported("no column dt"))?;
         let fields = json.as_object_mut().expect("it has a format version");
         let snapshots = fields.remove("snapshots").unwrap_or_default();
         let history = fields.remove("snapshot-log").unwrap_or_default();
@@ -141,13 +122,45 @@ impl Metadata {
             .iter()
             .map(|it| Snapshot::parse(it).map(Arc::new))
             .collect();
-        Ok(Self {
+        let mut metadata = Self {
             snapshots: snapshots.ok_or_else(|| unsupported("a malformed snapshot"))?,
             history: items(&history).iter().map(HistoryEntry::of).collect(),
             json,
             columns,
-            spec,
-        })
+            specs: Vec::new(),
+        };
+        metadata.specs = metadata
+            .parse_specs()
+            .ok_or_else(|| unsupported("this partition spec"))?;
+        Ok(metadata)
+    }
+
+    fn parse_specs(&self) -> Option<Vec<PartitionSpec>> {
+        let mut columns = schema::plain_columns(&self.columns);
+        let parse = |columns: &[_]| -> Option<Vec<_>> {
+            items(&self.json["partition-specs"])
+                .iter()
+                .map(|spec| PartitionSpec::parse(spec, columns))
+                .collect()
+        };
+        let specs = parse(&columns)?;
+        if specs.iter().all(PartitionSpec::is_known) {
+            return Some(specs);
+        }
+        // A field's column may have been dropped.
+        columns.extend(
+            self.all_schemas()
+                .flat_map(|earlier| schema::plain_columns(&earlier)),
+        );
+        parse(&columns)
+    }
+
+    pub(crate) fn spec(&self, id: i64) -> Option<&PartitionSpec> {
+        self.specs.iter().find(|spec| spec.id == id)
+    }
+
+    fn last_partition_id(&self) -> i64 {
+        self.json["last-partition-id"].as_i64().unwrap_or(999)
     }
 
     /// The content of the metadata file.
@@ -212,6 +225,8 @@ impl Metadata {
             id: (random >> 1).cast_signed(),
             parent_id: self.snapshot().map(|parent| parent.id),
             sequence: self.sequence() + 1,
+            first_row_id: (self.json["format-version"] != 2)
+                .then(|| self.json["next-row-id"].as_i64().unwrap_or(0)),
         }
     }
 
@@ -231,6 +246,20 @@ impl Metadata {
         if let Some(schema) = &update.schema {
             list(&mut json, "schemas").push(schema.clone());
             json["current-schema-id"] = schema["schema-id"].clone();
+        }
+        list(&mut json, "partition-specs").extend(update.specs.iter().map(PartitionSpec::to_json));
+        let field_ids = update
+            .specs
+            .iter()
+            .flat_map(|spec| &spec.fields)
+            .map(|field| field.id);
+        json["last-partition-id"] = field_ids.fold(self.last_partition_id(), i64::max).into();
+        if let Some(spec) = update.default_spec() {
+            json["default-spec-id"] = spec.id.into();
+        }
+        if let Some(first) = update.snapshot["first-row-id"].as_i64() {
+            json["next-row-id"] =
+                (first + update.snapshot["added-rows"].as_i64().unwrap_or(0)).into();
         }
         let is_expired = |id: Option<i64>| id.is_some_and(|id| update.expired.contains(&id));
         for name in ["statistics", "partition-statistics"] {
@@ -279,6 +308,17 @@ impl Metadata {
                 .push(json!({"action": "add-schema", "schema": schema, "last-column-id": last_id}));
             updates.push(json!({"action": "set-current-schema", "schema-id": -1}));
         }
+        updates.extend(
+            update
+                .specs
+                .iter()
+                .map(|spec| json!({"action": "add-spec", "spec": spec.to_json()})),
+        );
+        updates.extend(
+            update
+                .default_spec()
+                .map(|spec| json!({"action": "set-default-spec", "spec-id": spec.id})),
+        );
         let mut main = self.main_at(&update.snapshot["snapshot-id"]);
         (main["action"], main["ref-name"]) = ("set-snapshot-ref".into(), "main".into());
         updates.extend([
@@ -296,6 +336,9 @@ impl Metadata {
             {"type": "assert-table-uuid", "uuid": self.json["table-uuid"]},
             {"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": parent},
             {"type": "assert-current-schema-id", "current-schema-id": self.json["current-schema-id"]},
+            // The catalogue numbers new specs itself, and the manifests have to have the same numbers.
+            {"type": "assert-default-spec-id", "default-spec-id": self.json["default-spec-id"]},
+            {"type": "assert-last-assigned-partition-id", "last-assigned-partition-id": self.last_partition_id()},
         ]);
         json!({"requirements": requirements, "updates": updates})
     }

@@ -22,6 +22,10 @@ pub(crate) const OFFSET_ID: i32 = 2;
 pub(crate) const TIMESTAMP_ID: i32 = 3;
 /// The id of `kafka_key`.
 pub(crate) const KEY_ID: i32 = 6;
+/// The id of `file_path` in a file of position deletes.
+pub(crate) const DELETED_PATH_ID: i32 = 2_147_483_546;
+/// The id of `pos` in such a file.
+pub(crate) const DELETED_POSITION_ID: i32 = 2_147_483_545;
 
 /// A column, a field of a struct, the element of a list, or the key or value of a map.
 #[derive(Clone, Debug, PartialEq, Eq)]

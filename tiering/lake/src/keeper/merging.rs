@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::format::schema::{OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use crate::version::LiveFile;
 
 /// Files of one class and day that cause a merge. A day has fewer than three times as many small files.
@@ -37,15 +38,18 @@ impl Policy {
         let mut days: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for file in small {
             let partition = file.file().partition().filter(|_| !self.joins_partitions);
-            days.entry((file.file().day, partition))
-                .or_default()
-                .push(file);
+            days.entry((
+                file.file().day(),
+                (partition, &file.file().partition_values),
+            ))
+            .or_default()
+            .push(file);
         }
         let mut chosen = days
             .into_iter()
             .rev()
             .find_map(|((day, _), files)| self.choose_in_day(day, files))?;
-        chosen.sort_by_key(|file| file.file().bounds.map(|bounds| bounds.range));
+        chosen.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lowest(file, id)));
         Some(chosen.into_iter().cloned().collect())
     }
 
@@ -55,7 +59,7 @@ impl Policy {
         mut files: Vec<&'a LiveFile>,
     ) -> Option<Vec<&'a LiveFile>> {
         // Files of the same time go together, so that a query for an hour can skip the others.
-        files.sort_by_key(|file| file.file().bounds[2].range);
+        files.sort_by_key(|file| lowest(file, TIMESTAMP_ID));
         let is_quiet = files
             .iter()
             .all(|file| Some(file.entry.sequence) <= self.quiet_through);
@@ -98,10 +102,17 @@ impl Policy {
     }
 }
 
+fn lowest(file: &LiveFile, column_id: i32) -> Option<i64> {
+    file.file()
+        .metrics
+        .range(column_id)
+        .map(|range| *range.start())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::data_file::{Bounds, Content, DataFile, PARQUET};
+    use crate::format::data_file::DataFile;
     use crate::format::manifest::{Entry, Status};
 
     const MIB: u64 = 1 << 20;
@@ -114,13 +125,9 @@ mod tests {
 
     fn file(day: i32, bytes: u64, sequence: i64) -> LiveFile {
         let file = DataFile {
-            content: Content::Data,
-            path: String::new(),
-            format: PARQUET.into(),
-            day: Some(day),
-            rows: 1,
+            partition_values: vec![klamm_table::PartitionValue::of_day(Some(day))],
             bytes,
-            bounds: [Bounds::default(); 3],
+            ..DataFile::default()
         };
         LiveFile {
             entry: Entry {
@@ -131,7 +138,6 @@ mod tests {
                 file,
             },
             manifest: "".into(),
-            has_day_spec: true,
         }
     }
 

@@ -11,37 +11,16 @@ use klamm_model::{Offset, PartitionIndex};
 use klamm_tiering::{ObjectKey, layout};
 
 use super::snapshot::Removal;
-use super::{Change, Table};
+use super::{Change, Deletes, Table};
 use crate::error::LakeError;
 use crate::files::Files;
-use crate::format::data_file::{Content, NewFile, PARQUET};
+use crate::format::data_file::NewFile;
 use crate::progress::Progress;
 use crate::rewrite::{Input, Rewriter, RowFilter};
 use crate::version::{LiveFile, Version};
 
 /// Bytes of files that are read together, and become one row group.
 const ROW_GROUP_BYTES: u64 = 16 << 20;
-
-/// The files in which other engines list deleted rows.
-pub(crate) struct Deletes(Vec<LiveFile>);
-
-impl Deletes {
-    /// Those that may apply to a data file.
-    fn of<'a>(&'a self, data: &'a LiveFile) -> impl Iterator<Item = &'a LiveFile> {
-        self.0.iter().filter(|deletes| {
-            let is_elsewhere = deletes.has_day_spec && deletes.file().day != data.file().day;
-            deletes.entry.sequence >= data.entry.sequence && !is_elsewhere
-        })
-    }
-
-    /// Whether Klamm can rewrite a file.
-    pub(crate) fn allow(&self, data: &LiveFile) -> bool {
-        let is_known = |it: &LiveFile| {
-            it.file().format == PARQUET && it.file().content != Content::EqualityDeletes
-        };
-        data.has_day_spec && is_known(data) && self.of(data).all(is_known)
-    }
-}
 
 /// A change that puts files in the place of others.
 pub(crate) struct Replacement {
@@ -61,24 +40,13 @@ impl Replacement {
         self.change.added.extend(other.change.added);
         if let (Some(own), Some(other)) = (&mut self.change.removal, other.change.removal) {
             own.files.extend(other.files);
+            own.deletes.extend(other.deletes);
         }
         self
     }
 }
 
 impl Table {
-    pub(crate) async fn deletes(&self, version: &Version) -> Result<Deletes, LakeError> {
-        let mut files = Vec::new();
-        for manifest in version
-            .manifests
-            .iter()
-            .filter(|manifest| manifest.has_deletes)
-        {
-            files.extend(self.live_files(version, manifest).await?);
-        }
-        Ok(Deletes(files))
-    }
-
     /// Merges files of one day. Returns `false` if they have changed meanwhile.
     pub(crate) async fn merge(
         &self,
@@ -154,7 +122,7 @@ impl Table {
                 let key =
                     self.files
                         .folder
-                        .rewritten_key(file.file().day, 0, self.files.host.random());
+                        .rewritten_key(file.file().day(), 0, self.files.host.random());
                 let key = layout::lost_key(&key).expect("the key is short");
                 self.files.put(&key, lost).await?;
                 let kept = self
@@ -292,7 +260,7 @@ impl Table {
     ) -> Result<Replacement, LakeError> {
         let (generation, day) = (
             version.generation(),
-            files.first().and_then(|file| file.file().day),
+            files.first().and_then(|file| file.file().day()),
         );
         let mut change = Change::default();
         if let Some(content) = content {
@@ -301,12 +269,14 @@ impl Table {
                 .folder
                 .rewritten_key(day, generation, self.files.host.random());
             let mut new = NewFile::of(key, &content)?;
-            new.file.day = day;
+            new.file.partition_values = files[0].file().partition_values.clone();
+            new.sequence = files.iter().map(|file| file.entry.sequence).max();
             self.files.put(&new.key, content).await?;
             change.added.push(new);
         }
         let found_in = version.metadata.sequence();
         change.removal = Some(Removal {
+            deletes: self.deletes(version).await?.ids_of(&files),
             files,
             found_in,
             keeps_rows,

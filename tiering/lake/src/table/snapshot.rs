@@ -7,18 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use super::Table;
+use super::deletes::EntryId;
+use super::manifests::ManifestWriter;
 use crate::error::LakeError;
-use crate::files::Files;
-use crate::format::data_file::{DataFile, NewFile};
-use crate::format::manifest::{self, Entry, Status};
-use crate::format::manifest_list::{self, ManifestFile, SnapshotNumbers};
-use crate::format::metadata::{ColumnChanges, DaySpec, Update};
+use crate::format::data_file::{Content, NewFile};
+use crate::format::manifest_list::{self, ManifestFile};
+use crate::format::metadata::{ColumnChanges, NextSpecs, Update};
+use crate::format::metrics::MetricsLimits;
 use crate::version::{LiveFile, Version};
-
-/// Files in a full manifest.
-const MANIFEST_FILES: usize = 1000;
-/// Manifests that are not full are joined when there are this many, because each query reads them all.
-const SMALL_MANIFESTS_MAX: usize = 8;
 
 /// The effect of a commit.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +24,8 @@ pub(crate) struct Change {
     pub(crate) columns: ColumnChanges,
     pub(crate) removal: Option<Removal>,
     pub(crate) properties: BTreeMap<String, String>,
-    /// Whether all earlier snapshots are removed, except those of tags and other branches.
+    /// Whether all earlier snapshots are removed, except those of tags and other branches. The manifests then
+    /// lose the entries of removed files, too.
     pub(crate) ends_history: bool,
 }
 
@@ -37,6 +35,8 @@ pub(crate) struct Removal {
     pub(crate) files: Vec<LiveFile>,
     /// The sequence number of the version in which they were found.
     pub(crate) found_in: i64,
+    /// The delete files that applied to them in that version.
+    pub(crate) deletes: BTreeSet<EntryId>,
     /// Whether the table has the same rows afterwards.
     pub(crate) keeps_rows: bool,
 }
@@ -51,168 +51,122 @@ impl Change {
 }
 
 /// Returns the commit, and the manifests of its snapshot. `None` if the files to remove have changed: one of
-/// them is gone, or another engine may have deleted some of their rows.
+/// them is gone, or another engine may have deleted some of their rows, or undone that.
 pub(super) async fn write(
-    files: &Files,
+    table: &Table,
     base: &Version,
     change: Change,
 ) -> Result<Option<(Update, Vec<ManifestFile>)>, LakeError> {
-    let (metadata, removal) = (&base.metadata, change.removal.as_ref());
-    let is_later =
-        |manifest: &ManifestFile| removal.is_some_and(|it| manifest.sequence > it.found_in);
-    if base
-        .manifests
-        .iter()
-        .any(|manifest| manifest.has_deletes && is_later(manifest))
-    {
+    let files = &table.files;
+    let metadata = &base.metadata;
+    let Some(removed) = removed_files(table, base, &change).await? else {
         return Ok(None);
-    }
+    };
     let next = metadata.schema_for(
         change.added.iter().map(|file| &file.columns[..]),
         &change.columns,
     )?;
-    let schema = next.json;
-    let mut writer = ManifestWriter {
-        files,
-        schema: schema.as_ref().unwrap_or(metadata.schema()),
-        spec: metadata.spec,
-        snapshot: metadata.next_snapshot(files.host.random() as u64),
-        entries: Vec::new(),
-        manifests: Vec::new(),
+    let schema = next.json.as_ref().unwrap_or(metadata.schema());
+    let mut specs = NextSpecs::new(metadata, &next.columns);
+    let numbers = metadata.next_snapshot(files.host.random() as u64);
+
+    let mut writer = ManifestWriter::new(files, schema, &mut specs, numbers);
+    let sources: BTreeSet<_> = removed.iter().map(|file| &*file.manifest).collect();
+    let is_changed = |manifest: &ManifestFile| {
+        // A later commit may have moved a removed file to one of its manifests.
+        let is_later = change
+            .removal
+            .as_ref()
+            .is_some_and(|removal| manifest.sequence > removal.found_in);
+        is_later
+            || sources.contains(&*manifest.path)
+            || change.ends_history && manifest.has_removed_files()
     };
-    let removed = removal.map_or(&[][..], |removal| &removal.files);
-    if !writer.keep(&base.manifests, removed, is_later).await? {
+    let removed_ids = removed
+        .iter()
+        .map(|file| EntryId::of(file.file()))
+        .collect();
+    if !writer.keep(base, removed_ids, is_changed).await? {
         return Ok(None);
     }
-    // Rewritten rows keep their age, so that they do not make their day look busy.
-    let sequence = removed.iter().map(|file| file.entry.sequence).max();
+    let limits = MetricsLimits::new(metadata, &next.columns);
     for new in &change.added {
-        let entry = Entry {
-            status: Status::Added,
-            snapshot_id: writer.snapshot.id,
-            sequence: sequence.unwrap_or(writer.snapshot.sequence),
-            file_sequence: writer.snapshot.sequence,
-            file: DataFile {
-                path: files.folder.uri(&new.key),
-                ..new.file.clone()
-            },
-        };
-        writer.add(entry).await?;
+        writer.add(new, &limits).await?;
     }
-    writer.flush().await?;
-    let ManifestWriter {
-        schema: current,
-        snapshot: numbers,
-        manifests,
-        ..
-    } = writer;
+    let mut manifests = writer.finish().await?;
+
     let key = files
         .folder
         .manifest_key(numbers.sequence, files.host.random());
-    files
-        .put(&key, manifest_list::write(&manifests, numbers))
-        .await?;
     let now = files.host.now();
     let mut snapshot = json!({
         "snapshot-id": numbers.id, "sequence-number": numbers.sequence,
-        "timestamp-ms": metadata.next_time(now), "schema-id": current["schema-id"],
-        "manifest-list": files.folder.uri(&key), "summary": summary(base, &change, &manifests),
+        "timestamp-ms": metadata.next_time(now), "schema-id": schema["schema-id"],
+        "manifest-list": files.folder.uri(&key), "summary": summary(base, &change, &removed, &manifests),
     });
     if let Some(parent_id) = numbers.parent_id {
         snapshot["parent-snapshot-id"] = parent_id.into();
     }
+    if let Some(first) = numbers.first_row_id {
+        snapshot["first-row-id"] = first.into();
+        snapshot["added-rows"] = assign_row_ids(&mut manifests, first).into();
+    }
+    files
+        .put(&key, manifest_list::write(&manifests, numbers))
+        .await?;
+
+    let mut properties = change.properties;
+    properties.extend(next.properties);
+    let expired = match change.ends_history {
+        true => metadata.all_removable(),
+        false => metadata.expired(now),
+    };
     let update = Update {
-        schema,
+        schema: next.json,
+        specs: specs.into_added(),
         snapshot,
-        properties: change
-            .properties
-            .into_iter()
-            .chain(next.properties)
-            .collect(),
-        expired: match change.ends_history {
-            true => metadata.all_removable(),
-            false => metadata.expired(now),
-        },
+        properties,
+        expired,
     };
     Ok(Some((update, manifests)))
 }
 
-/// Collects the manifests of a snapshot.
-struct ManifestWriter<'a> {
-    files: &'a Files,
-    schema: &'a Value,
-    spec: DaySpec,
-    snapshot: SnapshotNumbers,
-    /// Those of the next new manifest.
-    entries: Vec<Entry>,
-    manifests: Vec<ManifestFile>,
+/// The data files that a change removes, and the delete files that apply to no others. `None` if other deletes
+/// apply to them than when they were read.
+async fn removed_files(
+    table: &Table,
+    base: &Version,
+    change: &Change,
+) -> Result<Option<Vec<LiveFile>>, LakeError> {
+    let Some(removal) = &change.removal else {
+        return Ok(Some(Vec::new()));
+    };
+    let deletes = table.deletes(base).await?;
+    let obsolete = removal.files.iter().flat_map(|file| deletes.only_of(file));
+    let is_unchanged = deletes.ids_of(&removal.files) == removal.deletes;
+    Ok(is_unchanged.then(|| removal.files.iter().chain(obsolete).cloned().collect()))
 }
 
-impl ManifestWriter<'_> {
-    /// Takes over the files of the previous snapshot. Returns `false` unless all of `removed` are among
-    /// them. These are in the manifests in which they were found, or in later ones.
-    async fn keep(
-        &mut self,
-        previous: &[ManifestFile],
-        removed: &[LiveFile],
-        is_later: impl Fn(&ManifestFile) -> bool,
-    ) -> Result<bool, LakeError> {
-        let spec = self.spec;
-        let is_own = |it: &ManifestFile| !it.has_deletes && it.spec_id == spec.id;
-        let is_small =
-            |it: &ManifestFile| is_own(it) && it.live_files() < MANIFEST_FILES as i64 / 2;
-        let joins = previous.iter().filter(|it| is_small(it)).count() >= SMALL_MANIFESTS_MAX;
-        let sources: BTreeSet<_> = removed.iter().map(|file| &*file.manifest).collect();
-        let mut missing: BTreeSet<_> = removed.iter().map(|file| &*file.entry.file.path).collect();
-        let (changed, unchanged): (Vec<_>, Vec<_>) = previous.iter().cloned().partition(|it| {
-            joins && is_small(it) || is_own(it) && (is_later(it) || sources.contains(&*it.path))
-        });
-        self.manifests
-            .extend(unchanged.into_iter().filter(|it| it.live_files() > 0));
-        for some in changed.chunks(SMALL_MANIFESTS_MAX) {
-            let read = |files: Files, it| async move { files.entries(&it, spec).await };
-            for mut entry in self.files.for_all(some.to_vec(), read).await?.concat() {
-                entry.status = Status::Existing;
-                if missing.remove(&*entry.file.path) {
-                    (entry.status, entry.snapshot_id) = (Status::Deleted, self.snapshot.id);
-                }
-                self.add(entry).await?;
-            }
-        }
-        Ok(missing.is_empty())
+/// Reserves ids for the rows of new manifests, and returns their number.
+fn assign_row_ids(manifests: &mut [ManifestFile], first: i64) -> i64 {
+    let mut next = first;
+    for manifest in manifests
+        .iter_mut()
+        .filter(|it| !it.has_deletes && it.first_row_id.is_none())
+    {
+        manifest.first_row_id = Some(next);
+        next += manifest.live_rows();
     }
-
-    async fn add(&mut self, entry: Entry) -> Result<(), LakeError> {
-        self.entries.push(entry);
-        match self.entries.len() < MANIFEST_FILES {
-            true => Ok(()),
-            false => self.flush().await,
-        }
-    }
-
-    async fn flush(&mut self) -> Result<(), LakeError> {
-        let (files, entries) = (self.files, std::mem::take(&mut self.entries));
-        if entries.is_empty() {
-            return Ok(());
-        }
-        let key = files
-            .folder
-            .manifest_key(self.snapshot.sequence, files.host.random());
-        let content = manifest::write(&entries, self.schema, &self.spec);
-        let uri = files.folder.uri(&key);
-        self.manifests.push(ManifestFile::of(
-            uri,
-            content.len(),
-            self.spec.id,
-            self.snapshot,
-            &entries,
-        ));
-        Ok(files.put(&key, content).await?)
-    }
+    next - first
 }
 
 /// The figures that engines show, and use to plan queries.
-fn summary(base: &Version, change: &Change, manifests: &[ManifestFile]) -> Value {
+fn summary(
+    base: &Version,
+    change: &Change,
+    removed: &[LiveFile],
+    manifests: &[ManifestFile],
+) -> Value {
     let operation = match &change.removal {
         None => "append",
         Some(removal) if removal.keeps_rows => "replace",
@@ -221,9 +175,16 @@ fn summary(base: &Version, change: &Change, manifests: &[ManifestFile]) -> Value
     let mut summary = json!({"operation": operation});
     let mut set = |name: &str, number: u64| summary[name] = number.to_string().into();
     let added: Vec<_> = change.added.iter().map(|new| &new.file).collect();
-    let removed = change.removal.iter().flat_map(|removal| &removal.files);
-    let removed: Vec<_> = removed.map(LiveFile::file).collect();
-    for (verb, files) in [("added", &added), ("deleted", &removed)] {
+    let removed_with = |content| {
+        removed
+            .iter()
+            .map(LiveFile::file)
+            .filter(move |file| file.content == content)
+    };
+    for (verb, files) in [
+        ("added", &added),
+        ("deleted", &removed_with(Content::Data).collect()),
+    ] {
         if !files.is_empty() {
             set(&format!("{verb}-data-files"), files.len() as u64);
             set(
@@ -232,33 +193,38 @@ fn summary(base: &Version, change: &Change, manifests: &[ManifestFile]) -> Value
             );
         }
     }
-    let of_data = || manifests.iter().filter(|manifest| !manifest.has_deletes);
-    set(
-        "total-data-files",
-        of_data().map(|it| it.live_files().unsigned_abs()).sum(),
-    );
-    set(
-        "total-records",
-        of_data().map(|it| it.live_rows().unsigned_abs()).sum(),
-    );
-    let before = |name: &str| match base.metadata.snapshot() {
-        Some(parent) => parent.summary()[name].as_str()?.parse::<u64>().ok(),
-        None => Some(0),
+
+    let total = |has_deletes: bool, count: fn(&ManifestFile) -> i64| {
+        let of_kind = manifests
+            .iter()
+            .filter(|manifest| manifest.has_deletes == has_deletes);
+        of_kind.map(count).sum::<i64>().unsigned_abs()
     };
-    let [more, less] =
-        [added, removed].map(|files| files.iter().map(|file| file.bytes).sum::<u64>());
-    if let Some(bytes) = before("total-files-size") {
-        set(
-            "total-files-size",
-            bytes.saturating_add(more).saturating_sub(less),
-        );
-    }
-    for name in [
-        "total-delete-files",
+    set("total-data-files", total(false, ManifestFile::live_files));
+    set("total-records", total(false, ManifestFile::live_rows));
+    set("total-delete-files", total(true, ManifestFile::live_files));
+
+    let parent = base.metadata.snapshot().map(|parent| parent.summary());
+    let mut continue_total = |name: &str, more: u64, less: u64| {
+        let before = parent
+            .as_ref()
+            .map_or(Some(0), |parent| parent[name].as_str()?.parse::<u64>().ok());
+        if let Some(before) = before {
+            set(name, before.saturating_add(more).saturating_sub(less));
+        }
+    };
+    continue_total(
+        "total-files-size",
+        added.iter().map(|file| file.bytes).sum(),
+        removed.iter().map(|it| it.file().bytes).sum(),
+    );
+    continue_total(
         "total-position-deletes",
-        "total-equality-deletes",
-    ] {
-        before(name).into_iter().for_each(|same| set(name, same));
-    }
+        0,
+        removed_with(Content::PositionDeletes)
+            .map(|file| file.rows)
+            .sum(),
+    );
+    continue_total("total-equality-deletes", 0, 0);
     summary
 }

@@ -1,0 +1,104 @@
+//! The files in which other engines list deleted rows. Source: "Iceberg Table Spec", "Scan Planning".
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Table;
+use crate::error::LakeError;
+use crate::format::data_file::{Content, DataFile, PARQUET};
+use crate::version::{LiveFile, Version};
+
+/// The delete files of one version.
+#[derive(Default)]
+pub struct Deletes {
+    /// Those that apply to a single data file, by its URI.
+    of_file: BTreeMap<String, Vec<LiveFile>>,
+    others: Vec<LiveFile>,
+}
+
+/// Identifies an entry of a manifest. Several deletion vectors may share a file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EntryId {
+    path: String,
+    content_offset: Option<i64>,
+}
+
+impl EntryId {
+    pub(crate) fn of(file: &DataFile) -> Self {
+        Self {
+            path: file.path.clone(),
+            content_offset: file.details.content_offset,
+        }
+    }
+}
+
+impl Deletes {
+    /// Those that apply to this data file and to no other. They leave the table with it.
+    pub(crate) fn only_of(&self, data: &LiveFile) -> &[LiveFile] {
+        self.of_file
+            .get(&data.file().path)
+            .map_or(&[], Vec::as_slice)
+    }
+
+    /// Those that may apply to a data file.
+    pub(crate) fn of<'a>(&'a self, data: &'a LiveFile) -> impl Iterator<Item = &'a LiveFile> {
+        let others = self
+            .others
+            .iter()
+            .filter(|deletes| !are_apart(deletes.file(), data.file()));
+        self.only_of(data)
+            .iter()
+            .chain(others)
+            .filter(|deletes| match deletes.file().content {
+                Content::EqualityDeletes => deletes.entry.sequence > data.entry.sequence,
+                _ => deletes.entry.sequence >= data.entry.sequence,
+            })
+    }
+
+    pub(crate) fn ids_of(&self, data: &[LiveFile]) -> BTreeSet<EntryId> {
+        data.iter()
+            .flat_map(|file| self.of(file))
+            .map(|deletes| EntryId::of(deletes.file()))
+            .collect()
+    }
+
+    /// Whether Klamm can read a file, and apply all its deletes.
+    pub(crate) fn allow(&self, data: &LiveFile) -> bool {
+        let is_known = |it: &LiveFile| {
+            it.file().format == PARQUET && it.file().content != Content::EqualityDeletes
+        };
+        is_known(data) && self.of(data).all(is_known)
+    }
+}
+
+/// Whether two files have different values in the same partition field.
+fn are_apart(one: &DataFile, other: &DataFile) -> bool {
+    let mut pairs = one.partition_values.iter().zip(&other.partition_values);
+    pairs.any(|(one, other)| {
+        one.source_id == other.source_id
+            && one.transform == other.transform
+            && one.value != other.value
+    })
+}
+
+impl Table {
+    /// The delete files of a version.
+    ///
+    /// # Errors
+    /// A manifest cannot be read.
+    pub async fn deletes(&self, version: &Version) -> Result<Deletes, LakeError> {
+        let mut deletes = Deletes::default();
+        for manifest in version
+            .manifests
+            .iter()
+            .filter(|manifest| manifest.has_deletes)
+        {
+            for file in self.live_files(version, manifest).await? {
+                match file.file().details.referenced_file.clone() {
+                    Some(uri) => deletes.of_file.entry(uri).or_default().push(file),
+                    None => deletes.others.push(file),
+                }
+            }
+        }
+        Ok(deletes)
+    }
+}

@@ -1,0 +1,186 @@
+//! Writes the manifests of a new snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::deletes::EntryId;
+use crate::error::LakeError;
+use crate::files::Files;
+use crate::format::data_file::NewFile;
+use crate::format::manifest::{self, Entry, ManifestHeader, Status};
+use crate::format::manifest_list::{ManifestFile, SnapshotNumbers};
+use crate::format::metadata::NextSpecs;
+use crate::format::metrics::{MetricsLimits, OWN_IDS};
+use crate::version::Version;
+
+/// Files in a full manifest.
+const MANIFEST_FILES: usize = 1000;
+/// Manifests that are not full are joined when there are this many, because each query reads them all.
+const SMALL_MANIFESTS_MAX: usize = 8;
+
+/// Collects the manifests of a snapshot.
+pub(super) struct ManifestWriter<'a> {
+    files: &'a Files,
+    schema: &'a Value,
+    specs: &'a mut NextSpecs,
+    snapshot: SnapshotNumbers,
+    /// The entries of the next new manifests.
+    pending: BTreeMap<ManifestKind, Vec<Entry>>,
+    manifests: Vec<ManifestFile>,
+}
+
+/// Only files of the same kind can share a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ManifestKind {
+    spec_id: i64,
+    has_deletes: bool,
+}
+
+impl ManifestKind {
+    fn of(manifest: &ManifestFile) -> Self {
+        Self {
+            spec_id: manifest.spec_id,
+            has_deletes: manifest.has_deletes,
+        }
+    }
+}
+
+impl<'a> ManifestWriter<'a> {
+    pub(super) fn new(
+        files: &'a Files,
+        schema: &'a Value,
+        specs: &'a mut NextSpecs,
+        snapshot: SnapshotNumbers,
+    ) -> Self {
+        Self {
+            files,
+            schema,
+            specs,
+            snapshot,
+            pending: BTreeMap::new(),
+            manifests: Vec::new(),
+        }
+    }
+
+    /// Takes over the files of the previous snapshot, and writes the manifests again that `is_changed` selects.
+    /// Returns `false` unless all of `removed` are in those.
+    pub(super) async fn keep(
+        &mut self,
+        base: &Version,
+        mut removed: BTreeSet<EntryId>,
+        is_changed: impl Fn(&ManifestFile) -> bool,
+    ) -> Result<bool, LakeError> {
+        let previous = base
+            .manifests
+            .iter()
+            .filter(|manifest| manifest.live_files() > 0);
+        let joined = self.to_join(previous.clone());
+        let (changed, unchanged): (Vec<_>, Vec<_>) = previous
+            .cloned()
+            .partition(|it| joined.contains(&*it.path) || is_changed(it));
+        self.manifests.extend(unchanged);
+        for some in changed.chunks(SMALL_MANIFESTS_MAX) {
+            let read = self.files.for_all(some.to_vec(), |files, manifest| {
+                let metadata = base.metadata.clone();
+                async move { files.entries(&manifest, &metadata).await }
+            });
+            for (manifest, entries) in some.iter().zip(read.await?) {
+                for mut entry in entries {
+                    entry.status = Status::Existing;
+                    if removed.remove(&EntryId::of(&entry.file)) {
+                        entry.status = Status::Deleted;
+                        entry.snapshot_id = self.snapshot.id;
+                        // The other bounds are values of rows, which should not outlast their file.
+                        entry.file.metrics.0.retain(|id, _| OWN_IDS.contains(id));
+                    }
+                    self.push(ManifestKind::of(manifest), entry).await?;
+                }
+            }
+        }
+        Ok(removed.is_empty())
+    }
+
+    /// The URIs of the small manifests of which there are too many.
+    fn to_join<'m>(&self, manifests: impl Iterator<Item = &'m ManifestFile>) -> BTreeSet<&'m str> {
+        let mut small: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for manifest in manifests.filter(|it| it.live_files() < MANIFEST_FILES as i64 / 2) {
+            small
+                .entry(ManifestKind::of(manifest))
+                .or_default()
+                .push(&*manifest.path);
+        }
+        small.retain(|kind, uris| {
+            uris.len() >= SMALL_MANIFESTS_MAX
+                && self
+                    .specs
+                    .get(kind.spec_id)
+                    .is_some_and(|spec| spec.is_known())
+        });
+        small.into_values().flatten().collect()
+    }
+
+    pub(super) async fn add(
+        &mut self,
+        new: &NewFile,
+        limits: &MetricsLimits,
+    ) -> Result<(), LakeError> {
+        let mut file = new.file.clone();
+        file.path = self.files.folder.uri(&new.key);
+        limits.apply(&mut file.metrics);
+        let kind = ManifestKind {
+            spec_id: self.specs.admit(&mut file.partition_values),
+            has_deletes: false,
+        };
+        let entry = Entry {
+            status: Status::Added,
+            snapshot_id: self.snapshot.id,
+            sequence: new.sequence.unwrap_or(self.snapshot.sequence),
+            file_sequence: self.snapshot.sequence,
+            file,
+        };
+        self.push(kind, entry).await
+    }
+
+    /// Returns all manifests of the snapshot.
+    pub(super) async fn finish(mut self) -> Result<Vec<ManifestFile>, LakeError> {
+        while let Some((&kind, _)) = self.pending.first_key_value() {
+            self.flush(kind).await?;
+        }
+        Ok(self.manifests)
+    }
+
+    async fn push(&mut self, kind: ManifestKind, entry: Entry) -> Result<(), LakeError> {
+        let entries = self.pending.entry(kind).or_default();
+        entries.push(entry);
+        match entries.len() < MANIFEST_FILES {
+            true => Ok(()),
+            false => self.flush(kind).await,
+        }
+    }
+
+    async fn flush(&mut self, kind: ManifestKind) -> Result<(), LakeError> {
+        let entries = self.pending.remove(&kind).expect("an entry was pushed");
+        let spec = self.specs.get(kind.spec_id).filter(|spec| spec.is_known());
+        let header = ManifestHeader {
+            schema: self.schema,
+            spec: spec.ok_or_else(|| {
+                LakeError::Unsupported("a partition field of an unknown type".to_owned())
+            })?,
+            has_deletes: kind.has_deletes,
+            snapshot: self.snapshot,
+        };
+        let content = manifest::write(&entries, &header);
+        let key = self
+            .files
+            .folder
+            .manifest_key(self.snapshot.sequence, self.files.host.random());
+        self.manifests.push(ManifestFile::of(
+            self.files.folder.uri(&key),
+            content.len(),
+            &header,
+            &entries,
+        ));
+        Ok(self.files.put(&key, content).await?)
+    }
+}

@@ -112,12 +112,8 @@ impl RowSearch {
         );
         let name = key.clone();
         blocking(key, move || {
-            let mut input = Input::open(name, content)?;
-            let rows = if input.has_deletes() {
-                Vec::new()
-            } else {
-                input.drop_rows(&*filter)?
-            };
+            let mut input = Input::open(name, content, &Default::default())?;
+            let rows = input.drop_rows(&*filter)?;
             Ok((input, rows))
         })
         .await

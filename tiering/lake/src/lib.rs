@@ -33,6 +33,6 @@ pub use format::data_file::{DataFile, NewFile};
 pub use keeper::{Keeper, KeeperReport, KeeperSettings};
 pub use lake::{Lake, LakeConfig};
 pub use progress::Progress;
-pub use rewrite::RowFilter;
+pub use rewrite::{RecordId, RowFilter};
 pub use table::{Deletes, Table};
 pub use version::{LiveFile, Version};

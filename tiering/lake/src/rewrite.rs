@@ -3,37 +3,38 @@
 //! It works on one stored column after the other, so it never assembles a row, and needs memory only for
 //! the compressed files. The records of the topic are not needed.
 
+mod input;
 mod leaf;
+mod projection;
+mod scanning;
+mod tree;
 mod values;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{Offset, PartitionIndex};
-use klamm_tiering::ObjectKey;
+use parquet::basic::Type as PhysicalType;
 use parquet::column::writer::ColumnCloseResult;
-use parquet::data_type::ByteArray;
 use parquet::errors::{ParquetError, Result};
-use parquet::file::metadata::{
-    PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
-};
-use parquet::file::reader::{FileReader, SerializedFileReader};
+use parquet::file::metadata::{KeyValue, ParquetMetaData, RowGroupMetaData};
+use parquet::file::reader::FileReader;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::TypePtr;
 
-use self::leaf::{Leaf, Leaves, Source};
-use self::values::Values;
+pub(crate) use self::input::Input;
+use self::leaf::Source;
+use self::projection::Projection;
+pub use self::scanning::RecordId;
+pub(crate) use self::tree::NameMapping;
+use self::tree::{Leaf, Leaves};
+use self::values::ColumnOutput;
 use crate::error::LakeError;
-use crate::format::data_file::leaf_of;
-use crate::format::schema::{self, DAY_ID, Field, OFFSET_ID, PARTITION_ID};
+use crate::format::metrics::has_no_nans;
+use crate::format::schema::{self, Field};
 
 /// Row groups of this size are copied without decoding them, if nothing in them changes.
 const COPIED_BYTES_MIN: i64 = 8 << 20;
-
-/// The ids of the columns in a file of position deletes.
-const PATH_ID: i32 = 2_147_483_546;
-const POSITION_ID: i32 = 2_147_483_545;
 
 /// Selects rows of a table.
 pub trait RowFilter: Send + Sync {
@@ -52,159 +53,25 @@ impl<F: Fn(PartitionIndex, Offset) -> bool + Send + Sync> RowFilter for F {
     }
 }
 
-/// A Parquet file in memory.
-pub(crate) struct Input {
-    pub(crate) key: ObjectKey,
-    content: Bytes,
-    reader: SerializedFileReader<Bytes>,
-    leaves: Leaves,
-    /// The positions of the rows to leave out.
-    pub(crate) dropped: BTreeSet<u64>,
-}
-
 impl Input {
-    pub(crate) fn open(key: ObjectKey, content: Bytes) -> Result<Self, LakeError> {
-        // The new file would have a valid checksum of damaged rows.
-        if !klamm_table::is_whole(&content) {
-            return Err(LakeError::damaged(&key)("its checksum is wrong"));
-        }
-        let reader =
-            SerializedFileReader::new(content.clone()).map_err(LakeError::damaged(&key))?;
-        Ok(Self {
-            leaves: Leaves::of(reader.metadata().file_metadata().schema()),
-            key,
-            content,
-            reader,
-            dropped: BTreeSet::new(),
-        })
-    }
-
     /// Leaves out the rows that a filter selects, and returns their partitions and offsets.
     pub(crate) fn drop_rows(
         &mut self,
         filter: &dyn RowFilter,
     ) -> Result<Vec<(PartitionIndex, Offset)>, LakeError> {
-        let positions = self.positions().map_err(LakeError::damaged(&self.key))?;
-        let keys = filter.needs_keys().then(|| self.keys()).transpose();
-        let keys = keys
-            .map_err(LakeError::damaged(&self.key))?
-            .unwrap_or_default();
+        let mut dropped = std::mem::take(&mut self.dropped);
         let mut selected = Vec::new();
-        for (row, (partition, offset)) in positions.into_iter().enumerate() {
-            let key = keys.get(row).and_then(|key| Some(key.as_ref()?.data()));
-            if filter.selects(partition, offset, key) {
-                self.dropped.insert(row as u64);
-                selected.push((partition, offset));
+        self.scan(filter.needs_keys(), |row| {
+            if let Some(record) = row
+                .record
+                .filter(|it| filter.selects(it.partition, it.offset, row.key))
+            {
+                dropped.insert(row.position);
+                selected.push((record.partition, record.offset));
             }
-        }
+        })?;
+        self.dropped = dropped;
         Ok(selected)
-    }
-
-    /// The key of each row; none if an engine has dropped the column.
-    fn keys(&self) -> Result<Vec<Option<ByteArray>>> {
-        const KEY_ID: i32 = 6;
-        let footer = self.reader.metadata();
-        let Some(leaf) = leaf_of(footer, KEY_ID) else {
-            return Ok(Vec::new());
-        };
-        let (mut values, mut levels) = (Values::Bytes(Vec::new()), Vec::new());
-        for group in 0..footer.num_row_groups() {
-            let mut reader = self.reader.get_row_group(group)?.get_column_reader(leaf)?;
-            values.read(
-                &mut reader,
-                footer.row_group(group).num_rows() as usize,
-                &mut levels,
-                &mut Vec::new(),
-            )?;
-        }
-        let Values::Bytes(keys) = values else {
-            unreachable!("reading does not change the type")
-        };
-        // An engine may have made the column required, which has no levels.
-        levels.resize(levels.len().max(keys.len()), 1);
-        let mut keys = keys.into_iter();
-        Ok(levels
-            .into_iter()
-            .map(|level| (level > 0).then(|| keys.next()).flatten())
-            .collect())
-    }
-
-    /// The same file without its dropped rows, even if none is left. It keeps its columns and the note about
-    /// its plan.
-    pub(crate) fn without_dropped(self) -> Result<Bytes, LakeError> {
-        let footer = self.reader.metadata().file_metadata();
-        let damaged = || LakeError::damaged::<ParquetError>(&self.key);
-        let mut rewriter =
-            Rewriter::of(footer.schema_descr().root_schema_ptr()).map_err(damaged())?;
-        let notes = footer.key_value_metadata().into_iter().flatten();
-        for note in notes.filter(|note| note.key == klamm_table::PlanNote::NAME) {
-            rewriter.writer.append_key_value_metadata(note.clone());
-        }
-        rewriter.add(std::slice::from_ref(&self))?;
-        klamm_table::seal(rewriter.writer).map_err(damaged())
-    }
-
-    /// The footer with the index of all pages; `None` if there is none, or if no row group is worth copying.
-    fn page_index(&self) -> Option<ParquetMetaData> {
-        if (self.content.len() as i64) < COPIED_BYTES_MIN {
-            return None;
-        }
-        let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
-        let footer = reader.parse_and_finish(&self.content).ok()?;
-        footer.offset_index().is_some().then_some(footer)
-    }
-
-    /// The partition and offset of each row.
-    pub(crate) fn positions(&self) -> Result<Vec<(PartitionIndex, Offset)>> {
-        let (Values::Int(partitions), Values::Long(offsets)) =
-            (self.column(PARTITION_ID)?, self.column(OFFSET_ID)?)
-        else {
-            return Err(problem("kafka_partition or kafka_offset has another type"));
-        };
-        let offsets = offsets.into_iter().map(|offset| Offset::new(offset.max(0)));
-        Ok(partitions
-            .into_iter()
-            .map(PartitionIndex)
-            .zip(offsets)
-            .collect())
-    }
-
-    /// Whether this is a file of position deletes, which has no rows of the table.
-    pub(crate) fn has_deletes(&self) -> bool {
-        leaf_of(self.reader.metadata(), POSITION_ID).is_some()
-    }
-
-    /// Passes the URI and position of each deleted row to `each`, if this is a file of position deletes.
-    pub(crate) fn deletes(&self, mut each: impl FnMut(&[u8], u64)) -> Result<()> {
-        let (Values::Bytes(paths), Values::Long(positions)) =
-            (self.column(PATH_ID)?, self.column(POSITION_ID)?)
-        else {
-            return Err(problem("this is not a file of position deletes"));
-        };
-        let deletes = paths.iter().zip(positions);
-        deletes.for_each(|(path, position)| each(path.data(), position.cast_unsigned()));
-        Ok(())
-    }
-
-    /// All values of a column that is never null.
-    fn column(&self, id: i32) -> Result<Values> {
-        let footer = self.reader.metadata();
-        let leaf = leaf_of(footer, id).ok_or_else(|| problem("a required column is missing"))?;
-        let mut values = Values::of(
-            footer
-                .file_metadata()
-                .schema_descr()
-                .column(leaf)
-                .physical_type(),
-        )?;
-        for group in 0..footer.num_row_groups() {
-            let mut reader = self.reader.get_row_group(group)?.get_column_reader(leaf)?;
-            let rows = footer.row_group(group).num_rows() as usize;
-            if values.read(&mut reader, rows, &mut Vec::new(), &mut Vec::new())? != (rows, rows) {
-                return Err(problem("a required column has nulls"));
-            }
-        }
-        Ok(values)
     }
 }
 
@@ -227,10 +94,12 @@ impl Piece<'_> {
     }
 
     fn dropped(&self) -> u64 {
-        self.input
-            .dropped
-            .range(self.first..self.first + self.rows())
-            .count() as u64
+        let below = |position: u64| {
+            position
+                .checked_sub(1)
+                .map_or(0, |last| self.input.dropped.rank(last))
+        };
+        below(self.first + self.rows()) - below(self.first)
     }
 }
 
@@ -238,29 +107,52 @@ impl Piece<'_> {
 pub(crate) struct Rewriter {
     writer: SerializedFileWriter<Vec<u8>>,
     leaves: Vec<Leaf>,
+    /// `None` if the file has the same columns as its only input.
+    projection: Option<Projection>,
     rows: u64,
+    may_have_nans: bool,
 }
 
 impl Rewriter {
-    /// Starts a file with the columns of a table. Readers take `dt` from the manifest.
+    /// Starts a file with the columns of a table.
     pub(crate) fn new(columns: &[Field]) -> Result<Self> {
-        let stored = columns.iter().filter(|column| column.id != DAY_ID);
-        Self::of(schema::declare(&stored.cloned().collect::<Vec<_>>())?)
+        let mut stored = columns.to_vec();
+        let projection = Projection::new(&mut stored);
+        Self::of(schema::declare(&stored)?, Some(projection))
     }
 
-    fn of(declared: TypePtr) -> Result<Self> {
-        let properties = Arc::new(klamm_table::encoding(true).build());
+    fn of(declared: TypePtr, projection: Option<Projection>) -> Result<Self> {
+        let is_whole_value = |field: &TypePtr| {
+            field.name() == "value"
+                && field.is_primitive()
+                && field.get_physical_type() == PhysicalType::BYTE_ARRAY
+        };
+        let properties = klamm_table::encoding(declared.get_fields().iter().any(is_whole_value));
         Ok(Self {
-            leaves: Leaf::all_of(&declared),
-            writer: SerializedFileWriter::new(Vec::new(), declared, properties)?,
+            leaves: Leaves::of(&declared, &NameMapping::default()).all,
+            writer: SerializedFileWriter::new(Vec::new(), declared, Arc::new(properties.build()))?,
+            projection,
             rows: 0,
+            may_have_nans: false,
         })
+    }
+
+    /// Whether the rows of a file would have the same values in this one.
+    pub(crate) fn accepts(&self, input: &Input) -> bool {
+        self.projection
+            .as_ref()
+            .is_none_or(|projection| projection.is_exact(&self.leaves, input))
     }
 
     /// Adds the rows of files in order. Those that are not copied become one row group.
     pub(crate) fn add(&mut self, inputs: &[Input]) -> Result<(), LakeError> {
         let mut small = Vec::new();
         for input in inputs {
+            if !self.accepts(input) {
+                return Err(LakeError::damaged(&input.key)(
+                    "its columns do not fit the table",
+                ));
+            }
             let index = input.page_index();
             let mut first = 0;
             for group in 0..input.reader.num_row_groups() {
@@ -286,18 +178,30 @@ impl Rewriter {
     /// The whole file; `None` if it has no rows.
     pub(crate) fn finish(self) -> Result<Option<Bytes>> {
         let has_rows = self.rows > 0;
-        has_rows.then(|| klamm_table::seal(self.writer)).transpose()
+        has_rows.then(|| self.seal()).transpose()
+    }
+
+    fn seal(mut self) -> Result<Bytes> {
+        if !self.may_have_nans {
+            self.writer.append_key_value_metadata(KeyValue::new(
+                klamm_table::NO_NANS_NOTE.to_owned(),
+                "true".to_owned(),
+            ));
+        }
+        klamm_table::seal(self.writer)
     }
 
     fn can_copy(&self, piece: Piece<'_>) -> bool {
         piece.metadata().compressed_size() >= COPIED_BYTES_MIN
             && piece.dropped() == 0
+            && piece.input.new_days.is_none()
             && piece.metadata().schema_descr() == self.writer.schema_descr()
     }
 
     /// Copies a row group with its page index. The writer panics if only some row groups have one.
     fn copy(&mut self, piece: Piece<'_>, index: &ParquetMetaData) -> Result<()> {
         let mut group = self.writer.next_row_group()?;
+        self.may_have_nans |= !has_no_nans(index.file_metadata());
         for (leaf, column) in piece.metadata().columns().iter().enumerate() {
             let copied = ColumnCloseResult {
                 bytes_written: column.compressed_size().cast_unsigned(),
@@ -323,12 +227,17 @@ impl Rewriter {
         };
         let mut encode = || {
             let mut group = self.writer.next_row_group()?;
-            for leaf in &self.leaves {
-                let mut column = group.next_column()?.expect("there is one for each leaf");
+            for (index, leaf) in self.leaves.iter().enumerate() {
+                let mut column =
+                    ColumnOutput::new(group.next_column()?.expect("there is one for each leaf"));
                 for piece in pieces {
                     last = piece;
-                    Source::of(leaf, &piece.input.leaves).transfer(*piece, &mut column)?;
+                    match self.projection {
+                        Some(_) => projection::write(leaf, *piece, &mut column)?,
+                        None => Source::same(leaf, index).transfer(*piece, &mut column)?,
+                    }
                 }
+                self.may_have_nans |= column.has_nans;
                 column.close()?;
             }
             group.close().map(drop)

@@ -198,16 +198,3 @@ pub(crate) fn day_of(time: Timestamp) -> i32 {
 pub(crate) fn day_of_micros(micros: i64) -> i32 {
     day_of(Timestamp(micros.div_euclid(1000)))
 }
-
-/// The index of the column with this id among those that a file stores.
-pub(crate) fn leaf_of(footer: &ParquetMetaData, id: i32) -> Option<usize> {
-    footer
-        .file_metadata()
-        .schema_descr()
-        .columns()
-        .iter()
-        .position(|leaf| {
-            let info = leaf.self_type().get_basic_info();
-            info.has_id() && info.id() == id
-        })
-}

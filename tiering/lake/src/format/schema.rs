@@ -65,6 +65,13 @@ impl Field {
         self.other.get("doc")?.as_str()
     }
 
+    /// Whether files that lack it have another value than null.
+    pub(crate) fn has_default(&self) -> bool {
+        self.other
+            .get("initial-default")
+            .is_some_and(|value| !value.is_null())
+    }
+
     fn parse(field: &Value) -> Option<Self> {
         let mut other = field.as_object()?.clone();
         let [id, name, required, kind] =

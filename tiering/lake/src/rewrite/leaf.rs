@@ -5,115 +5,15 @@
 //! column, its nulls need the levels of the structs and lists around it. Those come from the column that
 //! shares most of its path. Source: parquet-format, "Nested Encoding".
 
-use std::collections::BTreeMap;
-
-use parquet::basic::{Repetition, Type as PhysicalType};
 use parquet::errors::Result;
 use parquet::file::reader::FileReader;
-use parquet::file::writer::SerializedColumnWriter;
-use parquet::schema::types::Type;
 
-use super::values::Values;
+use super::tree::{Leaf, Leaves, Step};
+use super::values::{ColumnOutput, Values};
 use super::{Piece, problem};
 
 /// Rows that are decoded at once.
 const STEP_ROWS: usize = 1024;
-
-/// A stored column.
-#[derive(Clone, Debug)]
-pub(super) struct Leaf {
-    /// The fields from the top of the row down to the column.
-    path: Vec<Step>,
-    physical: PhysicalType,
-    /// The size of values, if it is fixed.
-    length: i32,
-}
-
-/// The stored columns of an old file.
-pub(super) struct Leaves {
-    all: Vec<Leaf>,
-    /// For each field, the index of a column within it.
-    by_id: BTreeMap<i32, usize>,
-}
-
-impl Leaves {
-    pub(super) fn of(root: &Type) -> Self {
-        let all = Leaf::all_of(root);
-        let paths = all.iter().enumerate();
-        let ids = paths.flat_map(|(index, leaf)| {
-            leaf.path
-                .iter()
-                .filter_map(move |step| Some((step.id?, index)))
-        });
-        let by_id = ids.collect();
-        Self { all, by_id }
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Step {
-    /// `None` for the repeated group within a list or map.
-    id: Option<i32>,
-    repetition: Repetition,
-}
-
-impl Leaf {
-    /// The stored columns of a file, in their order.
-    pub(super) fn all_of(root: &Type) -> Vec<Self> {
-        let mut leaves = Vec::new();
-        root.get_fields()
-            .iter()
-            .for_each(|field| Self::collect(field, &[], &mut leaves));
-        leaves
-    }
-
-    fn collect(field: &Type, around: &[Step], leaves: &mut Vec<Self>) {
-        let info = field.get_basic_info();
-        let step = Step {
-            id: info.has_id().then(|| info.id()),
-            repetition: info.repetition(),
-        };
-        let path = [around, &[step]].concat();
-        match field {
-            Type::GroupType { fields, .. } => {
-                fields
-                    .iter()
-                    .for_each(|field| Self::collect(field, &path, leaves));
-            }
-            Type::PrimitiveType {
-                physical_type,
-                type_length,
-                ..
-            } => leaves.push(Self {
-                path,
-                physical: *physical_type,
-                length: *type_length,
-            }),
-        }
-    }
-
-    /// Number of steps that both paths begin with.
-    fn shared_steps(&self, other: &Self) -> usize {
-        let is_same = |(own, other): &(&Step, &Step)| {
-            own.id == other.id && own.is_repeated() == other.is_repeated()
-        };
-        self.path
-            .iter()
-            .zip(&other.path)
-            .take_while(is_same)
-            .count()
-    }
-}
-
-impl Step {
-    fn is_repeated(&self) -> bool {
-        self.repetition == Repetition::REPEATED
-    }
-
-    fn can_be_absent(&self) -> bool {
-        self.repetition != Repetition::REQUIRED
-    }
-}
 
 /// The highest definition level of a path.
 fn definition_max(path: &[Step]) -> i16 {
@@ -134,36 +34,43 @@ pub(super) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(super) fn of(target: &'a Leaf, leaves: &'a Leaves) -> Self {
-        let shared = |(_, leaf): &(usize, &Leaf)| target.shared_steps(leaf);
         let index = target
             .path
             .iter()
             .rev()
             .find_map(|step| leaves.by_id.get(&step.id?));
-        let found = index
-            .map(|&index| (index, &leaves.all[index]))
-            .filter(|found| shared(found) > 0);
+        let found = index.map(|&index| (index, &leaves.all[index]));
         Self {
             target,
             found,
-            shared: found.as_ref().map_or(0, shared),
+            shared: found.map_or(0, |(_, leaf)| target.shared_steps(leaf)),
         }
     }
 
+    /// For a file with the same columns.
+    pub(super) fn same(target: &'a Leaf, index: usize) -> Self {
+        Self {
+            target,
+            found: Some((index, target)),
+            shared: target.path.len(),
+        }
+    }
+
+    /// For a column that the file lacks: whether the fields around it have the expected layout, and it may be null.
+    pub(super) fn is_plainly_missing(&self) -> bool {
+        let is_in_struct = self.shared > 0
+            && self.target.path[self.shared - 1].id.is_some()
+            && !self.target.path[self.shared].is_repeated();
+        (self.found.is_none() || is_in_struct) && self.definition_after(self.shared).is_ok()
+    }
+
     /// Writes the column for the rows of a piece that are not dropped.
-    pub(super) fn transfer(
-        &self,
-        piece: Piece<'_>,
-        column: &mut SerializedColumnWriter<'_>,
-    ) -> Result<()> {
+    pub(super) fn transfer(&self, piece: Piece<'_>, column: &mut ColumnOutput<'_>) -> Result<()> {
         let Some((index, leaf)) = self.found else {
             let nulls = vec![self.definition_after(0)?; (piece.rows() - piece.dropped()) as usize];
-            return Values::of(self.target.physical)?.write(column, &nulls, &nulls);
+            return Values::of(self.target.physical).write(column, &nulls, &nulls);
         };
         let is_same = self.shared == self.target.path.len();
-        if is_same && self.shared != leaf.path.len() {
-            return Err(problem("a column has another type than in the table"));
-        }
         let (with_value, depth) = (
             definition_max(&leaf.path),
             repetition_max(&leaf.path[..self.shared]),
@@ -182,9 +89,8 @@ impl<'a> Source<'a> {
         let mut row = piece.first;
         while row < piece.first + piece.rows() {
             let (mut values, mut definitions, mut repetitions) =
-                (Values::of(leaf.physical)?, vec![], vec![]);
-            let (rows, _) =
-                values.read(&mut reader, STEP_ROWS, &mut definitions, &mut repetitions)?;
+                (Values::of(leaf.physical), vec![], vec![]);
+            let rows = values.read(&mut reader, STEP_ROWS, &mut definitions, &mut repetitions)?;
             if rows == 0 {
                 return Err(problem("a column has too few rows"));
             }
@@ -196,7 +102,7 @@ impl<'a> Source<'a> {
                 let [level, repetition] =
                     [&definitions, &repetitions].map(|it| it.get(at).copied().unwrap_or(0));
                 if repetition == 0 {
-                    is_kept = !piece.input.dropped.contains(&row);
+                    is_kept = !piece.input.dropped.contains(row);
                     row += 1;
                 }
                 if level == with_value {
@@ -213,7 +119,7 @@ impl<'a> Source<'a> {
                 true => values
                     .kept(&are_kept)
                     .widened(self.target.physical, self.target.length)?,
-                false => Values::of(self.target.physical)?,
+                false => Values::of(self.target.physical),
             };
             values.write(column, &new_definitions, &new_repetitions)?;
         }

@@ -4,15 +4,17 @@ use klamm_table::{
     Edition, JsonSchema, RowRules, SchemaChanged, TableBuilder, TableConfig, TablePlan,
     TableSchema, ValueFormat,
 };
-use klamm_tiering::ObjectName;
+use klamm_tiering::{ObjectKey, ObjectName};
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
+use parquet::file::reader::SerializedFileReader;
 use parquet::file::serialized_reader::ReadOptionsBuilder;
 use parquet::record::RowAccessor;
 use parquet::schema::parser::parse_message_type;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
+use super::values::Values;
 use super::*;
 use crate::format::data_file::NewFile;
 
@@ -69,6 +71,10 @@ fn key() -> ObjectKey {
     ObjectKey::new("file").unwrap()
 }
 
+fn open(content: Bytes) -> Input {
+    Input::open(key(), content, &NameMapping::default()).unwrap()
+}
+
 fn rows(content: Bytes) -> Vec<String> {
     let reader = SerializedFileReader::new(content).unwrap();
     reader
@@ -111,9 +117,15 @@ proptest! {
         let (old, columns) = file(&values[..count], false, none);
         let (new, columns) = file(&values[count..], true, columns);
         let mut rewriter = Rewriter::new(&NewFile::of(key(), &new).unwrap().columns).unwrap();
-        let mut inputs = [old, new].map(|content| Input::open(key(), content).unwrap());
+        let mut inputs = [old, new].map(|content| open(content));
         for input in &mut inputs {
-            input.drop_rows(&|_: PartitionIndex, offset: Offset| dropped.contains(&offset.get())).unwrap();
+            let mut positions = Vec::new();
+            input.scan(false, |row| {
+                if dropped.contains(&row.record.unwrap().offset.get()) {
+                    positions.push(row.position);
+                }
+            }).unwrap();
+            input.dropped.extend(positions);
         }
         rewriter.add(&inputs).unwrap();
         values.retain(|(offset, _)| !dropped.contains(offset));
@@ -130,7 +142,7 @@ fn foreign_file(value_sizes: &[usize], codec: Compression) -> Bytes {
         SerializedFileWriter::new(Vec::new(), schema.into(), properties.into()).unwrap();
     for size in value_sizes {
         let mut group = writer.next_row_group().unwrap();
-        let mut column = group.next_column().unwrap().unwrap();
+        let mut column = ColumnOutput::new(group.next_column().unwrap().unwrap());
         let values = Values::Bytes(vec![vec![7; *size].into()]);
         values.write(&mut column, &[0], &[0]).unwrap();
         column.close().unwrap();
@@ -141,7 +153,7 @@ fn foreign_file(value_sizes: &[usize], codec: Compression) -> Bytes {
 
 /// The sizes of the values that a file has without its first row. Finds the pages by their index.
 fn sizes_without_first_row(content: Bytes) -> Vec<usize> {
-    let mut input = Input::open(key(), content).unwrap();
+    let mut input = open(content);
     input.dropped.insert(0);
     let options = ReadOptionsBuilder::new().with_page_index().build();
     let reader =
@@ -170,5 +182,89 @@ fn files_with_the_usual_codecs_are_read() {
     ] {
         let content = foreign_file(&[1, 200], codec.parse().unwrap());
         assert_eq!(sizes_without_first_row(content), [200], "{codec}");
+    }
+}
+
+/// A file without ids that has one row with one value, in a column that is declared like this.
+fn imported(declaration: &str, value: &Values, definition: i16) -> Input {
+    let schema = parse_message_type(&format!("message row {{ {declaration} }}")).unwrap();
+    let mut writer = SerializedFileWriter::new(Vec::new(), schema.into(), Arc::default()).unwrap();
+    let mut group = writer.next_row_group().unwrap();
+    let mut column = ColumnOutput::new(group.next_column().unwrap().unwrap());
+    value.write(&mut column, &[definition], &[0]).unwrap();
+    column.close().unwrap();
+    group.close().unwrap();
+    let mapping = json!([{"field-id": 20, "names": ["old"], "fields": [{"field-id": 21, "names": ["element"]}]}]);
+    let mut input = Input::open(
+        key(),
+        writer.into_inner().unwrap().into(),
+        &NameMapping(mapping.into()),
+    )
+    .unwrap();
+    input.set_partition(&[klamm_table::PartitionValue::of_day(Some(1))]);
+    input
+}
+
+/// The file that a table with a column of this type makes of an input; `None` if it does not accept it.
+fn projected(kind: &Value, input: Input) -> Option<Bytes> {
+    let columns = json!({"fields": [
+        {"id": 20, "name": "a", "required": false, "type": kind},
+        {"id": 22, "name": "omitted", "required": false, "type": "int", "initial-default": 5},
+        {"id": schema::DAY_ID, "name": "dt", "required": false, "type": "date"},
+    ]});
+    let mut rewriter = Rewriter::new(&schema::parse(&columns).unwrap()).unwrap();
+    rewriter.accepts(&input).then(|| {
+        rewriter.add(&[input]).unwrap();
+        rewriter.finish().unwrap().unwrap()
+    })
+}
+
+#[test]
+fn an_imported_file_keeps_its_values_or_is_not_accepted() {
+    let check = |kind: &Value, declaration, definition, expected: Option<&str>| {
+        let found = projected(
+            kind,
+            imported(declaration, &Values::Long(vec![7]), definition),
+        );
+        let expected = expected.map(|value| vec![format!("{{a: {value}, dt: 1970-01-02}}")]);
+        assert_eq!(found.map(rows), expected, "{declaration}");
+    };
+    let list =
+        json!({"type": "list", "element-id": 21, "element": "long", "element-required": false});
+    check(&json!("long"), "required int64 old;", 0, Some("7"));
+    check(
+        &list,
+        "optional group old (LIST) { repeated group bag { optional int64 item; } }",
+        3,
+        Some("[7]"),
+    );
+    check(
+        &list,
+        "optional group old (LIST) { repeated int64 array; }",
+        2,
+        Some("[7]"),
+    );
+    check(&list, "repeated int64 old;", 1, None);
+    check(&json!("long"), "required int64 unmapped;", 0, None);
+    check(
+        &json!("timestamp"),
+        "required int64 old (TIMESTAMP_MILLIS);",
+        0,
+        None,
+    );
+    check(
+        &json!("timestamp"),
+        "required int64 old (TIMESTAMP(NANOS, false));",
+        0,
+        None,
+    );
+}
+
+#[test]
+fn a_column_counts_as_free_of_nans_only_if_it_is() {
+    for (number, expected) in [(1.5, Some(0)), (f64::NAN, None)] {
+        let input = imported("required double old;", &Values::Double(vec![number]), 0);
+        let new = NewFile::of(key(), &projected(&json!("double"), input).unwrap()).unwrap();
+        assert_eq!(new.file.metrics.0[&20].nans, expected);
     }
 }

@@ -3,11 +3,12 @@
 use parquet::basic::Type as PhysicalType;
 use parquet::column::reader::ColumnReader;
 use parquet::column::writer::ColumnWriter;
-use parquet::data_type::{ByteArray, FixedLenByteArray};
+use parquet::data_type::{ByteArray, FixedLenByteArray, Int96};
 use parquet::errors::Result;
 use parquet::file::writer::SerializedColumnWriter;
 
 use super::problem;
+use crate::format::value;
 
 /// Values that are not null.
 pub(super) enum Values {
@@ -18,6 +19,27 @@ pub(super) enum Values {
     Double(Vec<f64>),
     Bytes(Vec<ByteArray>),
     Fixed(Vec<FixedLenByteArray>),
+    /// The timestamps of Hive and Firehose.
+    Int96(Vec<Int96>),
+}
+
+/// A column of a new file.
+pub(super) struct ColumnOutput<'a> {
+    writer: SerializedColumnWriter<'a>,
+    pub(super) has_nans: bool,
+}
+
+impl<'a> ColumnOutput<'a> {
+    pub(super) fn new(writer: SerializedColumnWriter<'a>) -> Self {
+        Self {
+            writer,
+            has_nans: false,
+        }
+    }
+
+    pub(super) fn close(self) -> Result<()> {
+        self.writer.close()
+    }
 }
 
 /// Evaluates `$body` if the values and a reader or writer have the same type.
@@ -31,8 +53,8 @@ macro_rules! with_same_type {
 }
 
 impl Values {
-    pub(super) fn of(physical: PhysicalType) -> Result<Self> {
-        Ok(match physical {
+    pub(super) fn of(physical: PhysicalType) -> Self {
+        match physical {
             PhysicalType::BOOLEAN => Self::Boolean(Vec::new()),
             PhysicalType::INT32 => Self::Int(Vec::new()),
             PhysicalType::INT64 => Self::Long(Vec::new()),
@@ -40,50 +62,73 @@ impl Values {
             PhysicalType::DOUBLE => Self::Double(Vec::new()),
             PhysicalType::BYTE_ARRAY => Self::Bytes(Vec::new()),
             PhysicalType::FIXED_LEN_BYTE_ARRAY => Self::Fixed(Vec::new()),
-            PhysicalType::INT96 => return Err(problem("a column has the type INT96")),
+            PhysicalType::INT96 => Self::Int96(Vec::new()),
+        }
+    }
+
+    /// A value of a partition, for so many rows.
+    pub(super) fn repeated(physical: PhysicalType, value: &[u8], rows: usize) -> Result<Self> {
+        let wrong_type = || problem("a partition has another type than its column");
+        let number = || value::number(value).ok_or_else(wrong_type);
+        let float = || value::float(value).ok_or_else(wrong_type);
+        Ok(match physical {
+            PhysicalType::BOOLEAN => Self::Boolean(vec![number()? != 0; rows]),
+            PhysicalType::INT32 => Self::Int(vec![number()? as i32; rows]),
+            PhysicalType::INT64 => Self::Long(vec![number()?; rows]),
+            PhysicalType::FLOAT => Self::Float(vec![float()? as f32; rows]),
+            PhysicalType::DOUBLE => Self::Double(vec![float()?; rows]),
+            PhysicalType::BYTE_ARRAY => Self::Bytes(vec![value.into(); rows]),
+            PhysicalType::FIXED_LEN_BYTE_ARRAY => Self::Fixed(vec![value.to_vec().into(); rows]),
+            PhysicalType::INT96 => return Err(wrong_type()),
         })
     }
 
-    /// Adds the values and levels of up to `rows` rows. Returns the numbers of rows and values.
+    /// Adds the values and levels of up to `rows` rows. Returns the number of rows.
     pub(super) fn read(
         &mut self,
         reader: &mut ColumnReader,
         rows: usize,
         definitions: &mut Vec<i16>,
         repetitions: &mut Vec<i16>,
-    ) -> Result<(usize, usize)> {
-        let (rows, values, _) = with_same_type!(
+    ) -> Result<usize> {
+        let (rows, ..) = with_same_type!(
             self,
             reader,
             ColumnReader {
                 Boolean BoolColumnReader, Int Int32ColumnReader, Long Int64ColumnReader,
                 Float FloatColumnReader, Double DoubleColumnReader, Bytes ByteArrayColumnReader,
-                Fixed FixedLenByteArrayColumnReader
+                Fixed FixedLenByteArrayColumnReader, Int96 Int96ColumnReader
             },
             |values, reader| reader.read_records(rows, Some(definitions), Some(repetitions), values)
         )?;
-        Ok((rows, values))
+        Ok(rows)
     }
 
     /// Writes the values. A column ignores levels that it does not store.
     pub(super) fn write(
         &self,
-        column: &mut SerializedColumnWriter<'_>,
+        column: &mut ColumnOutput<'_>,
         definitions: &[i16],
         repetitions: &[i16],
     ) -> Result<()> {
         if definitions.is_empty() {
             return Ok(());
         }
+        column.has_nans |= match self {
+            Self::Float(values) => values.iter().any(|value| value.is_nan()),
+            Self::Double(values) => values.iter().any(|value| value.is_nan()),
+            _ => false,
+        };
+        let repetitions = Some(repetitions).filter(|levels| !levels.is_empty());
         with_same_type!(
             self,
-            column.untyped(),
+            column.writer.untyped(),
             ColumnWriter {
                 Boolean BoolColumnWriter, Int Int32ColumnWriter, Long Int64ColumnWriter,
                 Float FloatColumnWriter, Double DoubleColumnWriter, Bytes ByteArrayColumnWriter,
-                Fixed FixedLenByteArrayColumnWriter
+                Fixed FixedLenByteArrayColumnWriter, Int96 Int96ColumnWriter
             },
-            |values, writer| writer.write_batch(values, Some(definitions), Some(repetitions)).map(drop)
+            |values, writer| writer.write_batch(values, Some(definitions), repetitions).map(drop)
         )
     }
 
@@ -101,6 +146,7 @@ impl Values {
             Self::Double(values) => keep(values, flags),
             Self::Bytes(values) => keep(values, flags),
             Self::Fixed(values) => keep(values, flags),
+            Self::Int96(values) => keep(values, flags),
         }
         self
     }

@@ -163,9 +163,9 @@ impl Table {
         file: &LiveFile,
     ) -> Result<Vec<(PartitionIndex, Offset)>, LakeError> {
         let key = self.files.folder.key_of(&file.file().path)?;
-        let input = open(&self.files, key.clone()).await?;
+        let mut input = open(&self.files, key.clone()).await?;
         blocking(&key, move || {
-            input.positions().map_err(LakeError::damaged(&input.key))
+            input.drop_rows(&|_: PartitionIndex, _: Offset| true)
         })
         .await
     }
@@ -203,6 +203,7 @@ impl Table {
                 .for_all(keys, |files, key| async move { open(&files, key).await })
                 .await?;
             for (input, file) in inputs.iter_mut().zip(some) {
+                input.set_partition(&file.file().partition_values);
                 input.dropped = deleted
                     .remove(file.file().path.as_bytes())
                     .unwrap_or_default();
@@ -227,11 +228,13 @@ impl Table {
         &self,
         deletes: &Deletes,
         files: &[LiveFile],
-    ) -> Result<BTreeMap<Vec<u8>, BTreeSet<u64>>, LakeError> {
+    ) -> Result<BTreeMap<Vec<u8>, roaring::RoaringTreemap>, LakeError> {
         let uris = files
             .iter()
             .map(|file| file.file().path.clone().into_bytes());
-        let mut deleted: BTreeMap<_, _> = uris.map(|uri| (uri, BTreeSet::new())).collect();
+        let mut deleted: BTreeMap<_, _> = uris
+            .map(|uri| (uri, roaring::RoaringTreemap::new()))
+            .collect();
         let applying = files.iter().flat_map(|file| deletes.of(file));
         for uri in applying.map(|it| &it.file().path).collect::<BTreeSet<_>>() {
             let key = self.files.folder.key_of(uri)?;
@@ -305,7 +308,10 @@ async fn open(files: &Files, key: ObjectKey) -> Result<Input, LakeError> {
         .get_if_any(&key)
         .await?
         .ok_or_else(|| missing("it is missing"))?;
-    blocking(&key.clone(), move || Input::open(key, content)).await
+    blocking(&key.clone(), move || {
+        Input::open(key, content, &Default::default())
+    })
+    .await
 }
 
 /// Runs work on Parquet files. Its reader panics on some damaged ones.

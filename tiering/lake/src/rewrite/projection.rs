@@ -1,0 +1,116 @@
+//! Gives the rows of a file the columns of a table, with the values that an engine would read.
+//!
+//! A column that the file lacks has the value of the file's partition, or else its default, or else null. Source:
+//! "Iceberg Table Spec", "Column Projection".
+
+use std::collections::BTreeSet;
+
+use parquet::basic::Type as PhysicalType;
+use parquet::errors::Result;
+use parquet::file::reader::FileReader;
+
+use super::leaf::Source;
+use super::tree::Leaf;
+use super::values::{ColumnOutput, Values};
+use super::{Input, Piece};
+use crate::format::metrics::type_of;
+use crate::format::schema::{self, DAY_ID, Field, Kind};
+use crate::format::value::ValueType;
+
+/// The difference between the columns of a table and those of a new file.
+#[derive(Default)]
+pub(super) struct Projection {
+    /// The fields that the new file lacks, like all its inputs: those with a default, or of an unknown type.
+    omitted: BTreeSet<i32>,
+}
+
+impl Projection {
+    /// Removes the columns that the new file does not store.
+    pub(super) fn new(columns: &mut Vec<Field>) -> Self {
+        let mut projection = Self::default();
+        columns.retain_mut(|column| projection.keeps(column));
+        projection
+    }
+
+    fn keeps(&mut self, field: &mut Field) -> bool {
+        let is_kept = !field.has_default()
+            && match &mut field.kind {
+                Kind::Primitive(name) => ValueType::parse(name).is_some(),
+                Kind::Struct(fields) => {
+                    fields.retain_mut(|field| self.keeps(field));
+                    !fields.is_empty()
+                }
+                Kind::List(element) => self.keeps(element),
+                Kind::Map(entry) => entry.iter_mut().all(|part| self.keeps(part)),
+            };
+        if !is_kept {
+            schema::collect_ids(std::slice::from_ref(field), &mut self.omitted);
+        }
+        is_kept
+    }
+
+    /// Whether [`write`] keeps all values of a file, for a new one with these columns.
+    pub(super) fn is_exact(&self, targets: &[Leaf], input: &Input) -> bool {
+        // Without ids and a name mapping, engines disagree on what its columns are.
+        !input.leaves.by_id.is_empty()
+            && !self
+                .omitted
+                .iter()
+                .any(|id| input.has_column(*id) || input.constants.contains_key(id))
+            && targets.iter().all(|target| can_fill(target, input))
+    }
+}
+
+fn can_fill(target: &Leaf, input: &Input) -> bool {
+    use PhysicalType::{DOUBLE, FIXED_LEN_BYTE_ARRAY, FLOAT, INT32, INT64};
+    if constant_of(target, input).is_some() {
+        return target.path.len() == 1;
+    }
+    let Some(&index) = target.id().and_then(|id| input.leaves.by_id.get(&id)) else {
+        return Source::of(target, &input.leaves).is_plainly_missing();
+    };
+    let stored = &input.leaves.all[index];
+    let is_widened = matches!(
+        (stored.physical, target.physical),
+        (INT32, INT64) | (FLOAT, DOUBLE) | (INT32 | INT64, FIXED_LEN_BYTE_ARRAY)
+    );
+    let described = input
+        .reader
+        .metadata()
+        .file_metadata()
+        .schema_descr()
+        .column(index);
+    let is_promoted_date = is_widened && type_of(&described) == Some(ValueType::Date);
+    target.shared_steps(stored) == stored.path.len()
+        && (is_widened || stored.physical == target.physical)
+        && stored.scale.max(0) == target.scale.max(0)
+        && type_of(&described).is_some()
+        && !is_promoted_date
+}
+
+fn constant_of<'a>(target: &Leaf, input: &'a Input) -> Option<&'a Vec<u8>> {
+    input.constants.get(&target.id()?)
+}
+
+/// Writes a column of the new file for the rows of a piece that are not dropped.
+pub(super) fn write(target: &Leaf, piece: Piece<'_>, column: &mut ColumnOutput<'_>) -> Result<()> {
+    let input = piece.input;
+    if let Some(days) = input
+        .new_days
+        .as_ref()
+        .filter(|_| target.id() == Some(DAY_ID))
+    {
+        let kept = (piece.first..piece.first + piece.rows())
+            .filter(|position| !input.dropped.contains(*position));
+        let days = kept.map(|position| days[position as usize]);
+        let levels: Vec<_> = days.clone().map(|day| day.is_some().into()).collect();
+        return Values::Int(days.flatten().collect()).write(column, &levels, &[]);
+    }
+    if let Some(constant) = constant_of(target, input) {
+        let rows = (piece.rows() - piece.dropped()) as usize;
+        let values = Values::repeated(target.physical, constant, rows)?
+            .widened(target.physical, target.length)?;
+        return values.write(column, &vec![1; rows], &[]);
+    }
+    Source::of(target, &input.leaves).transfer(piece, column)
+}

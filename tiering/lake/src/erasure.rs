@@ -175,9 +175,16 @@ impl RowSearch {
                 .map(|(file, _)| file)
                 .partition(|file| file.file().partition().is_some());
             for files in own.chunks(FILES_IN_COMMIT).chain(shared.chunks(1)) {
-                table
-                    .drop_rows(&version, &deletes, files, &self.filter)
-                    .await?;
+                let mut replacement = crate::table::Replacement::new(table, &version, &deletes);
+                for file in files {
+                    let filter = self.filter.clone();
+                    let rest = table.with_input(&version, &deletes, file, move |mut input| {
+                        input.drop_rows(&*filter)?;
+                        input.rest()
+                    });
+                    replacement.replace(vec![file.clone()], rest.await?).await?;
+                }
+                replacement.commit(|_| true).await?;
                 had_rows = true;
             }
         }

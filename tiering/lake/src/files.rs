@@ -1,5 +1,6 @@
 //! Reads and writes the files of one table in the archive.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -57,10 +58,18 @@ impl Files {
 
     /// Like [`get`](Self::get), for a file that a table refers to.
     pub(crate) async fn get_listed(&self, key: &ObjectKey) -> Result<Bytes, LakeError> {
-        self.get_if_any(key)
-            .await?
-            .ok_or("it is missing")
-            .map_err(LakeError::damaged(key))
+        self.get_listed_range(key, 0..BYTES_MAX).await
+    }
+
+    pub(crate) async fn get_listed_range(
+        &self,
+        key: &ObjectKey,
+        range: Range<u64>,
+    ) -> Result<Bytes, LakeError> {
+        match self.store.get_range(key, range).await {
+            Err(StoreError::NotFound(_)) => Err(LakeError::damaged(key)("it is missing")),
+            read => Ok(read?),
+        }
     }
 
     /// Writes a file whose name is random. If it exists, the response to the first attempt was lost.

@@ -9,6 +9,9 @@
 //!   metadata/version-hint.text                                      the current one, if there is no catalogue
 //! schemas/iceberg/<topic id>/<rows or errors>                       the catalogue that has the table
 //! ```
+//! A file with rows of several days is in `data/mixed`. A plan with further partition fields has numbered folders
+//! within each day.
+//!
 //! The number in each name tells whether a file that no snapshot has can still become part of the table.
 
 use klamm_model::{PartitionIndex, TopicId, TopicName};
@@ -132,9 +135,9 @@ impl Folder {
         random: u128,
     ) -> ObjectKey {
         let day = day.and_then(chrono::NaiveDate::from_epoch_days);
-        let day = day.map_or("null".to_owned(), |day| day.to_string());
+        let folder = day.map_or("mixed".to_owned(), |day| format!("dt={day}"));
         self.key(&format!(
-            "data/dt={day}/r{generation}-{random:032x}.parquet"
+            "data/{folder}/r{generation}-{random:032x}.parquet"
         ))
     }
 

@@ -10,14 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_model::Timestamp;
-use klamm_tiering::ObjectKey;
 use tokio::sync::Semaphore;
 
 use self::merging::Policy;
 use self::sweeping::Sweeper;
 use crate::error::LakeError;
 use crate::folder::Side;
-use crate::format::data_file::day_of;
+use crate::format::data_file::{PARQUET, day_of};
 use crate::lake::Lake;
 use crate::table::Table;
 use crate::version::{LiveFile, Version};
@@ -72,12 +71,12 @@ struct TableMemory {
     file_bytes: u64,
     /// Earlier sequence numbers of the table, with their times.
     marks: VecDeque<(Timestamp, i64)>,
-    /// Files that cannot be read, and are left as they are.
-    damaged: BTreeMap<ObjectKey, LakeError>,
+    /// The URIs of the files that cannot be merged, each with its damage if that is the reason.
+    left_out: BTreeMap<String, Option<LakeError>>,
 }
 
 impl Keeper {
-    /// Does at most one merge in each table, and deletes unused files if that is due. Creates the tables
+    /// Commits at most one merge in each table, and deletes unused files if that is due. Creates the tables
     /// if they have never existed.
     ///
     /// # Errors
@@ -135,46 +134,52 @@ impl TableMemory {
         };
         self.read_small_files(table, version, &policy).await?;
         let all = || self.small.values().flat_map(|files| files.iter());
-        let key_of = |file: &LiveFile| table.files.folder.key_of(&file.file().path).ok();
-        if !self.damaged.is_empty() {
-            let keys: BTreeSet<_> = all().filter_map(key_of).collect();
-            self.damaged.retain(|key, _| keys.contains(key));
+        if !self.left_out.is_empty() {
+            let uris: BTreeSet<_> = all().map(|file| &file.file().path).collect();
+            self.left_out.retain(|uri, _| uris.contains(uri));
         }
         report.damage = report
             .damage
             .take()
-            .or(self.damaged.values().next().cloned());
-        if policy.choose(all()).is_none() {
+            .or(self.left_out.values().flatten().next().cloned());
+        if policy.choose(all()).is_empty() {
             return Ok(());
         }
+
         let deletes = table.deletes(version).await?;
         let is_readable = |file: &&LiveFile| {
-            deletes.allow(file) && key_of(file).is_some_and(|key| !self.damaged.contains_key(&key))
+            !deletes.have_equality_for(file) && !self.left_out.contains_key(&file.file().path)
         };
-        let Some(files) = policy.choose(all().filter(is_readable)) else {
-            return Ok(());
-        };
-        let (count, bytes) = (
-            files.len() as u64,
-            files.iter().map(|it| it.file().bytes).sum::<u64>(),
-        );
-        let keys: BTreeSet<_> = files.iter().filter_map(key_of).collect();
+        let bins = policy.choose(all().filter(is_readable));
         let _turn = turns.acquire().await;
-        match table.merge(version, &deletes, files).await {
-            Ok(false) => {}
-            Ok(true) => {
-                report.merged_files += count;
-                report.merged_bytes += bytes;
+        match table.merge(version, &deletes, &bins).await {
+            Ok(outcome) => {
+                report.merged_files += outcome.merged.len() as u64;
+                report.merged_bytes += outcome.merged.iter().map(|it| it.file().bytes).sum::<u64>();
+                self.left_out.extend(
+                    outcome
+                        .unfit
+                        .into_iter()
+                        .map(|file| (file.entry.file.path, None)),
+                );
             }
-            Err(LakeError::Damaged { key, reason }) if keys.contains(&key) => {
-                let error = LakeError::Damaged {
-                    key: key.clone(),
-                    reason,
-                };
-                report.damage = Some(error.clone());
-                self.damaged.insert(key, error);
+            Err(error) => {
+                let is_cause = |file: &LiveFile| matches!(&error, LakeError::Damaged { key, .. } if table.key_of(file).as_ref() == Ok(key));
+                let concerned: Vec<_> = bins
+                    .iter()
+                    .flatten()
+                    .filter(|file| is_cause(file) || deletes.of(file).any(is_cause))
+                    .collect();
+                if concerned.is_empty() {
+                    return Err(error);
+                }
+                self.left_out.extend(
+                    concerned
+                        .iter()
+                        .map(|it| (it.file().path.clone(), Some(error.clone()))),
+                );
+                report.damage = Some(error);
             }
-            Err(error) => return Err(error),
         }
         Ok(())
     }
@@ -222,7 +227,9 @@ impl TableMemory {
                 Some(files) => files,
                 None => {
                     let files = table.live_files(version, manifest).await?.into_iter();
-                    files.filter(|file| policy.is_small(file)).collect()
+                    files
+                        .filter(|file| policy.is_small(file) && is_mergeable(table, file))
+                        .collect()
                 }
             };
             count += files.len();
@@ -230,4 +237,13 @@ impl TableMemory {
         }
         Ok(())
     }
+}
+
+/// Files from outside the topic's folders stay where they are. Once they had left the table, no erasure would find them.
+fn is_mergeable(table: &Table, file: &LiveFile) -> bool {
+    let topic_id = table.files.folder.topic_id.to_string();
+    file.file().format == PARQUET
+        && table
+            .key_of(file)
+            .is_ok_and(|key| key.as_str().contains(&topic_id))
 }

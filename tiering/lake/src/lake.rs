@@ -17,10 +17,10 @@ use crate::catalog::Catalog;
 use crate::error::LakeError;
 use crate::files::{Files, Host};
 use crate::folder::{Folder, Side};
-use crate::format::data_file::{NewFile, day_of};
+use crate::format::data_file::NewFile;
 use crate::format::metadata::ColumnChanges;
 use crate::progress::Progress;
-use crate::table::{Append, Change, Condition, Table};
+use crate::table::{Append, Change, Condition, Replacement, Table};
 use crate::version::{LiveFile, Version};
 
 /// With a partition, in the table of errors: the number of its last redrive, and the keys of its rows.
@@ -266,22 +266,22 @@ impl Lake {
             table
                 .metadata
                 .schema_for(std::iter::once(&*new.columns), &ColumnChanges::default())?;
-            let day = klamm_table::day_of(file.key.as_str()).map(day_of);
+            let day = new.file.day();
             let key = files
                 .folder
                 .rewritten_key(day, version.generation(), files.host.random());
             files.put(&key, file.content).await?;
             note = format!("{note} {key}");
         }
-        let replacement = self
-            .errors
-            .prepare(version, vec![file], rest, false)
-            .await?;
-        let replacement = replacement.setting(&property, note.clone());
-        self.errors
-            .replace(&replacement, |base| {
-                base.metadata.property(&property) == last
-            })
+        let deletes = self.errors.deletes(version).await?;
+        let mut replacement = Replacement::new(&self.errors, version, &deletes);
+        replacement.replace(vec![file], rest).await?;
+        replacement
+            .change
+            .properties
+            .insert(property.clone(), note.clone());
+        replacement
+            .commit(|base| base.metadata.property(&property) == last)
             .await?;
         let current = self.errors.current().await?;
         self.complete_redrives(&current).await?;

@@ -6,7 +6,7 @@
 //!
 //! Start with [`Lake`], then [`Table`]. A [`Keeper`] merges small files and deletes unused ones,
 //! and a [`RowSearch`] erases rows, also from tables that are only folders.
-//! `format` has Iceberg's files, version 2 of its specification, and `rewrite` turns Parquet files into
+//! `format` has Iceberg's files, versions 2 and 3 of its specification, and `rewrite` turns Parquet files into
 //! other Parquet files. Both perform no IO.
 #![forbid(unsafe_code)]
 

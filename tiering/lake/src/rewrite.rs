@@ -175,6 +175,12 @@ impl Rewriter {
         self.encode(&small)
     }
 
+    /// Adds the rows of a last file, and finishes.
+    pub(crate) fn convert(mut self, input: Input) -> Result<Option<Bytes>, LakeError> {
+        self.add(std::slice::from_ref(&input))?;
+        self.finish().map_err(LakeError::damaged(&input.key))
+    }
+
     /// The whole file; `None` if it has no rows.
     pub(crate) fn finish(self) -> Result<Option<Bytes>> {
         let has_rows = self.rows > 0;

@@ -5,8 +5,11 @@
 mod append;
 mod deletes;
 mod manifests;
+mod merge;
+mod reading;
 mod replace;
 mod snapshot;
+mod truncate;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,7 +21,8 @@ use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
 pub use self::deletes::Deletes;
-pub(crate) use self::replace::blocking;
+pub(crate) use self::reading::blocking;
+pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;
 use crate::catalog::{Catalog, Listing, Lookup, TOPIC_PROPERTY, resolve};
 use crate::error::LakeError;
@@ -373,11 +377,16 @@ impl Table {
         version: &Version,
         of: &ManifestFile,
     ) -> Result<Vec<LiveFile>, LakeError> {
+        let has_default_metrics = version
+            .metadata
+            .properties("write.metadata.metrics.")
+            .next()
+            .is_none();
         let manifest = Arc::<str>::from(&*of.path);
         let entries = self.files.entries(of, &version.metadata).await?;
         Ok(entries
             .into_iter()
-            .map(|entry| LiveFile::new(entry, manifest.clone()))
+            .map(|entry| LiveFile::new(entry, manifest.clone(), has_default_metrics))
             .collect())
     }
 }

@@ -12,7 +12,7 @@ use crate::format::manifest::Entry;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Metadata;
 use crate::format::metrics::OWN_IDS;
-use crate::format::schema::DELETED_PATH_ID;
+use crate::format::schema::{DELETED_PATH_ID, KEY_ID, OFFSET_ID};
 use crate::progress::{self, Progress};
 
 /// Counts the keeper's searches for unused files. See [`Version::generation`].
@@ -33,11 +33,14 @@ pub struct LiveFile {
     pub(crate) entry: Entry,
     /// The URI of its manifest.
     pub(crate) manifest: Arc<str>,
+    /// Whether its figures show that it has neither offsets nor keys, like a file that was imported from Firehose.
+    pub lacks_records: bool,
 }
 
 impl LiveFile {
-    /// Keeps only the figures that Klamm needs, because there may be very many files.
-    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>) -> Self {
+    /// Keeps only the figures that Klamm needs, because there may be very many files. With
+    /// `has_default_metrics`, no property of the table tells writers to leave out the figures of a column.
+    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, has_default_metrics: bool) -> Self {
         let file = &mut entry.file;
         if let Some(paths) = file.metrics.0.get(&DELETED_PATH_ID)
             && paths.lower == paths.upper
@@ -48,8 +51,22 @@ impl LiveFile {
                 .clone()
                 .and_then(|path| String::from_utf8(path).ok());
         }
+        let has_values = |id| {
+            file.metrics
+                .0
+                .get(&id)
+                .is_some_and(|it| it.nulls.is_none() || it.nulls != it.values)
+        };
+        let lacks_records = has_default_metrics
+            && !file.metrics.0.is_empty()
+            && !has_values(OFFSET_ID)
+            && !has_values(KEY_ID);
         file.metrics.0.retain(|id, _| OWN_IDS.contains(id));
-        Self { entry, manifest }
+        Self {
+            entry,
+            manifest,
+            lacks_records,
+        }
     }
 
     /// The table's description of the file.
@@ -104,6 +121,11 @@ impl Version {
         of_data
             .map(|manifest| manifest.live_files().unsigned_abs())
             .sum()
+    }
+
+    /// Whether files that were rewritten in a [`generation`](Self::generation) can still be added.
+    pub(crate) fn accepts_generation(&self, generation: u64) -> bool {
+        self.generation() <= generation + 1
     }
 
     /// Rewritten files have this number in their names. They can be added to the table until it has risen by

@@ -103,8 +103,11 @@ impl Metadata {
 
     pub(crate) fn parse(mut json: Value) -> Result<Self, LakeError> {
         let unsupported = |what: &str| LakeError::Unsupported(what.to_owned());
-        if json["format-version"] != 2 {
-            return Err(unsupported("another format version than 2"));
+        if !matches!(json["format-version"].as_u64(), Some(2 | 3)) {
+            return Err(unsupported("another format version than 2 or 3"));
+        }
+        if !json["properties"]["encryption.key-id"].is_null() {
+            return Err(unsupported("encryption"));
         }
         let has_shape = |name, is: fn(&Value) -> bool| json[name].is_null() || is(&json[name]);
         if !["properties", "refs"]

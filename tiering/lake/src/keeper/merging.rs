@@ -1,8 +1,10 @@
 //! Decides which files to merge.
 //!
 //! Small files fall into classes whose sizes differ by the factor [`FAN_IN`], and only files of one class are
-//! merged. So a row is rewritten three times at most before its day ends, and once more after that.
+//! merged. So a row is rewritten three times at most before its day ends, and once more after that. With further
+//! partition fields, merges begin earlier, and it can be four times as often.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::format::schema::{OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
@@ -10,6 +12,10 @@ use crate::version::LiveFile;
 
 /// Files of one class and day that cause a merge. A day has fewer than three times as many small files.
 const FAN_IN: u64 = 64;
+/// The same for a partition with further fields, because a day may have hundreds of those.
+const PARTITION_FAN_IN: u64 = 16;
+/// Partitions of one day that keep small files of their own.
+const PARTITIONS_MAX: usize = 256;
 /// Files in one merge.
 const FILES_MAX: usize = 1024;
 
@@ -30,27 +36,43 @@ impl Policy {
         file.file().bytes < self.file_bytes / 2
     }
 
-    /// The next files to merge, in the order of their rows. All of `small` are small.
+    /// The files for the next commit. Each bin becomes one file, and is in the order of its rows. All of `small` are small.
     pub(super) fn choose<'a>(
         &self,
         small: impl Iterator<Item = &'a LiveFile>,
-    ) -> Option<Vec<LiveFile>> {
-        let mut days: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    ) -> Vec<Vec<LiveFile>> {
+        let mut days: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
         for file in small {
-            let partition = file.file().partition().filter(|_| !self.joins_partitions);
-            days.entry((
-                file.file().day(),
-                (partition, &file.file().partition_values),
-            ))
-            .or_default()
-            .push(file);
+            let of_topic = file.file().partition().filter(|_| !self.joins_partitions);
+            let day = days.entry((file.file().day(), of_topic)).or_default();
+            day.entry(&file.file().partition_values)
+                .or_default()
+                .push(file);
         }
-        let mut chosen = days
-            .into_iter()
-            .rev()
-            .find_map(|((day, _), files)| self.choose_in_day(day, files))?;
-        chosen.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lowest(file, id)));
-        Some(chosen.into_iter().cloned().collect())
+        let mut bins = Vec::new();
+        for ((day, _), partitions) in days.into_iter().rev() {
+            let groups = without_surplus(partitions.into_values().collect());
+            bins.extend(
+                groups
+                    .into_iter()
+                    .filter_map(|files| self.choose_in_day(day, files)),
+            );
+        }
+        // Those that save most files come first, so that a busy partition cannot keep the others waiting.
+        bins.sort_by_key(|bin| Reverse(bin.len()));
+        let mut chosen = Vec::new();
+        let mut bytes = 0;
+        let mut files = 0;
+        for mut bin in bins {
+            bin.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lowest(file, id)));
+            bytes += bytes_of(&bin);
+            files += bin.len();
+            chosen.push(bin.into_iter().cloned().collect());
+            if bytes >= self.file_bytes || files >= FILES_MAX {
+                break;
+            }
+        }
+        chosen
     }
 
     fn choose_in_day<'a>(
@@ -66,13 +88,17 @@ impl Policy {
         if is_quiet && day < Some(self.today) {
             return Some(self.first_bin(files.into_iter()).0).filter(|bin| bin.len() > 1);
         }
+        let fan_in = match files[0].file().partition_values.len() {
+            0 | 1 => FAN_IN,
+            _ => PARTITION_FAN_IN,
+        };
         (0..3).find_map(|class| {
             let of_class = files
                 .iter()
                 .copied()
                 .filter(|file| self.class(file) == class);
             let (bin, is_full) = self.first_bin(of_class);
-            (is_full || bin.len() as u64 >= FAN_IN).then_some(bin)
+            (is_full || bin.len() as u64 >= fan_in).then_some(bin)
         })
     }
 
@@ -102,6 +128,21 @@ impl Policy {
     }
 }
 
+/// Treats the smallest of a day's partitions as one, if there are too many. Files with unique values would never
+/// be merged otherwise.
+fn without_surplus(mut partitions: Vec<Vec<&LiveFile>>) -> Vec<Vec<&LiveFile>> {
+    if partitions.len() > PARTITIONS_MAX {
+        partitions.sort_by_cached_key(|files| Reverse(bytes_of(files)));
+        let surplus = partitions.split_off(PARTITIONS_MAX).concat();
+        partitions.push(surplus);
+    }
+    partitions
+}
+
+fn bytes_of(files: &[&LiveFile]) -> u64 {
+    files.iter().map(|file| file.file().bytes).sum()
+}
+
 fn lowest(file: &LiveFile, column_id: i32) -> Option<i64> {
     file.file()
         .metrics
@@ -111,6 +152,8 @@ fn lowest(file: &LiveFile, column_id: i32) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use klamm_table::PartitionValue;
+
     use super::*;
     use crate::format::data_file::DataFile;
     use crate::format::manifest::{Entry, Status};
@@ -125,7 +168,7 @@ mod tests {
 
     fn file(day: i32, bytes: u64, sequence: i64) -> LiveFile {
         let file = DataFile {
-            partition_values: vec![klamm_table::PartitionValue::of_day(Some(day))],
+            partition_values: vec![PartitionValue::of_day(Some(day))],
             bytes,
             ..DataFile::default()
         };
@@ -138,6 +181,7 @@ mod tests {
                 file,
             },
             manifest: "".into(),
+            lacks_records: false,
         }
     }
 
@@ -148,7 +192,7 @@ mod tests {
             .flat_map(|&(count, day, bytes, at)| vec![file(day, bytes, at); count]);
         let files: Vec<_> = files.collect();
         assert_eq!(
-            POLICY.choose(files.iter()).map(|bin| bin.len()),
+            POLICY.choose(files.iter()).first().map(Vec::len),
             expected,
             "{groups:?}"
         );
@@ -163,6 +207,23 @@ mod tests {
         );
         check(&[(5000, 10, 3000, 9)], Some(FILES_MAX));
         check(&[(5, 10, 40 * MIB, 9)], Some(4));
+    }
+
+    #[test]
+    fn files_of_different_partitions_are_merged_only_if_a_day_has_too_many() {
+        let bins = |partitions: usize| {
+            let mut files = vec![file(10, 3000, 9); partitions];
+            for (number, file) in (0..).zip(&mut files) {
+                let value = PartitionValue {
+                    source_id: 1000,
+                    ..PartitionValue::of_day(Some(number))
+                };
+                file.entry.file.partition_values.push(value);
+            }
+            Vec::from_iter(POLICY.choose(files.iter()).iter().map(Vec::len))
+        };
+        assert!(bins(PARTITIONS_MAX).is_empty());
+        assert_eq!(bins(PARTITIONS_MAX + 100), [100]);
     }
 
     #[test]
@@ -181,7 +242,7 @@ mod tests {
                 small.extend(vec![file(10, bytes, 9); 6]);
                 // The keeper looks every five seconds.
                 while let Some(bin) = (second % 5 == 0)
-                    .then(|| POLICY.choose(small.iter()))
+                    .then(|| POLICY.choose(small.iter()).pop())
                     .flatten()
                 {
                     most = most.max(small.len());

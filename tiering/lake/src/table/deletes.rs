@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Table;
 use crate::error::LakeError;
-use crate::format::data_file::{Content, DataFile, PARQUET};
+use crate::format::data_file::{Content, DataFile};
 use crate::version::{LiveFile, Version};
 
 /// The delete files of one version.
@@ -61,12 +61,10 @@ impl Deletes {
             .collect()
     }
 
-    /// Whether Klamm can read a file, and apply all its deletes.
-    pub(crate) fn allow(&self, data: &LiveFile) -> bool {
-        let is_known = |it: &LiveFile| {
-            it.file().format == PARQUET && it.file().content != Content::EqualityDeletes
-        };
-        is_known(data) && self.of(data).all(is_known)
+    /// Whether equality deletes may apply to a file. Klamm leaves those to the engine that uses them.
+    pub(crate) fn have_equality_for(&self, data: &LiveFile) -> bool {
+        self.of(data)
+            .any(|deletes| deletes.file().content == Content::EqualityDeletes)
     }
 }
 

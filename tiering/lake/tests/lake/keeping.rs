@@ -1,6 +1,6 @@
 //! The keeper merges and deletes files, and never one that a reader or a commit can still need.
 
-use klamm_lake::{Keeper, LakeError, Progress};
+use klamm_lake::{Deletes, Keeper, LakeError, Progress};
 use klamm_model::PartitionIndex;
 use klamm_tiering::ObjectStore;
 
@@ -33,11 +33,8 @@ async fn a_reader_has_an_hour_after_its_snapshot_has_expired() {
     let world = World::new(0);
     let (lake, mut keeper) = (world.broker(), Keeper::default());
     world.fill(&lake, 0, 64).await;
-    let read = lake
-        .rows
-        .select(&lake.rows.current().await.unwrap(), |_| true)
-        .await
-        .unwrap();
+    let version = lake.rows.current().await.unwrap();
+    let read = lake.rows.select(&version, |_| true).await.unwrap();
     assert_eq!(
         tend(&mut keeper, &lake, LARGE).await.unwrap().merged_files,
         64
@@ -48,7 +45,12 @@ async fn a_reader_has_an_hour_after_its_snapshot_has_expired() {
     for _ in 0..3 {
         world.pass(HOUR / 2);
         tend(&mut keeper, &lake, LARGE).await.unwrap();
-        are_there.push(lake.rows.positions(&read[0]).await.is_ok());
+        are_there.push(
+            lake.rows
+                .records(&version, &Deletes::default(), &read[0])
+                .await
+                .is_ok(),
+        );
     }
     assert_eq!(are_there, [true, true, false]);
     check_all(&lake, 0, 0..820).await;

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_lake::{
-    Catalog, Host, Keeper, KeeperReport, KeeperSettings, Lake, LakeConfig, LakeError, NewFile,
-    Progress, Side, Table, data_prefix,
+    Catalog, Deletes, Host, Keeper, KeeperReport, KeeperSettings, Lake, LakeConfig, LakeError,
+    NewFile, Progress, Side, Table, data_prefix,
 };
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
-use klamm_table::{Prefix, TableBuilder, TableConfig, TableFile, TablePlan, TableSchema};
+use klamm_table::{
+    Partitioning, Prefix, TableBuilder, TableConfig, TableFile, TablePlan, TableSchema,
+};
 use klamm_tiering::{
     Completion, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectName, ObjectStore,
     ObjectTag, StoreError, list_keys,
@@ -91,6 +93,7 @@ impl World {
         let config = TableConfig {
             prefix: prefix(Side::Rows),
             errors_prefix: prefix(Side::Errors),
+            partitioning: in_lake.then(Partitioning::default),
             ..TableConfig::default()
         };
         let (at, schema, aborted) = (self.now(), TableSchema::default(), Vec::new());
@@ -217,16 +220,18 @@ pub(crate) async fn commits(table: &Table) -> i64 {
 
 /// The offsets of a partition's rows, in order. Reads all files.
 pub(crate) async fn offsets(table: &Table, partition: i32) -> Vec<i64> {
+    let version = table.current().await.unwrap();
     let mut offsets = Vec::new();
-    for file in table
-        .select(&table.current().await.unwrap(), |_| true)
-        .await
-        .unwrap()
-    {
-        let rows = table.positions(&file).await.unwrap().into_iter();
+    for file in table.select(&version, |_| true).await.unwrap() {
+        let records = table
+            .records(&version, &Deletes::default(), &file)
+            .await
+            .unwrap();
         offsets.extend(
-            rows.filter(|(of, _)| of.0 == partition)
-                .map(|(_, offset)| offset.get()),
+            records
+                .iter()
+                .filter(|it| it.partition.0 == partition)
+                .map(|it| it.offset.get()),
         );
     }
     offsets.sort_unstable();

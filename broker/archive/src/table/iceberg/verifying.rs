@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use klamm_lake::{Lake, LakeError, Side};
+use klamm_lake::{Lake, LakeError, RecordId, Side};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 
 /// One partition's share of the tables.
@@ -56,10 +56,11 @@ pub(crate) async fn read(
     for side in [Side::Errors, Side::Rows] {
         let (table, version) = (lake.table(side), lake.table(side).current().await?);
         let files = table.select(&version, |it| {
-            found.keys().any(|of| it.file().may_have(*of, Offset::ZERO))
+            !it.lacks_records && found.keys().any(|of| it.file().may_have(*of, Offset::ZERO))
         });
+        let deletes = table.deletes(&version).await?;
         for file in files.await? {
-            let positions = match table.positions(&file).await {
+            let records = match table.records(&version, &deletes, &file).await {
                 Err(error @ (LakeError::Damaged { .. } | LakeError::Outside(_))) => {
                     let concerned = found
                         .iter_mut()
@@ -69,8 +70,13 @@ pub(crate) async fn read(
                 }
                 read => read?,
             };
-            for run in positions.chunk_by(|one, next| one.0 == next.0 && one.1.plus(1) == next.1) {
-                let (partition, start) = run[0];
+            for run in records.chunk_by(|one, next| {
+                one.partition == next.partition && next.offset.since(one.offset) == 1
+            }) {
+                let RecordId {
+                    partition,
+                    offset: start,
+                } = run[0];
                 let Some(listed) = found.get_mut(&partition) else {
                     continue;
                 };

@@ -1,0 +1,171 @@
+//! Opens the data files of a table, without the rows that engines have deleted by position.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use klamm_tiering::ObjectKey;
+use roaring::RoaringTreemap;
+
+use super::deletes::EntryId;
+use super::{Deletes, Table};
+use crate::error::LakeError;
+use crate::files::Files;
+use crate::format::data_file::{Content, DataFile};
+use crate::format::deletion_vector;
+use crate::rewrite::{Input, NameMapping, RecordId, Rewriter};
+use crate::version::{LiveFile, Version};
+
+/// The positions of deleted rows, by the URI of their file.
+type DeletedRows = BTreeMap<Vec<u8>, RoaringTreemap>;
+
+impl Table {
+    /// The records that are rows in a file, in its order.
+    ///
+    /// # Errors
+    /// The file is missing or damaged.
+    pub async fn records(
+        &self,
+        version: &Version,
+        deletes: &Deletes,
+        file: &LiveFile,
+    ) -> Result<Vec<RecordId>, LakeError> {
+        let read = self.with_input(version, deletes, file, |input| {
+            let mut records = Vec::new();
+            input.scan(false, |row| {
+                records.extend(row.record.filter(|_| !input.dropped.contains(row.position)))
+            })?;
+            Ok(records)
+        });
+        read.await
+    }
+
+    /// The rows of a file that no engine has deleted, as a file with the table's columns. `None` if there
+    /// are none.
+    ///
+    /// # Errors
+    /// The file cannot be read or rewritten.
+    pub async fn rows_of(
+        &self,
+        version: &Version,
+        file: &LiveFile,
+    ) -> Result<Option<Bytes>, LakeError> {
+        let deletes = self.deletes(version).await?;
+        if deletes.have_equality_for(file) {
+            return Err(LakeError::Unsupported("equality deletes".to_owned()));
+        }
+        let rewriter = rewriter_for(version)?;
+        self.with_input(version, &deletes, file, |input| rewriter.convert(input))
+            .await
+    }
+
+    /// Opens a file, and runs work on it that may take long.
+    pub(crate) async fn with_input<T: Send + 'static>(
+        &self,
+        version: &Version,
+        deletes: &Deletes,
+        file: &LiveFile,
+        work: impl FnOnce(Input) -> Result<T, LakeError> + Send + 'static,
+    ) -> Result<T, LakeError> {
+        let input = self
+            .open(version, deletes, std::slice::from_ref(file))
+            .await?
+            .remove(0);
+        blocking(&input.key.clone(), move || work(input)).await
+    }
+
+    pub(super) async fn open(
+        &self,
+        version: &Version,
+        deletes: &Deletes,
+        files: &[LiveFile],
+    ) -> Result<Vec<Input>, LakeError> {
+        let mapping = NameMapping::of(&version.metadata);
+        let keys: Vec<_> = files
+            .iter()
+            .map(|file| self.key_of(file))
+            .collect::<Result<_, _>>()?;
+        let mut inputs = self
+            .files
+            .for_all(keys, |files, key| open(files, key, mapping.clone()))
+            .await?;
+
+        let mut deleted: DeletedRows = files
+            .iter()
+            .map(|it| (it.file().path.clone().into_bytes(), RoaringTreemap::new()))
+            .collect();
+        let mut applying = BTreeMap::new();
+        for file in files {
+            applying.extend(
+                deletes
+                    .of(file)
+                    .map(|it| (EntryId::of(it.file()), it.file())),
+            );
+        }
+        applying.retain(|_, file| file.content == Content::PositionDeletes);
+        for file in applying.values() {
+            deleted = self.add_deleted(file, deleted).await?;
+        }
+        for (input, file) in inputs.iter_mut().zip(files) {
+            input.set_partition(&file.file().partition_values);
+            input.dropped = deleted[file.file().path.as_bytes()].clone();
+        }
+        Ok(inputs)
+    }
+
+    /// Adds the positions in a delete file to those of the data files that `deleted` has.
+    async fn add_deleted(
+        &self,
+        file: &DataFile,
+        mut deleted: DeletedRows,
+    ) -> Result<DeletedRows, LakeError> {
+        let key = self.files.folder.key_of(&file.path)?;
+        let details = &file.details;
+        if let (Some(uri), Some(start), Some(bytes)) = (
+            &details.referenced_file,
+            details.content_offset,
+            details.content_bytes,
+        ) {
+            let range = start.unsigned_abs()..start.saturating_add(bytes).unsigned_abs();
+            let vector = deletion_vector::read(&self.files.get_listed_range(&key, range).await?);
+            *deleted.entry(uri.clone().into_bytes()).or_default() |= vector
+                .ok_or("a deletion vector is damaged")
+                .map_err(LakeError::damaged(&key))?;
+            return Ok(deleted);
+        }
+        let input = open(self.files.clone(), key.clone(), NameMapping::default()).await?;
+        let read = blocking(&key, move || {
+            input.deletes(|uri, position| {
+                if let Some(positions) = deleted.get_mut(uri) {
+                    positions.insert(position);
+                }
+            })?;
+            Ok(deleted)
+        });
+        read.await
+    }
+
+    pub(crate) fn key_of(&self, file: &LiveFile) -> Result<ObjectKey, LakeError> {
+        self.files.folder.key_of(&file.file().path)
+    }
+}
+
+/// Starts a file with the columns of a version.
+pub(crate) fn rewriter_for(version: &Version) -> Result<Rewriter, LakeError> {
+    Rewriter::new(&version.metadata.columns)
+        .map_err(|error| LakeError::Unsupported(format!("this schema ({error})")))
+}
+
+async fn open(files: Files, key: ObjectKey, mapping: NameMapping) -> Result<Input, LakeError> {
+    let content = files.get_listed(&key).await?;
+    blocking(&key.clone(), move || Input::open(key, content, &mapping)).await
+}
+
+/// Runs work on Parquet files. Its reader panics on some damaged ones.
+pub(crate) async fn blocking<T: Send + 'static>(
+    key: &ObjectKey,
+    work: impl FnOnce() -> Result<T, LakeError> + Send + 'static,
+) -> Result<T, LakeError> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(LakeError::damaged(key))?
+}

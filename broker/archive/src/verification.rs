@@ -207,11 +207,16 @@ async fn of_partition(
                 for objects in &pieces {
                     let Range { start, end } = objects.range();
                     let archived = hole.start.max(start)..hole.end.min(end);
-                    if let Some(offset) = find_missing_row(&reader, objects, archived, is_row).await {
-                        table.damages.push(match listed {
-                            Some(_) => format!("rows are missing from the table, unless an engine has deleted them from={offset}"),
-                            None => missing(offset),
-                        });
+                    if let Some(offset) = find_missing_row(&reader, objects, archived, is_row).await
+                    {
+                        match &listed {
+                            Some(rows) => table.note_difference(
+                                rows,
+                                "rows are missing from the table",
+                                offset,
+                            ),
+                            None => table.damages.push(missing(offset)),
+                        }
                         break;
                     }
                 }
@@ -366,10 +371,29 @@ struct Table {
 /// An Iceberg table does not know its plans, so each archived batch has to be looked up in it.
 fn of_listed(rows: &mut ListedRows, end: Offset) -> Table {
     let all = rows.start().unwrap_or(Offset::ZERO)..end;
-    Table {
+    let mut table = Table {
         audit: rows.audit(end),
         damages: std::mem::take(&mut rows.damages),
         holes: vec![all],
+    };
+    if let Some(offset) = rows.repeated {
+        table.note_difference(rows, "offsets are in the table twice", offset);
+    }
+    table
+}
+
+impl Table {
+    /// Notes that an Iceberg table differs from the archive. That is no damage if an engine may have wanted it.
+    fn note_difference(&mut self, rows: &ListedRows, difference: &str, from: Offset) {
+        match rows.is_shared {
+            true => {
+                self.audit +=
+                    &format!("; {difference}, which other engines have changed from={from}")
+            }
+            false => self.damages.push(format!(
+                "{difference}: see `klamm table rebuild --dry-run` from={from}"
+            )),
+        }
     }
 }
 

@@ -68,6 +68,9 @@ pub enum LakeError {
         /// A description of the damage.
         reason: String,
     },
+    /// The table continues, but some earlier records may be missing from it, or be in it twice.
+    #[error("the table may lack rows: run `klamm table rebuild` reason={0:?}")]
+    Incomplete(String),
     /// Other writers were faster in each of several attempts.
     #[error("other writers keep changing the table: raise klamm.table.flush.ms")]
     Contended,

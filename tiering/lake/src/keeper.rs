@@ -52,7 +52,7 @@ pub struct KeeperReport {
     pub deleted_files: u64,
     /// The data files in the table of rows, before the round.
     pub live_files: u64,
-    /// Why the last file that is left out of merges cannot be read.
+    /// Why a table needs a rebuild: it may lack rows, or has a file that cannot be read.
     pub damage: Option<LakeError>,
 }
 
@@ -86,10 +86,12 @@ impl Keeper {
         lake: &Lake,
         settings: &KeeperSettings,
     ) -> Result<KeeperReport, LakeError> {
-        let (rows, errors) = (lake.rows.current().await?, lake.errors.current().await?);
+        let rows = lake.rows.repaired().await?;
+        let errors = lake.errors.repaired().await?;
         lake.complete_redrives(&errors).await?;
         let mut report = KeeperReport {
             live_files: rows.file_count(),
+            damage: rows.incompleteness().or(errors.incompleteness()),
             ..KeeperReport::default()
         };
         for ((side, version), memory) in Side::ALL

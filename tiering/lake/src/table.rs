@@ -8,6 +8,7 @@ mod manifests;
 mod merge;
 mod reading;
 mod replace;
+mod rollback;
 mod snapshot;
 mod truncate;
 
@@ -30,7 +31,7 @@ use crate::files::{AT_ONCE, Files};
 use crate::folder::{uuid, version_of};
 use crate::format::data_file::NewFile;
 use crate::format::manifest_list::ManifestFile;
-use crate::format::metadata::Metadata;
+use crate::format::metadata::{Metadata, Update};
 use crate::version::{LiveFile, Version};
 
 /// Attempts at one commit.
@@ -242,32 +243,17 @@ impl Table {
         let mut unanswered = 0;
         for attempt in 1..=ATTEMPTS_MAX {
             let base = self.current().await?;
-            let Some(change) = decide(&base) else {
+            let repair = self.repair_of(&base).await?;
+            let is_repair = repair.is_some();
+            let Some(change) = repair.or_else(|| decide(&base)) else {
                 return Ok(false);
             };
             let Some((update, manifests)) = snapshot::write(self, &base, change).await? else {
                 return Ok(false);
             };
-            match self
-                .catalog
-                .commit(&self.files, &base.pointer, &base.metadata, &update)
-                .await
-            {
-                Ok(Some((location, metadata))) => {
-                    self.note_superseded(&base);
-                    // A REST catalogue may answer with a later version.
-                    if metadata
-                        .snapshot()
-                        .is_some_and(|it| it.id == update.snapshot["snapshot-id"])
-                    {
-                        let mut pointer = base.pointer.clone();
-                        pointer.location = location;
-                        let version = Version::new(pointer, Arc::new(metadata), manifests.into())?;
-                        self.known.lock().replace(Arc::new(version));
-                    }
-                    return Ok(true);
-                }
-                Ok(None) => {}
+            match self.swap(&base, &update, manifests).await {
+                Ok(true) if !is_repair => return Ok(true),
+                Ok(_) => {}
                 Err(LakeError::Unavailable(_)) if unanswered < UNANSWERED_MAX => unanswered += 1,
                 Err(error) => return Err(error),
             }
@@ -275,6 +261,33 @@ impl Table {
             tokio::time::sleep(PAUSE * attempt * share / 1000).await;
         }
         Err(LakeError::Contended)
+    }
+
+    /// Makes one attempt at a commit. Returns `false` if the table has changed since `base`.
+    async fn swap(
+        &self,
+        base: &Version,
+        update: &Update,
+        manifests: Vec<ManifestFile>,
+    ) -> Result<bool, LakeError> {
+        let committed = self
+            .catalog
+            .commit(&self.files, &base.pointer, &base.metadata, update);
+        let Some((location, metadata)) = committed.await? else {
+            return Ok(false);
+        };
+        self.note_superseded(base);
+        // A REST catalogue may answer with a later version.
+        if metadata
+            .snapshot()
+            .is_some_and(|it| it.id == update.snapshot["snapshot-id"])
+        {
+            let mut pointer = base.pointer.clone();
+            pointer.location = location;
+            let version = Version::new(pointer, Arc::new(metadata), manifests.into())?;
+            self.known.lock().replace(Arc::new(version));
+        }
+        Ok(true)
     }
 
     fn note_superseded(&self, version: &Version) {

@@ -17,6 +17,10 @@ use crate::progress::{self, Progress};
 
 /// Counts the keeper's searches for unused files. See [`Version::generation`].
 pub(crate) const GENERATION_PROPERTY: &str = "klamm.generation";
+/// Why the table may lack rows; empty after a rebuild.
+pub(crate) const INCOMPLETE_PROPERTY: &str = "klamm.incomplete";
+/// Exists if another engine has ever added a snapshot.
+pub(crate) const SHARED_PROPERTY: &str = "klamm.shared";
 
 /// A table's metadata, with the manifests of its current snapshot.
 #[derive(Clone, Debug)]
@@ -110,6 +114,21 @@ impl Version {
     /// How far a partition is listed; `None` before its first commit.
     pub fn progress(&self, partition: PartitionIndex) -> Option<Progress> {
         self.progress.get(&partition).copied()
+    }
+
+    /// Whether another engine has changed the table's files, and so may have deleted or added rows.
+    pub fn is_shared(&self) -> bool {
+        self.metadata.property(SHARED_PROPERTY).is_some()
+            || self.metadata.snapshots().iter().any(|it| !it.is_own())
+    }
+
+    /// Why the table needs a rebuild, if it does.
+    pub fn incompleteness(&self) -> Option<LakeError> {
+        let reason = self
+            .metadata
+            .property(INCOMPLETE_PROPERTY)
+            .filter(|reason| !reason.is_empty())?;
+        Some(LakeError::Incomplete(reason.to_owned()))
     }
 
     /// Number of data files.

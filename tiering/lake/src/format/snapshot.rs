@@ -28,6 +28,13 @@ impl Snapshot {
         })
     }
 
+    /// Whether Klamm has added it, according to the name of its manifest list.
+    pub(crate) fn is_own(&self) -> bool {
+        let name = self.manifest_list.rsplit('/').next().unwrap_or_default();
+        let number = name.strip_prefix('s').and_then(|rest| rest.split_once('-'));
+        number.is_some_and(|(number, _)| number.parse() == Ok(self.sequence))
+    }
+
     /// The operation, and the figures that engines show.
     pub(crate) fn summary(&self) -> Value {
         let mut json: Value =

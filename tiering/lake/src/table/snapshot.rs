@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::Table;
 use super::deletes::EntryId;
 use super::manifests::ManifestWriter;
+use super::{Table, rollback};
 use crate::error::LakeError;
 use crate::format::data_file::{Content, NewFile};
 use crate::format::manifest_list::{self, ManifestFile};
 use crate::format::metadata::{ColumnChanges, NextSpecs, Update};
 use crate::format::metrics::MetricsLimits;
-use crate::version::{LiveFile, Version};
+use crate::version::{LiveFile, SHARED_PROPERTY, Version};
 
 /// The effect of a commit.
 #[derive(Clone, Debug, Default)]
@@ -117,6 +117,10 @@ pub(super) async fn write(
 
     let mut properties = change.properties;
     properties.extend(next.properties);
+    rollback::note(numbers, &mut properties);
+    if base.is_shared() {
+        properties.insert(SHARED_PROPERTY.to_owned(), true.to_string());
+    }
     let expired = match change.ends_history {
         true => metadata.all_removable(),
         false => metadata.expired(now),

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 mod commits;
+mod engines;
 mod erasure;
 mod keeping;
 #[path = "../../../tests/archive/memory_store.rs"]

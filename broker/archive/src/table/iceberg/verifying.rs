@@ -12,6 +12,10 @@ pub(crate) struct ListedRows {
     rows: OffsetSet,
     errors: OffsetSet,
     pub(crate) damages: Vec<String>,
+    /// Whether other engines have changed a table. They may delete and insert any rows.
+    pub(crate) is_shared: bool,
+    /// The first offset that was found twice.
+    pub(crate) repeated: Option<Offset>,
 }
 
 /// Offsets, as the starts and ends of ranges.
@@ -55,6 +59,12 @@ pub(crate) async fn read(
     // A redrive moves records in this direction.
     for side in [Side::Errors, Side::Rows] {
         let (table, version) = (lake.table(side), lake.table(side).current().await?);
+        for listed in found.values_mut() {
+            listed.is_shared |= version.is_shared();
+            listed
+                .damages
+                .extend(version.incompleteness().map(|reason| reason.to_string()));
+        }
         let files = table.select(&version, |it| {
             !it.lacks_records && found.keys().any(|of| it.file().may_have(*of, Offset::ZERO))
         });
@@ -86,9 +96,7 @@ pub(crate) async fn read(
                     &mut listed.errors
                 };
                 if !set.insert(start..start.plus(run.len() as i64)) {
-                    listed
-                        .damages
-                        .push(format!("offsets are in the table twice from={start}"));
+                    listed.repeated.get_or_insert(start);
                 }
             }
         }

@@ -1,0 +1,169 @@
+//! Notices that an engine has rolled a table back, and lists the rows again that had arrived since.
+//!
+//! A rollback makes an earlier snapshot the current one, but leaves the properties. So the table would claim
+//! offsets whose rows it lacks.
+//!
+//! ```text
+//! common ancestor ─┬─ DELETE ── append ── append (Klamm's last snapshot)
+//!                  └─ the files of both appends
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{Change, Table};
+use crate::error::LakeError;
+use crate::format::data_file::{DataFile, FileDetails, NewFile};
+use crate::format::manifest::Status;
+use crate::format::manifest_list::SnapshotNumbers;
+use crate::format::metadata::Metadata;
+use crate::format::snapshot::Snapshot;
+use crate::version::{INCOMPLETE_PROPERTY, Version};
+
+/// The id and the sequence number of the last snapshot that Klamm has added.
+const LAST_PROPERTY: &str = "klamm.last-snapshot";
+
+/// Notes a new snapshot in the properties of its commit.
+pub(super) fn note(snapshot: SnapshotNumbers, properties: &mut BTreeMap<String, String>) {
+    properties.insert(
+        LAST_PROPERTY.to_owned(),
+        format!("{} {}", snapshot.id, snapshot.sequence),
+    );
+}
+
+impl Table {
+    /// The current version, after a rollback has been made up for.
+    pub(crate) async fn repaired(&self) -> Result<Arc<Version>, LakeError> {
+        let version = self.current().await?;
+        if abandoned_snapshot(&version.metadata).is_none() {
+            return Ok(version);
+        }
+        self.commit(|_| None).await?;
+        self.current().await
+    }
+
+    /// The change that has to precede all others; `None` unless the table was rolled back.
+    pub(super) async fn repair_of(&self, base: &Version) -> Result<Option<Change>, LakeError> {
+        let metadata = &base.metadata;
+        let Some(last_id) = abandoned_snapshot(metadata) else {
+            return Ok(None);
+        };
+        let mut abandoned = ancestors(metadata, metadata.snapshot_by_id(last_id));
+        let mut current = ancestors(metadata, metadata.snapshot());
+        let current_ids: BTreeSet<_> = current
+            .iter()
+            .flat_map(|it| [Some(it.id), it.parent_id])
+            .flatten()
+            .collect();
+        let is_first = |snapshot: &&Snapshot| {
+            snapshot
+                .parent_id
+                .is_some_and(|id| current_ids.contains(&id))
+        };
+        let Some(first) = abandoned.iter().position(is_first) else {
+            let reason = "it was rolled back, and the later snapshots have expired";
+            return Ok(Some(Change::default().setting(INCOMPLETE_PROPERTY, reason)));
+        };
+        abandoned.truncate(first + 1);
+        let common = current
+            .iter()
+            .position(|it| Some(it.id) == abandoned[first].parent_id);
+        current.truncate(common.unwrap_or(current.len()));
+
+        // If a rollback is undone, both lines of snapshots have added the same files.
+        let present: BTreeSet<_> = self
+            .appended(metadata, &current)
+            .await?
+            .into_iter()
+            .map(|new| new.key)
+            .collect();
+        let mut added = self.appended(metadata, &abandoned).await?;
+        added.retain(|new| !present.contains(&new.key));
+        tracing::warn!(
+            table = base.name(),
+            files = added.len(),
+            "the table was rolled back: listing the later rows again"
+        );
+        let change = Change {
+            added,
+            ..Change::default()
+        };
+        Ok(Some(
+            match abandoned.iter().any(|it| is_own(it, "overwrite")) {
+                true => change.setting(
+                    INCOMPLETE_PROPERTY,
+                    "a rollback has undone a redrive, rebuild, recovery or erasure",
+                ),
+                false => change,
+            },
+        ))
+    }
+
+    /// The files that Klamm has appended in these snapshots.
+    async fn appended(
+        &self,
+        metadata: &Metadata,
+        snapshots: &[&Snapshot],
+    ) -> Result<Vec<NewFile>, LakeError> {
+        let mut appended = Vec::new();
+        for snapshot in snapshots.iter().filter(|it| is_own(it, "append")) {
+            let mut manifests = self.files.manifests(snapshot).await?;
+            manifests.retain(|manifest| manifest.snapshot_id == snapshot.id);
+            for manifest in manifests {
+                let mut entries = self.files.entries(&manifest, metadata).await?;
+                entries.retain(|entry| entry.status == Status::Added);
+                for entry in entries {
+                    appended.push(NewFile {
+                        key: self.files.folder.key_of(&entry.file.path)?,
+                        file: DataFile {
+                            details: FileDetails::default(),
+                            ..entry.file
+                        },
+                        columns: [].into(),
+                        sequence: None,
+                    });
+                }
+            }
+        }
+        Ok(appended)
+    }
+}
+
+fn is_own(snapshot: &Snapshot, operation: &str) -> bool {
+    snapshot.is_own() && snapshot.summary()["operation"] == operation
+}
+
+/// The id of Klamm's last snapshot, if that is certainly no ancestor of the current one.
+fn abandoned_snapshot(metadata: &Metadata) -> Option<i64> {
+    let (id, sequence) = metadata.property(LAST_PROPERTY)?.split_once(' ')?;
+    let id: i64 = id.parse().ok()?;
+    let sequence: i64 = sequence.parse().ok()?;
+    let line = ancestors_while(metadata, metadata.snapshot(), |it| it.sequence > sequence);
+    let is_abandoned = line.last().is_none_or(|oldest| {
+        oldest.id != id
+            && (oldest.sequence <= sequence
+                || oldest.parent_id.is_none() && metadata.snapshot_by_id(id).is_some())
+    });
+    is_abandoned.then_some(id)
+}
+
+/// A snapshot and those before it, as far as they have not expired.
+fn ancestors<'a>(metadata: &'a Metadata, newest: Option<&'a Snapshot>) -> Vec<&'a Snapshot> {
+    ancestors_while(metadata, newest, |_| true)
+}
+
+/// The same, up to the first one for which `continues` is false.
+fn ancestors_while<'a>(
+    metadata: &'a Metadata,
+    newest: Option<&'a Snapshot>,
+    continues: impl Fn(&Snapshot) -> bool,
+) -> Vec<&'a Snapshot> {
+    let parent = |child: &&Snapshot| {
+        let id = child.parent_id.filter(|_| continues(child))?;
+        // The condition ends a cycle in malformed metadata.
+        metadata
+            .snapshot_by_id(id)
+            .filter(|parent| parent.sequence < child.sequence)
+    };
+    std::iter::successors(newest, parent).collect()
+}

@@ -1,0 +1,113 @@
+//! Other engines change the metadata of a table. `tests/archive` lets real ones change its files, too.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_lake::{Keeper, Lake, LakeError};
+use klamm_tiering::{ObjectKey, ObjectStore};
+use serde_json::Value;
+
+use crate::world::{World, check_all, metadata, tend};
+
+/// Writes the next metadata of the table of rows, as an engine does before its commit. Returns its name.
+pub(crate) async fn prepare(world: &World, lake: &Lake, edit: impl FnOnce(&mut Value)) -> String {
+    let version = lake.rows.current().await.unwrap();
+    let (folder, name) = version
+        .location()
+        .trim_start_matches("s3://bucket/")
+        .rsplit_once('/')
+        .unwrap();
+    let next = format!("{:05}-of-engine", name[..5].parse::<u32>().unwrap() + 1);
+    let mut json = metadata(&lake.rows).await;
+    json["metadata-log"] =
+        serde_json::json!([{"metadata-file": version.location(), "timestamp-ms": 0}]);
+    edit(&mut json);
+    let key = ObjectKey::new(&format!("{folder}/{next}.metadata.json")).unwrap();
+    world
+        .put_if_absent(&key, Arc::new(Bytes::from(json.to_string())))
+        .await
+        .unwrap();
+    next
+}
+
+pub(crate) async fn change(world: &World, lake: &Lake, edit: impl FnOnce(&mut Value)) {
+    let next = prepare(world, lake, edit).await;
+    let hint = world
+        .keys("rows/metadata/version-hint.text")
+        .await
+        .pop_first()
+        .unwrap();
+    let tag = world.head(&hint).await.unwrap().tag;
+    world.put_if_match(&hint, &tag, next.into()).await.unwrap();
+}
+
+pub(crate) async fn snapshot_id(lake: &Lake) -> Value {
+    metadata(&lake.rows).await["current-snapshot-id"].take()
+}
+
+/// Makes a snapshot the current one, and expires all others.
+pub(crate) fn keep_only(json: &mut Value, id: Value) {
+    json["snapshots"]
+        .as_array_mut()
+        .unwrap()
+        .retain(|snapshot| snapshot["snapshot-id"] == id);
+    json["current-snapshot-id"] = id;
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_rows_return_once_after_a_rollback_and_after_it_is_undone() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    let early = snapshot_id(&lake).await;
+    world.fill(&lake, 0, 10).await;
+    assert!(
+        tend(&mut Keeper::default(), &lake, 25_000)
+            .await
+            .unwrap()
+            .merged_files
+            > 2
+    );
+    let late = snapshot_id(&lake).await;
+
+    change(&world, &lake, |json| json["current-snapshot-id"] = early).await;
+    world.fill(&lake, 0, 1).await;
+    check_all(&lake, 0, 0..65).await;
+
+    change(&world, &lake, |json| json["current-snapshot-id"] = late).await;
+    assert_eq!(
+        tend(&mut Keeper::default(), &lake, 1 << 20)
+            .await
+            .unwrap()
+            .damage,
+        None
+    );
+    check_all(&lake, 0, 0..65).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_whose_later_snapshots_have_expired_is_reported() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    let early = snapshot_id(&lake).await;
+    world.fill(&lake, 0, 2).await;
+    change(&world, &lake, |json| keep_only(json, early)).await;
+    world.fill(&lake, 0, 1).await;
+    let report = tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
+    assert!(
+        matches!(report.damage, Some(LakeError::Incomplete(_))),
+        "{report:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_format_3_each_row_gets_an_id() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    change(&world, &lake, |json| json["format-version"] = 3.into()).await;
+    world.fill(&lake, 0, 2).await;
+    check_all(&lake, 0, 0..20).await;
+    assert_eq!(metadata(&lake.rows).await["next-row-id"], 18);
+}

@@ -4,6 +4,7 @@
 use hyper::StatusCode;
 use klamm_archive::table::iceberg::{self, served_tables};
 use klamm_http::response;
+use klamm_lake::Registration;
 use klamm_table::IcebergDefinition;
 use serde_json::json;
 
@@ -93,7 +94,11 @@ pub(super) async fn register(call: Call<'_>) -> Outcome {
             .iter()
             .filter(|it| it.topic.as_str() == topic)
         {
-            let version = iceberg::register(&broker.archiver, table).await?;
+            let Registration { version, ignored } =
+                iceberg::register(&broker.archiver, table).await?;
+            for uri in ignored {
+                lines += &format!("ignored, because nothing shows that it was committed: {uri}\n");
+            }
             lines += &format!(
                 "{} has {} files: {}\n",
                 version.name(),

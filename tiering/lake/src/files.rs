@@ -80,6 +80,26 @@ impl Files {
         }
     }
 
+    /// Writes a small object that may exist. Fails if another writer changes it at the same time.
+    pub(crate) async fn overwrite(
+        &self,
+        key: &ObjectKey,
+        content: Bytes,
+    ) -> Result<(), StoreError> {
+        match self.store.head(key).await {
+            Err(StoreError::NotFound(_)) => self
+                .store
+                .put_if_absent(key, Arc::new(content))
+                .await
+                .map(drop),
+            head => self
+                .store
+                .put_if_match(key, &head?.tag, content)
+                .await
+                .map(drop),
+        }
+    }
+
     /// Passes each object with this prefix to `each`.
     pub(crate) async fn list(
         &self,

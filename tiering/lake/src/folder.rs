@@ -8,6 +8,7 @@
 //!   metadata/<version>-<random>.metadata.json
 //!   metadata/version-hint.text                                      the current one, if there is no catalogue
 //! schemas/iceberg/<topic id>/<rows or errors>                       the catalogue that has the table
+//! schemas/iceberg/<topic id>/<rows or errors>.committed             a recent version in that catalogue
 //! ```
 //! A file with rows of several days is in `data/mixed`. A plan with further partition fields has numbered folders
 //! within each day.
@@ -161,6 +162,16 @@ impl Folder {
     pub(crate) fn home_key(&self) -> ObjectKey {
         let key = format!("schemas/iceberg/{}/{}", self.topic_id, self.side.name());
         ObjectKey::new(&key).expect("it is short")
+    }
+
+    /// The key of the URI of metadata that the catalogue has had.
+    pub(crate) fn committed_key(&self) -> ObjectKey {
+        ObjectKey::new(&format!("{}.committed", self.home_key())).expect("it is short")
+    }
+
+    /// The start of the keys of all metadata files and manifests.
+    pub(crate) fn metadata_prefix(&self) -> String {
+        format!("{}metadata/", self.root)
     }
 
     fn key(&self, rest: &str) -> ObjectKey {

@@ -65,6 +65,8 @@ pub struct Keeper {
 
 #[derive(Default)]
 struct TableMemory {
+    /// The URI of the last version that was noted as committed.
+    noted: String,
     /// The small files of each manifest, by its URI.
     small: BTreeMap<String, Arc<[LiveFile]>>,
     /// The size of merged files for which they were selected.
@@ -99,6 +101,10 @@ impl Keeper {
             .zip([&rows, &errors])
             .zip(&mut self.tables)
         {
+            if memory.noted != version.location() {
+                lake.table(side).note_committed(version).await?;
+                memory.noted = version.location().to_owned();
+            }
             lake.table(side).delete_superseded(version).await?;
             if let Some(file_bytes) = settings.file_bytes {
                 memory

@@ -34,5 +34,5 @@ pub use keeper::{Keeper, KeeperReport, KeeperSettings};
 pub use lake::{Lake, LakeConfig};
 pub use progress::Progress;
 pub use rewrite::{RecordId, RowFilter};
-pub use table::{Deletes, Table};
+pub use table::{Deletes, Registration, Table};
 pub use version::{LiveFile, Version};

@@ -7,6 +7,7 @@ mod deletes;
 mod manifests;
 mod merge;
 mod reading;
+mod registration;
 mod replace;
 mod rollback;
 mod snapshot;
@@ -16,22 +17,21 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use klamm_tiering::ObjectKey;
 use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
 pub use self::deletes::Deletes;
 pub(crate) use self::reading::blocking;
+pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;
-use crate::catalog::{Catalog, Listing, Lookup, TOPIC_PROPERTY, resolve};
+use crate::catalog::{Catalog, Lookup};
 use crate::error::LakeError;
 use crate::files::{AT_ONCE, Files};
-use crate::folder::{uuid, version_of};
 use crate::format::data_file::NewFile;
 use crate::format::manifest_list::ManifestFile;
-use crate::format::metadata::{Metadata, Update};
+use crate::format::metadata::Update;
 use crate::version::{LiveFile, Version};
 
 /// Attempts at one commit.
@@ -110,120 +110,6 @@ impl Table {
             }
         };
         Ok(self.known.lock().insert(Arc::new(version)).clone())
-    }
-
-    /// A new, empty table in the place of a dropped one would lose all rows, so the archive notes which
-    /// catalogue has the table.
-    async fn find_or_create(&self) -> Result<Listing, LakeError> {
-        let home = self.home().await?;
-        if let Some(other) = home.clone().filter(|home| *home != self.catalog.setting()) {
-            return Err(LakeError::Elsewhere(other));
-        }
-        let listing = match self.resolve().await? {
-            Ok(listing) => listing,
-            Err(_) if home.is_some() => return Err(LakeError::Dropped),
-            Err(name) => {
-                let (folder, host) = (&self.files.folder, &self.files.host);
-                let own = (TOPIC_PROPERTY, &*folder.topic_id.to_string());
-                let metadata =
-                    Metadata::new(&uuid(host.random()), &folder.location(), own, host.now());
-                let location = self.files.put_metadata(0, &metadata).await?;
-                self.register(&name, &location, &metadata).await?
-            }
-        };
-        if home.is_none() {
-            self.files
-                .put(&self.files.folder.home_key(), self.home_note())
-                .await?;
-            // Another broker may have had another setting.
-            let other = self
-                .home()
-                .await?
-                .filter(|home| *home != self.catalog.setting());
-            other.map_or(Ok(()), |other| Err(LakeError::Elsewhere(other)))?;
-        }
-        Ok(listing)
-    }
-
-    /// Adds the newest metadata in the archive to the catalogue: after the table was dropped there, or to
-    /// move it from another catalogue.
-    ///
-    /// # Errors
-    /// The catalogue or the store fails, or the catalogue still has the table from before an earlier move.
-    pub async fn register_again(&self) -> Result<Arc<Version>, LakeError> {
-        let (files, home_key) = (&self.files, self.files.folder.home_key());
-        let Some(home) = self.home().await? else {
-            return self.current().await;
-        };
-        let mut newest = None;
-        let prefix = format!("{}metadata/", files.folder.root);
-        let listed = files.list(&prefix, |object| {
-            let found = version_of(object.key.as_str()).map(|version| (version, object.key));
-            newest = newest.take().max(found);
-        });
-        listed.await?;
-        let Some((version, key)) = newest else {
-            // The table was dropped with its files, so it begins again.
-            files.store.delete(&home_key).await?;
-            return self.current().await;
-        };
-        let is_moving = home != self.catalog.setting();
-        match self.resolve().await? {
-            Ok((pointer, _)) if is_moving && version_of(&pointer.location) < Some(version) => {
-                return Err(LakeError::Refused {
-                    remedy: format!(
-                        "drop its outdated table {} without deleting files",
-                        pointer.name
-                    ),
-                    reason: "the table was in this catalogue before".to_owned(),
-                });
-            }
-            Ok(_) => {}
-            Err(name) => {
-                let location = files.folder.uri(&key);
-                self.register(&name, &location, &files.metadata(&location).await?)
-                    .await?;
-            }
-        }
-        if is_moving {
-            if home.is_empty() {
-                files.store.delete(&files.folder.hint_key()).await?;
-            }
-            let tag = files.store.head(&home_key).await?.tag;
-            files
-                .store
-                .put_if_match(&home_key, &tag, self.home_note())
-                .await?;
-        }
-        self.current().await
-    }
-
-    async fn resolve(&self) -> Result<Result<Listing, String>, LakeError> {
-        let find = |name| self.catalog.find(&self.files, name);
-        resolve(&self.name, self.files.folder.topic_id, find).await
-    }
-
-    /// Returns the entry of whichever broker was first.
-    async fn register(
-        &self,
-        name: &str,
-        location: &str,
-        metadata: &Metadata,
-    ) -> Result<Listing, LakeError> {
-        self.catalog
-            .register(&self.files, name, location, metadata)
-            .await?;
-        self.resolve().await?.map_err(|_| LakeError::Contended)
-    }
-
-    /// The setting of the catalogue that has the table; `None` if none has had it.
-    async fn home(&self) -> Result<Option<String>, LakeError> {
-        let note = self.files.get_if_any(&self.files.folder.home_key()).await?;
-        Ok(note.map(|note| String::from_utf8_lossy(&note).trim_end().to_owned()))
-    }
-
-    fn home_note(&self) -> Bytes {
-        format!("{}\n", self.catalog.setting()).into()
     }
 
     /// Commits the change that `decide` makes for the current version, until one succeeds or there is

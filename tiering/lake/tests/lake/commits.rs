@@ -242,7 +242,7 @@ async fn a_dropped_table_is_not_replaced_by_an_empty_one() {
         world.delete(&hint).await.unwrap();
     }
     assert_eq!(lake.rows.current().await.err(), Some(LakeError::Dropped));
-    lake.rows.register_again().await.unwrap();
-    lake.errors.register_again().await.unwrap();
+    lake.rows.register_again(None).await.unwrap();
+    lake.errors.register_again(None).await.unwrap();
     check_all(&world.broker(), 0, 0..10).await;
 }

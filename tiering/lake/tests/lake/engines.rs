@@ -111,3 +111,34 @@ async fn in_format_3_each_row_gets_an_id() {
     check_all(&lake, 0, 0..20).await;
     assert_eq!(metadata(&lake.rows).await["next-row-id"], 18);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_commit_and_a_table_without_its_files_are_not_registered() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    let early = snapshot_id(&lake).await;
+    world.fill(&lake, 0, 3).await;
+    prepare(&world, &lake, |json| keep_only(json, early)).await;
+    let hint = world
+        .keys("rows/metadata/version-hint.text")
+        .await
+        .pop_first()
+        .unwrap();
+    world.delete(&hint).await.unwrap();
+    assert_eq!(
+        lake.rows.register_again(None).await.unwrap().ignored.len(),
+        1
+    );
+    check_all(&lake, 0, 0..20).await;
+
+    world.delete(&hint).await.unwrap();
+    world
+        .delete(world.keys(".parquet").await.last().unwrap())
+        .await
+        .unwrap();
+    assert!(matches!(
+        lake.rows.register_again(None).await,
+        Err(LakeError::Damaged { .. })
+    ));
+}

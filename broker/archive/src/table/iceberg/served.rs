@@ -5,7 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_data_plane::opening::topic_config;
-use klamm_lake::{Lake, Side, Version};
+use klamm_lake::{Lake, Registration, Side, Version};
+use klamm_metadata::TableSettings;
 use klamm_model::{TopicId, TopicName};
 use klamm_table::unique_table_name;
 
@@ -77,11 +78,22 @@ pub async fn load(
 pub async fn register(
     archiver: &Rc<Archiver>,
     table: &ServedTable,
-) -> Result<Arc<Version>, TableError> {
-    let ((archive, lake), side) = (open(archiver, table)?, table.side);
+) -> Result<Registration, TableError> {
+    let (archive, lake) = open(archiver, table)?;
+    let side = table.side;
     location::confirm(archiver, &archive).await?;
+    let asked = lake.clone();
+    let home = archive
+        .run(async move { asked.table(side).home().await })
+        .await?;
+    let settings = home.map(|catalog| TableSettings {
+        catalog,
+        ..TableSettings::default()
+    });
+    // The brokers may no longer have the settings of a REST catalogue.
+    let previous = settings.and_then(|settings| archiver.catalog(&settings).ok());
     Ok(archive
-        .run(async move { lake.table(side).register_again().await })
+        .run(async move { lake.table(side).register_again(previous.as_ref()).await })
         .await?)
 }
 

@@ -1,0 +1,277 @@
+//! Creates a table in its catalogue, and adds it again after it was dropped there or from another one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_tiering::StoreError;
+
+use super::Table;
+use crate::catalog::{Catalog, Listing, TOPIC_PROPERTY, resolve};
+use crate::error::LakeError;
+use crate::folder::{uuid, version_of};
+use crate::format::metadata::Metadata;
+use crate::version::Version;
+
+/// The result of adding a table to a catalogue again.
+pub struct Registration {
+    /// The current version.
+    pub version: Arc<Version>,
+    /// The URIs of later metadata files, which were ignored because nothing shows that they were committed.
+    pub ignored: Vec<String>,
+}
+
+impl Table {
+    /// A new, empty table in the place of a dropped one would lose all rows, so the archive notes which
+    /// catalogue has the table.
+    pub(super) async fn find_or_create(&self) -> Result<Listing, LakeError> {
+        let home = self.home().await?;
+        if let Some(other) = home.clone().filter(|home| *home != self.catalog.setting()) {
+            return Err(LakeError::Elsewhere(other));
+        }
+        let listing = match self.resolve().await? {
+            Ok(listing) => listing,
+            Err(_) if home.is_some() => return Err(LakeError::Dropped),
+            Err(name) => {
+                let metadata = self.empty_metadata();
+                let location = self.files.put_metadata(0, &metadata).await?;
+                self.register(&name, &location, &metadata).await?
+            }
+        };
+        if home.is_none() {
+            self.files
+                .put(&self.files.folder.home_key(), self.home_note())
+                .await?;
+            // Another broker may have had another setting.
+            let other = self
+                .home()
+                .await?
+                .filter(|home| *home != self.catalog.setting());
+            other.map_or(Ok(()), |other| Err(LakeError::Elsewhere(other)))?;
+        }
+        Ok(listing)
+    }
+
+    /// Adds the table to the catalogue: after it was dropped there, or to move it from the `previous` one, which
+    /// [`home`](Self::home) names.
+    ///
+    /// # Errors
+    /// A catalogue or the store fails, files are missing, or the catalogue still has the table from before an earlier move.
+    pub async fn register_again(
+        &self,
+        previous: Option<&Catalog>,
+    ) -> Result<Registration, LakeError> {
+        let files = &self.files;
+        let mut ignored = Vec::new();
+        let home = self.home().await?;
+        let is_moving = home
+            .as_ref()
+            .is_some_and(|home| *home != self.catalog.setting());
+        let listed = self.resolve().await?;
+        let newest = self.newest_metadata().await?;
+        if newest.is_empty() && listed.is_err() {
+            // The table was dropped with its files, so it begins again.
+            files.store.delete(&files.folder.home_key()).await?;
+        } else if is_moving || home.is_some() && listed.is_err() {
+            let location = match self.location_in(previous).await? {
+                Some(location) => location,
+                None => {
+                    let location = self.last_committed(&newest).await?;
+                    ignored.extend(
+                        newest
+                            .into_iter()
+                            .filter(|uri| version_of(uri) > version_of(&location)),
+                    );
+                    location
+                }
+            };
+            self.register_version(listed, &location).await?;
+            if is_moving && home.as_deref() == Some("") {
+                files.store.delete(&files.folder.hint_key()).await?;
+            }
+            if is_moving {
+                files
+                    .overwrite(&files.folder.home_key(), self.home_note())
+                    .await?;
+            }
+        }
+        Ok(Registration {
+            version: self.current().await?,
+            ignored,
+        })
+    }
+
+    /// `listed` is the catalogue's entry, or the name for a new one.
+    async fn register_version(
+        &self,
+        listed: Result<Listing, String>,
+        location: &str,
+    ) -> Result<(), LakeError> {
+        match listed {
+            Ok((pointer, _)) if version_of(&pointer.location) < version_of(location) => {
+                Err(LakeError::Refused {
+                    remedy: format!(
+                        "remove its outdated entry {} without deleting files; in Glue with `aws glue delete-table`, because \
+                     Athena's DROP TABLE deletes them",
+                        pointer.name
+                    ),
+                    reason: "the table was in this catalogue before".to_owned(),
+                })
+            }
+            Ok(_) => Ok(()),
+            Err(name) => {
+                let metadata = self.files.metadata(location).await?;
+                self.check_files(&metadata).await?;
+                self.register(&name, location, &metadata).await.map(drop)
+            }
+        }
+    }
+
+    /// The URI of the current metadata in another catalogue, if that has the table and answers.
+    async fn location_in(&self, catalog: Option<&Catalog>) -> Result<Option<String>, LakeError> {
+        let Some(catalog) = catalog else {
+            return Ok(None);
+        };
+        match resolve(&self.name, self.files.folder.topic_id, |name| {
+            catalog.find(&self.files, name)
+        })
+        .await
+        {
+            Ok(listed) => Ok(listed.ok().map(|(pointer, _)| pointer.location)),
+            // That may be the reason for the move.
+            Err(LakeError::Unavailable(_) | LakeError::Refused { .. } | LakeError::Foreign(_)) => {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The URIs of the metadata files with the highest number. At most one of them was committed.
+    async fn newest_metadata(&self) -> Result<Vec<String>, LakeError> {
+        let folder = &self.files.folder;
+        let mut uris = Vec::new();
+        self.files
+            .list(&folder.metadata_prefix(), |object| {
+                uris.push(folder.uri(&object.key))
+            })
+            .await?;
+        let highest = uris.iter().filter_map(|uri| version_of(uri)).max();
+        uris.retain(|uri| highest.is_some() && version_of(uri) == highest);
+        Ok(uris)
+    }
+
+    /// The URI of the last metadata that is safe to continue from, if no catalogue knows it.
+    async fn last_committed(&self, newest: &[String]) -> Result<String, LakeError> {
+        let files = &self.files;
+        let noted = files
+            .get_if_any(&files.folder.committed_key())
+            .await?
+            .unwrap_or_default();
+        let noted = files
+            .folder
+            .key_of(&String::from_utf8_lossy(&noted))
+            .map(|key| files.folder.uri(&key));
+        if let Some(noted) = noted.ok().filter(|noted| newest.contains(noted)) {
+            return Ok(noted);
+        }
+        let first = newest.first().ok_or(LakeError::Dropped)?;
+        let metadata = files.metadata(first).await?;
+        // A writer builds on a version that it has got from the catalogue.
+        let Some(base) = metadata.previous_files().last() else {
+            return Ok(first.clone());
+        };
+        // Klamm's commits may take effect at any time, unless another one has won.
+        let base_sequence = files.metadata(base).await?.sequence();
+        let is_own = metadata
+            .snapshot()
+            .is_some_and(|it| it.is_own() && it.sequence > base_sequence);
+        Ok(if is_own && newest.len() == 1 {
+            first.clone()
+        } else {
+            base.to_owned()
+        })
+    }
+
+    /// Notes in the archive that a version was committed, for the case that the table is dropped from its catalogue.
+    pub(crate) async fn note_committed(&self, version: &Version) -> Result<(), LakeError> {
+        // Only other engines leave metadata of which that is unknown.
+        if matches!(*self.catalog, Catalog::Store) {
+            return Ok(());
+        }
+        let location = version.location().to_owned();
+        match self
+            .files
+            .overwrite(&self.files.folder.committed_key(), location.into())
+            .await
+        {
+            Err(StoreError::ConditionFailed(_)) => Ok(()),
+            written => Ok(written?),
+        }
+    }
+
+    /// Checks that the table's folder has all files of the current snapshot.
+    async fn check_files(&self, metadata: &Metadata) -> Result<(), LakeError> {
+        let files = &self.files;
+        let Some(snapshot) = metadata.snapshot() else {
+            return Ok(());
+        };
+        let mut missing = BTreeSet::new();
+        for manifest in files.manifests(snapshot).await? {
+            let entries = files.entries(&manifest, metadata).await?;
+            let within = entries
+                .iter()
+                .filter(|entry| files.folder.contains(&entry.file.path));
+            missing.extend(within.flat_map(|entry| files.folder.key_of(&entry.file.path)));
+        }
+        files
+            .list(&files.folder.root, |object| {
+                missing.remove(&object.key);
+            })
+            .await?;
+        missing
+            .first()
+            .map_or(Ok(()), |key| Err(LakeError::damaged(key)("it is missing")))
+    }
+
+    fn empty_metadata(&self) -> Metadata {
+        let files = &self.files;
+        let own = (TOPIC_PROPERTY, &*files.folder.topic_id.to_string());
+        Metadata::new(
+            &uuid(files.host.random()),
+            &files.folder.location(),
+            own,
+            files.host.now(),
+        )
+    }
+
+    async fn resolve(&self) -> Result<Result<Listing, String>, LakeError> {
+        let find = |name| self.catalog.find(&self.files, name);
+        resolve(&self.name, self.files.folder.topic_id, find).await
+    }
+
+    /// Returns the entry of whichever broker was first.
+    async fn register(
+        &self,
+        name: &str,
+        location: &str,
+        metadata: &Metadata,
+    ) -> Result<Listing, LakeError> {
+        self.catalog
+            .register(&self.files, name, location, metadata)
+            .await?;
+        self.resolve().await?.map_err(|_| LakeError::Contended)
+    }
+
+    /// The setting of the catalogue that has the table; `None` if none has had it.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub async fn home(&self) -> Result<Option<String>, LakeError> {
+        let note = self.files.get_if_any(&self.files.folder.home_key()).await?;
+        Ok(note.map(|note| String::from_utf8_lossy(&note).trim_end().to_owned()))
+    }
+
+    fn home_note(&self) -> Bytes {
+        format!("{}\n", self.catalog.setting()).into()
+    }
+}

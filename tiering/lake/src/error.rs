@@ -71,8 +71,11 @@ pub enum LakeError {
     /// The table continues, but some earlier records may be missing from it, or be in it twice.
     #[error("the table may lack rows: run `klamm table rebuild` reason={0:?}")]
     Incomplete(String),
+    /// One of the other errors, as the committer has described it.
+    #[error("{0}")]
+    AtCommitter(String),
     /// Other writers were faster in each of several attempts.
-    #[error("other writers keep changing the table: raise klamm.table.flush.ms")]
+    #[error("other writers keep changing the table: pause the other engines, and try again")]
     Contended,
 }
 

@@ -18,13 +18,14 @@
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_table::TableFileName;
 use klamm_tiering::ObjectKey;
+use serde::{Deserialize, Serialize};
 
 use crate::error::LakeError;
 
 pub(crate) const METADATA_ENDING: &str = ".metadata.json";
 
 /// Selects the table of rows or the table of errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Side {
     /// The records that became rows.
     Rows,
@@ -79,7 +80,7 @@ pub(crate) struct Folder {
     /// The start of all keys, with a slash at the end.
     pub(crate) root: String,
     pub(crate) topic_id: TopicId,
-    side: Side,
+    pub(crate) side: Side,
 }
 
 /// The origin of a file that Klamm has written, according to its name.

@@ -88,6 +88,7 @@ impl Keeper {
         lake: &Lake,
         settings: &KeeperSettings,
     ) -> Result<KeeperReport, LakeError> {
+        let _rewrites = lake.lock_rewrites().await;
         let rows = lake.rows.repaired().await?;
         let errors = lake.errors.repaired().await?;
         lake.complete_redrives(&errors).await?;

@@ -7,6 +7,7 @@
 //! - A redrive is decided in the table of errors. A property names its files of rows.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::{PartitionIndex, TopicId, TopicName};
@@ -14,6 +15,7 @@ use klamm_table::{TableFile, TableFileName};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
 
 use crate::catalog::Catalog;
+use crate::committer::{Committer, CommitterLink, LockName, SharedLock};
 use crate::error::LakeError;
 use crate::files::{Files, Host};
 use crate::folder::{Folder, Side};
@@ -27,6 +29,8 @@ use crate::version::{LiveFile, Version};
 const REDRIVE_PROPERTY: &str = "klamm.redrive.";
 /// With a partition, in the table of rows: the number of the last redrive whose rows it has.
 const REDRIVEN_PROPERTY: &str = "klamm.redriven.";
+/// How long the errors of a plan wait for those of the plans that shared its commit of rows.
+const ERRORS_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Where a topic's tables are.
 pub struct LakeConfig {
@@ -42,6 +46,8 @@ pub struct LakeConfig {
     pub catalog: Catalog,
     /// The clock and the random numbers.
     pub host: Arc<dyn Host>,
+    /// `None` if this broker always commits by itself.
+    pub committer: Option<Arc<dyn CommitterLink>>,
 }
 
 /// The tables of a topic.
@@ -50,23 +56,32 @@ pub struct Lake {
     pub rows: Table,
     /// The others.
     pub errors: Table,
+    /// Held from reading files until they are replaced, so that merges, erasures and rebuilds do not fail each other.
+    pub(crate) rewrites: SharedLock,
 }
 
 impl Lake {
     /// Sends no request yet.
     pub fn new(config: LakeConfig) -> Self {
         let catalog = Arc::new(config.catalog);
+        let committer = Committer(config.committer);
         let table = |side: Side| {
             let files = Files {
                 store: config.store.clone(),
                 folder: Folder::new(&config.archive, &config.topic, config.topic_id, side),
                 host: config.host.clone(),
             };
-            Table::new(files, catalog.clone(), side.table_name(&config.topic))
+            Table::new(
+                files,
+                catalog.clone(),
+                side.table_name(&config.topic),
+                committer.clone(),
+            )
         };
         Self {
             rows: table(Side::Rows),
             errors: table(Side::Errors),
+            rewrites: SharedLock::new(LockName::Rewrites, committer),
         }
     }
 
@@ -89,7 +104,10 @@ impl Lake {
         plan: ObjectName,
         files: Vec<NewFile>,
     ) -> Result<bool, LakeError> {
-        let (errors, rows) = files.into_iter().partition(NewFile::has_errors);
+        let (errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
+        if !errors.is_empty() {
+            self.errors.announce(partition, ERRORS_PATIENCE).await;
+        }
         let is_listed = self
             .list_rows(partition, Some(from), Progress::after(plan), rows)
             .await?;

@@ -14,6 +14,7 @@ mod lake;
 mod table;
 
 mod catalog;
+mod committer;
 mod erasure;
 mod error;
 mod files;
@@ -25,6 +26,7 @@ mod rewrite;
 mod version;
 
 pub use catalog::{Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest};
+pub use committer::{CommitterAnswer, CommitterLink, LockGuard};
 pub use erasure::RowSearch;
 pub use error::LakeError;
 pub use files::Host;

@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_tiering::ObjectName;
+use serde::{Deserialize, Serialize};
 
 pub(crate) const PROPERTY: &str = "klamm.listed";
 
 /// The position of one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct Progress {
     /// The number of the last plan that is listed, or that can no longer be.
     pub plan: u64,
@@ -32,25 +34,47 @@ impl Progress {
     }
 }
 
+/// `plan:epoch:end`.
+impl From<Progress> for String {
+    fn from(progress: Progress) -> Self {
+        format!("{}:{}:{}", progress.plan, progress.epoch.0, progress.end)
+    }
+}
+
+impl TryFrom<String> for Progress {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        parse_one(&text).ok_or("this is not plan:epoch:end")
+    }
+}
+
+fn parse_one(text: &str) -> Option<Progress> {
+    let [plan, epoch, end] = text.split(':').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    Some(Progress {
+        plan: plan.parse().ok()?,
+        epoch: LeaderEpoch(epoch.parse().ok()?),
+        end: Offset::checked(end.parse().ok()?)?,
+    })
+}
+
 /// Parses `partition:plan:epoch:end` for each partition, separated by commas.
 pub(crate) fn parse(text: &str) -> Option<BTreeMap<PartitionIndex, Progress>> {
     let one = |text: &str| {
-        let [partition, plan, epoch, end] = text.split(':').collect::<Vec<_>>()[..] else {
-            return None;
-        };
-        let progress = Progress {
-            plan: plan.parse().ok()?,
-            epoch: LeaderEpoch(epoch.parse().ok()?),
-            end: Offset::checked(end.parse().ok()?)?,
-        };
-        Some((PartitionIndex(partition.parse().ok()?), progress))
+        let (partition, progress) = text.split_once(':')?;
+        Some((
+            PartitionIndex(partition.parse().ok()?),
+            parse_one(progress)?,
+        ))
     };
     text.split_terminator(',').map(one).collect()
 }
 
 pub(crate) fn format(all: &BTreeMap<PartitionIndex, Progress>) -> String {
-    let one = |(partition, it): (&PartitionIndex, &Progress)| {
-        format!("{}:{}:{}:{}", partition.0, it.plan, it.epoch.0, it.end)
-    };
-    all.iter().map(one).collect::<Vec<_>>().join(",")
+    let texts = all
+        .iter()
+        .map(|(partition, progress)| format!("{}:{}", partition.0, String::from(*progress)));
+    Vec::from_iter(texts).join(",")
 }

@@ -27,6 +27,7 @@ pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;
 use crate::catalog::{Catalog, Lookup};
+use crate::committer::{Committer, LockName, Round, SharedLock};
 use crate::error::LakeError;
 use crate::files::{AT_ONCE, Files};
 use crate::format::data_file::NewFile;
@@ -56,20 +57,29 @@ pub struct Table {
     known: Mutex<Option<Arc<Version>>>,
     /// The metadata files that this broker's commits have replaced, the oldest first.
     superseded: Mutex<VecDeque<ObjectKey>>,
-    /// Held during a commit, so that those of one broker do not compete.
-    turn: tokio::sync::Mutex<()>,
+    committer: Committer,
+    /// Held during a commit, so that commits do not compete.
+    pub(crate) commits: SharedLock,
+    pub(crate) round: Round,
     waiting: Mutex<Vec<append::PendingAppend>>,
 }
 
 impl Table {
-    pub(crate) fn new(files: Files, catalog: Arc<Catalog>, name: String) -> Self {
+    pub(crate) fn new(
+        files: Files,
+        catalog: Arc<Catalog>,
+        name: String,
+        committer: Committer,
+    ) -> Self {
         Self {
+            commits: SharedLock::new(LockName::Commits(files.folder.side), committer.clone()),
+            committer,
             files,
             catalog,
             name,
             known: Mutex::default(),
             superseded: Mutex::default(),
-            turn: tokio::sync::Mutex::default(),
+            round: Round::default(),
             waiting: Mutex::default(),
         }
     }
@@ -118,7 +128,7 @@ impl Table {
         &self,
         decide: impl FnMut(&Version) -> Option<Change>,
     ) -> Result<bool, LakeError> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.commits.lock(&*self.files.host).await;
         self.commit_in_turn(decide).await
     }
 

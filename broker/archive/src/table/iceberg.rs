@@ -126,6 +126,7 @@ impl Archiver {
             topic_id,
             catalog: self.catalog(settings)?,
             host: Arc::new(Machine(self.shard.clock)),
+            committer: None,
         }));
         let mut open = self.lakes.open.borrow_mut();
         open.retain(|_, (_, lake)| lake.strong_count() > 0);

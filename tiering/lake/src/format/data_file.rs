@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::metrics::Metrics;
 use super::schema::{self, DAY_ID, Field, KEY_ID, Kind, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use super::value;
+use crate::committer::wire::FileDescription;
 use crate::error::LakeError;
 
 /// The id of `error_code`, which only files of errors have.
@@ -118,7 +119,8 @@ impl DataFile {
 }
 
 /// A file in the archive that is to be added to a table.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "FileDescription", try_from = "FileDescription")]
 pub struct NewFile {
     pub(crate) key: ObjectKey,
     /// Without its path, which depends on the location of the archive.

@@ -1,19 +1,24 @@
 //! Adds the files of plans to a table, each plan once. Partitions that wait share one commit.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use klamm_model::PartitionIndex;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::{Change, Table};
+use crate::committer::Query;
+use crate::committer::wire::PartitionNumber;
 use crate::error::LakeError;
 use crate::format::data_file::NewFile;
 use crate::progress::{self, Progress};
 
 /// Moves a partition to a new position, and adds the files that lead there.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Append {
     /// The partition whose records the files contain.
+    #[serde(with = "PartitionNumber")]
     pub(crate) partition: PartitionIndex,
     /// Where the partition has to be.
     pub(crate) condition: Condition,
@@ -24,7 +29,7 @@ pub(crate) struct Append {
 }
 
 /// The position from which an [`Append`] can be made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Condition {
     /// Exactly this one.
     At(Option<Progress>),
@@ -35,15 +40,41 @@ pub(crate) enum Condition {
 pub(super) type PendingAppend = (Append, oneshot::Sender<Result<bool, LakeError>>);
 
 impl Table {
+    /// Asks the committer to wait for an append of this partition, for so long at most.
+    pub async fn announce(&self, partition: PartitionIndex, patience: Duration) {
+        let query = Query::Expect {
+            side: self.files.folder.side,
+            partition: partition.0,
+            patience,
+        };
+        if self.committer.ask(&query).await.is_none() {
+            self.round.expect(partition, patience);
+        }
+    }
+
     /// Returns `true` if the partition is at the new position afterwards, whoever has moved it there, and
     /// `false` if it was at an unexpected one.
     ///
     /// # Errors
     /// The commit has failed, or its outcome is unknown.
     pub(crate) async fn append(&self, append: Append) -> Result<bool, LakeError> {
+        let query = Query::Append {
+            side: self.files.folder.side,
+            append: append.clone(),
+        };
+        match self.committer.ask(&query).await {
+            Some(outcome) => outcome,
+            // If the committer has got the query all the same, only one of the two commits has an effect.
+            None => self.append_here(append).await,
+        }
+    }
+
+    pub(crate) async fn append_here(&self, append: Append) -> Result<bool, LakeError> {
+        let partition = append.partition;
         let (sender, result) = oneshot::channel();
         self.waiting.lock().push((append, sender));
-        let turn = self.turn.lock().await;
+        self.round.arrive(partition).await;
+        let turn = self.commits.lock_here().await;
         let (appends, senders): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.waiting.lock())
             .into_iter()
             .unzip();

@@ -9,7 +9,7 @@ use klamm_lake::{Keeper, LakeError, NewFile, Progress};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_tiering::{ObjectName, ObjectStore};
 
-use crate::world::{HOUR, START, World, check_all, offsets, tend};
+use crate::world::{HOUR, START, World, check_all, commits, offsets, tend};
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -245,4 +245,43 @@ async fn a_dropped_table_is_not_replaced_by_an_empty_one() {
     lake.rows.register_again(None).await.unwrap();
     lake.errors.register_again(None).await.unwrap();
     check_all(&world.broker(), 0, 0..10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn six_brokers_share_one_commit_and_do_not_wait_for_ever_for_a_seventh() {
+    let world = World::new(0);
+    let committer = world.broker();
+    for partition in 0..6 {
+        world.fill(&committer, partition, 1).await;
+    }
+    let before = [
+        commits(&committer.rows).await,
+        commits(&committer.errors).await,
+    ];
+    committer
+        .rows
+        .announce(PartitionIndex(6), Duration::from_millis(700))
+        .await;
+    let mut leaders = tokio::task::JoinSet::new();
+    for partition in 0..6 {
+        let lake = world.broker_with(Some(&committer));
+        let world = world.clone();
+        leaders.spawn(async move {
+            let index = PartitionIndex(partition);
+            lake.rows.announce(index, Duration::from_millis(700)).await;
+            tokio::time::sleep(Duration::from_millis(world.below(500))).await;
+            let at = lake.rows.current().await.unwrap().progress(index).unwrap();
+            let (plan, files) = world.write(partition, at, 5).await;
+            assert_eq!(lake.list_plan(index, at, plan, files).await, Ok(true));
+            check_all(&lake, partition, 0..10).await;
+        });
+    }
+    leaders.join_all().await;
+    assert_eq!(
+        [
+            commits(&committer.rows).await,
+            commits(&committer.errors).await
+        ],
+        before.map(|count| count + 1)
+    );
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_lake::{
-    Catalog, Deletes, Host, Keeper, KeeperReport, KeeperSettings, Lake, LakeConfig, LakeError,
-    NewFile, Progress, Side, Table, data_prefix,
+    Catalog, CommitterAnswer, CommitterLink, Deletes, Host, Keeper, KeeperReport, KeeperSettings,
+    Lake, LakeConfig, LakeError, NewFile, Progress, Side, Table, data_prefix,
 };
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
@@ -58,7 +58,12 @@ impl World {
     }
 
     /// The tables as a broker sees them that has just started.
-    pub(crate) fn broker(self: &Arc<Self>) -> Lake {
+    pub(crate) fn broker(self: &Arc<Self>) -> Arc<Lake> {
+        self.broker_with(None)
+    }
+
+    /// The same, for a broker that knows the committer.
+    pub(crate) fn broker_with(self: &Arc<Self>, committer: Option<&Arc<Lake>>) -> Arc<Lake> {
         Lake::new(LakeConfig {
             store: self.clone(),
             archive: "s3://bucket".to_owned(),
@@ -66,7 +71,9 @@ impl World {
             topic_id: TOPIC_ID,
             catalog: Catalog::Store,
             host: self.clone(),
+            committer: committer.map(|lake| Arc::new(Link(lake.clone())) as _),
         })
+        .into()
     }
 
     pub(crate) fn pass(&self, time: Duration) {
@@ -243,6 +250,21 @@ pub(crate) async fn check_all(lake: &Lake, partition: i32, expected: impl Iterat
     let (errors, rows): (Vec<_>, Vec<_>) = expected.partition(|offset| offset % 10 == 9);
     assert_eq!(offsets(&lake.rows, partition).await, rows);
     assert_eq!(offsets(&lake.errors, partition).await, errors);
+}
+
+struct Link(Arc<Lake>);
+
+impl CommitterLink for Link {
+    fn ask(&self, query: Bytes) -> CommitterAnswer<'_> {
+        Box::pin(async move {
+            Some(
+                self.0
+                    .answer(&query)
+                    .await
+                    .expect("both have the same version"),
+            )
+        })
+    }
 }
 
 impl Host for World {

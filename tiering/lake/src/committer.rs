@@ -1,0 +1,113 @@
+//! The committer: the one broker that puts the changes of a topic's tables in order.
+//!
+//! Other brokers send it their appends, and borrow its locks for everything else. So a slow store delays all
+//! changes, but starves none. If no committer answers, or two brokers take themselves for it, they compete for the
+//! catalogue's compare-and-swap, which is slower and just as correct.
+
+mod lock;
+mod round;
+pub(crate) mod wire;
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_model::PartitionIndex;
+use serde::{Deserialize, Serialize};
+
+pub use self::lock::LockGuard;
+pub(crate) use self::lock::{LockName, SharedLock};
+pub(crate) use self::round::Round;
+use crate::error::LakeError;
+use crate::folder::Side;
+use crate::lake::Lake;
+use crate::table::Append;
+
+/// The answer of the committer; `None` if that is this broker, or none that answers.
+pub type CommitterAnswer<'a> = Pin<Box<dyn Future<Output = Option<Bytes>> + Send + 'a>>;
+
+/// The connection to a topic's committer.
+pub trait CommitterLink: Send + Sync {
+    /// Passes a query to [`Lake::answer`] on the committer.
+    fn ask(&self, query: Bytes) -> CommitterAnswer<'_>;
+}
+
+/// The committer, as any broker sees it.
+#[derive(Clone)]
+pub(crate) struct Committer(pub(crate) Option<Arc<dyn CommitterLink>>);
+
+/// A request for the committer. It is sent as JSON, so the names are part of the protocol between brokers.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Query {
+    /// An append for this partition will follow.
+    Expect {
+        side: Side,
+        partition: i32,
+        patience: Duration,
+    },
+    Append {
+        side: Side,
+        append: Append,
+    },
+    /// Is answered when the holder has the lock. Renews its lease if it has it already.
+    Hold {
+        lock: LockName,
+        holder: u64,
+    },
+    Release {
+        lock: LockName,
+        holder: u64,
+    },
+}
+
+/// The result of [`Query::Append`], or else `true`.
+type Outcome = Result<bool, String>;
+
+impl Committer {
+    /// `None` if this broker has to act by itself.
+    pub(crate) async fn ask(&self, query: &Query) -> Option<Result<bool, LakeError>> {
+        let answer = self.0.as_ref()?.ask(wire::encode(query)).await?;
+        let outcome: Outcome = serde_json::from_slice(&answer).ok()?;
+        Some(outcome.map_err(LakeError::AtCommitter))
+    }
+}
+
+impl Lake {
+    /// Carries out another broker's query, as the committer. `None` if this version of Klamm does not know it.
+    pub async fn answer(&self, query: &[u8]) -> Option<Bytes> {
+        let mut outcome: Outcome = Ok(true);
+        match serde_json::from_slice(query).ok()? {
+            Query::Expect {
+                side,
+                partition,
+                patience,
+            } => self
+                .table(side)
+                .round
+                .expect(PartitionIndex(partition), patience),
+            Query::Append { side, append } => {
+                outcome = self
+                    .table(side)
+                    .append_here(append)
+                    .await
+                    .map_err(|error| error.to_string())
+            }
+            Query::Hold { lock, holder } => self.lock(lock).lend(holder).await,
+            Query::Release { lock, holder } => self.lock(lock).take_back(holder),
+        }
+        Some(wire::encode(&outcome))
+    }
+
+    /// Waits until nothing else replaces files of these tables, and keeps it that way. Rows can still be added.
+    pub async fn lock_rewrites(&self) -> LockGuard {
+        self.rewrites.lock(&*self.rows.files.host).await
+    }
+
+    fn lock(&self, name: LockName) -> &SharedLock {
+        match name {
+            LockName::Commits(side) => &self.table(side).commits,
+            LockName::Rewrites => &self.rewrites,
+        }
+    }
+}

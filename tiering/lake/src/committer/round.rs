@@ -1,0 +1,60 @@
+//! Holds a commit back until all partitions that have announced files have sent them.
+//!
+//! Leaders begin their plans at the same moment of each flush interval. A partition without records announces
+//! nothing, so nobody waits for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_model::PartitionIndex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The first announcement leaves this fraction of its patience for the others: the clocks of brokers differ a little.
+const GRACE_DIVISOR: u32 = 25;
+
+#[derive(Default)]
+pub(crate) struct Round(watch::Sender<Announcements>);
+
+#[derive(Default)]
+struct Announcements {
+    /// The time until which each partition is awaited.
+    deadlines: BTreeMap<PartitionIndex, Instant>,
+    /// The time until which further announcements are.
+    open_until: Option<Instant>,
+}
+
+impl Round {
+    pub(crate) fn expect(&self, partition: PartitionIndex, patience: Duration) {
+        let now = Instant::now();
+        self.0.send_modify(|round| {
+            round.deadlines.retain(|_, deadline| *deadline > now);
+            if round.deadlines.is_empty() && round.open_until < Some(now) {
+                round.open_until = Some(now + patience / GRACE_DIVISOR);
+            }
+            round.deadlines.insert(partition, now + patience);
+        });
+    }
+
+    /// Notes that the files of a partition are there, and waits for those of the others.
+    pub(crate) async fn arrive(&self, partition: PartitionIndex) {
+        self.0.send_modify(|round| {
+            round.deadlines.remove(&partition);
+        });
+        let open_until = self.0.borrow().open_until;
+        if let Some(end) = open_until.filter(|end| *end > Instant::now()) {
+            sleep_until(end).await;
+        }
+        // Later announcements do not move this, so the wait ends even if there is always one.
+        let last = self.0.borrow().deadlines.values().max().copied();
+        if let Some(deadline) = last {
+            let mut changes = self.0.subscribe();
+            timeout_at(
+                deadline,
+                changes.wait_for(|round| round.deadlines.is_empty()),
+            )
+            .await
+            .ok();
+        }
+    }
+}

@@ -46,6 +46,7 @@ pub use self::definition::{DefinitionRequest, definition};
 use self::earlier::OwnPlan;
 use self::files::PlanOutput;
 pub(super) use self::files::aborted;
+use self::iceberg::rounds;
 pub use self::places::record as record_prefixes;
 pub(super) use self::plans::plans_of;
 pub use self::plans::{Plans, plans};
@@ -164,6 +165,9 @@ pub(super) fn tend_when_due(
     partition: &Rc<ArchivedPartition>,
 ) {
     let now = archiver.shard.clock.now();
+    if is_wanted(partition) && partition.config().table.is_iceberg {
+        rounds::schedule(archiver, partition);
+    }
     let is_due = is_due(archiver, partition, now) || iceberg::is_out_of_step(archiver, partition);
     let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
     if is_due || needs_counts {
@@ -185,15 +189,25 @@ fn plan_bytes(archiver: &Archiver, partition: &Partition) -> u64 {
     partition.config().table.flush_bytes.min(affordable)
 }
 
+/// Whether some records are ready to become rows.
+fn has_backlog(partition: &Partition) -> bool {
+    let driver = partition.driver();
+    is_wanted(partition) && driver.decided_offset() > end(&driver)
+}
+
 fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> bool {
     let driver = partition.driver();
     let end = end(&driver);
-    let is_waiting = is_wanted(partition) && driver.decided_offset() > end;
+    let is_waiting = has_backlog(partition);
     duty(partition).note_waiting(now, is_waiting);
     if !is_waiting {
         return false;
     }
     let config = &partition.config().table;
+    let mut wait_max = Duration::from_millis(config.flush_ms);
+    if config.is_iceberg {
+        wait_max += rounds::LEAD_TIME;
+    }
     let is_planned = driver
         .archive()
         .and_then(|state| state.table_plan())
@@ -205,7 +219,7 @@ fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> b
         || Some(end) < partition.local().urgent_end.get()
         || end < driver.log_start_offset().max(driver.epoch_start())
         || driver.log().size_bytes_after(end) >= plan_bytes(archiver, partition)
-        || duty(partition).waits_for(now) >= Duration::from_millis(config.flush_ms)
+        || duty(partition).waits_for(now) >= wait_max
 }
 
 async fn tend(

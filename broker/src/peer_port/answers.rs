@@ -1,6 +1,7 @@
 //! Answers the requests of other brokers.
 
 use klamm_archive::location;
+use klamm_archive::table::iceberg::committer;
 use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request};
@@ -90,6 +91,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
                 .await
                 .map_err(ErrorCode::code),
         );
+    }
+    if let Request::CommitTable(group, query) = request {
+        return committer::answer(&broker.archiver, group, query).await;
     }
     if let Request::Mirror(query) = request {
         return broker.mirrors.answer(&query).await;

@@ -4,6 +4,9 @@
 //! only while it knows that the table ends where the plan begins, and only once. After a failure or an
 //! election it first has to [`synchronize`] the two.
 
+pub mod committer;
+mod leaders;
+pub(super) mod rounds;
 mod served;
 mod synchronizing;
 pub(crate) mod verifying;
@@ -23,6 +26,7 @@ use klamm_table::TableFile;
 use klamm_tiering::ObjectName;
 use tokio::sync::Semaphore;
 
+use self::committer::PeerLink;
 pub use self::served::{ServedTable, load, register, served_tables};
 pub(super) use self::synchronizing::synchronize;
 use super::keeper::KeeperState;
@@ -49,6 +53,8 @@ pub(crate) struct Lakes {
 pub struct LakeState {
     /// `None` while the table may have changed in a way that the group does not know.
     position: RefCell<Option<Position>>,
+    /// The rounds up to this time have timers.
+    scheduled_until: Cell<Option<Timestamp>>,
     pub(super) keeper: KeeperState,
     /// Number of data files in the table of rows, if this is its keeper.
     pub files: Cell<Option<u64>>,
@@ -126,7 +132,7 @@ impl Archiver {
             topic_id,
             catalog: self.catalog(settings)?,
             host: Arc::new(Machine(self.shard.clock)),
-            committer: None,
+            committer: Some(Arc::new(PeerLink::start(self.shard.clone(), topic_id))),
         }));
         let mut open = self.lakes.open.borrow_mut();
         open.retain(|_, (_, lake)| lake.strong_count() > 0);

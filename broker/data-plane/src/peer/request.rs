@@ -129,6 +129,8 @@ pub enum Request {
         /// The offset from which to search.
         from: Offset,
     },
+    /// A query for the committer of an Iceberg table, which leads this partition. `klamm-lake` has its format.
+    CommitTable(Group, Bytes),
 }
 
 mod kind {
@@ -164,6 +166,7 @@ mod kind {
     pub(super) const CHECK_LOGS: u8 = 30;
     pub(super) const SUSPECT_LOG: u8 = 31;
     pub(super) const LIST_STARTS: u8 = 32;
+    pub(super) const COMMIT_TABLE: u8 = 33;
 }
 
 impl Request {
@@ -186,6 +189,7 @@ impl Request {
             | Self::CheckLogs
             | Self::SuspectLog(_)
             | Self::ListStarts { .. } => Levels::HALF_FAILURES,
+            Self::CommitTable(..) => Levels::TABLE_COMMITS,
             _ => Levels::FIRST,
         }
     }
@@ -269,6 +273,11 @@ impl Request {
             }
             Self::Mirror(query) => {
                 out.put_u8(kind::MIRROR);
+                put_document(&mut out, query);
+            }
+            Self::CommitTable(group, query) => {
+                out.put_u8(kind::COMMIT_TABLE);
+                put_group(&mut out, *group);
                 put_document(&mut out, query);
             }
             Self::Report => out.put_u8(kind::REPORT),
@@ -366,6 +375,7 @@ impl Request {
             kind::APPEND => Self::Append(take_group(bytes)?, bytes.try_split_u32()?),
             kind::CREATE_TOPIC => Self::CreateTopic(groups::take_topic(bytes)?),
             kind::MIRROR => Self::Mirror(bytes.try_split_u32()?),
+            kind::COMMIT_TABLE => Self::CommitTable(take_group(bytes)?, bytes.try_split_u32()?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
@@ -487,6 +497,7 @@ mod tests {
                 state: Bytes::from_static(b"state"),
             }),
             Request::Append(group, Bytes::from_static(b"batch")),
+            Request::CommitTable(group, Bytes::from_static(b"{}")),
             Request::Mirror(Bytes::from_static(b"{}")),
             Request::CreateTopic(NewTopic {
                 num_partitions: 3,

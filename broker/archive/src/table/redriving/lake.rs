@@ -32,6 +32,8 @@ pub(super) async fn redrive_all(
         lake: archiver.lake_of(archive, partition)?,
         config: config_for_new_files(&partition.id().topic, partition.topic_id(), settings)?,
     };
+    let lake = errors.lake.clone();
+    let _rewrites = archive.run(async move { lake.lock_rewrites().await }).await;
     let mut redriven = 0;
     for _ in 0..PASSES_MAX {
         if let Some(left) = errors.pass(&mut redriven).await? {

@@ -42,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 13,
+        newest: 14,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -70,6 +70,8 @@ impl Levels {
     pub(crate) const HALF_FAILURES: u8 = 12;
     /// The first level on which followers reply on the connection that their leader has made.
     pub(crate) const RETURNED_REPLIES: u8 = 13;
+    /// The first level on which one broker commits to an Iceberg table for all.
+    pub(crate) const TABLE_COMMITS: u8 = 14;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {

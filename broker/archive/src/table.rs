@@ -38,7 +38,8 @@ use klamm_partition::PartitionDriver;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{ExportError, ReadError};
 use klamm_table::{
-    Audit, InvalidJsonSchema, InvalidPrefix, InvalidTableSchema, NoDefinition, TableCounts,
+    Audit, InvalidJsonSchema, InvalidPartitioning, InvalidPrefix, InvalidTableSchema, NoDefinition,
+    TableCounts,
 };
 use klamm_tiering::{ObjectKey, StoreError};
 
@@ -117,6 +118,9 @@ pub enum TableError {
     /// `klamm.table.prefix` or `klamm.table.error.prefix` is invalid.
     #[error(transparent)]
     Prefix(#[from] InvalidPrefix),
+    /// `klamm.table.partition.time` or `klamm.table.partition.by` is invalid.
+    #[error(transparent)]
+    Partitioning(#[from] InvalidPartitioning),
     /// A file with the rows of an earlier retry is damaged, so it is unknown which errors are left.
     #[error("an error file cannot be read key={0}")]
     Errors(ObjectKey),

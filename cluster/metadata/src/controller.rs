@@ -12,7 +12,7 @@ use klamm_model::{BrokerId, ProducerId};
 
 use crate::image::{
     ARCHIVES_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LAKE_LEVEL, MetadataImage, PartitionImage,
-    TABLES_LEVEL,
+    TABLE_PARTITIONS_LEVEL, TABLES_LEVEL,
 };
 use crate::layers::BrokerLayers;
 use crate::placement::Placement;
@@ -186,6 +186,10 @@ impl Controller<'_> {
         if topic.table.is_iceberg || !topic.table.catalog.is_empty() {
             self.image
                 .require_level(LAKE_LEVEL, "An Iceberg table or a catalogue")?;
+        }
+        if topic.table.has_own_partitioning() {
+            self.image
+                .require_level(TABLE_PARTITIONS_LEVEL, "The partitioning of a table")?;
         }
         if topic.cleanup_policy.compact && topic.remote.is_enabled {
             self.image

@@ -268,6 +268,8 @@ impl TopicConfig {
             "klamm.table.catalog" => self.table.catalog = text(value).to_owned(),
             "klamm.table.merge.enable" => self.table.merges = *value == Value::Boolean(true),
             "klamm.table.merge.bytes" => self.table.merge_bytes = unsigned(value),
+            "klamm.table.partition.time" => self.table.partition_time = text(value).to_owned(),
+            "klamm.table.partition.by" => self.table.partition_by = text(value).to_owned(),
             "klamm.table.value.format" => self.table.value_format = text(value).to_owned(),
             "klamm.table.value.schema" => self.table.value_schema = text(value).to_owned(),
             "klamm.table.value.mismatch" => {

@@ -50,8 +50,7 @@ pub(super) async fn write(
     let epoch = partition.driver().leader_epoch();
     // The settings may change before the files are written.
     let topic = partition.config();
-    let mut config =
-        settings::config_for_new_files(&partition.id().topic, partition.topic_id(), &topic.table)?;
+    let mut config = settings::config_for_new_files(archiver, partition, &topic.table)?;
     // The plan's size is not enough of a limit: its batches may be compressed, and a broker with more
     // memory may have made it.
     let affordable = archiver.memory().table_plan_bytes();

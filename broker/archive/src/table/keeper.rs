@@ -13,7 +13,7 @@ use klamm_lake::{Catalog, Keeper, KeeperSettings, Side};
 use klamm_metadata::TableSettings;
 use klamm_model::{Instant, PartitionIndex};
 
-use super::{TableError, columns, definition, is_wanted, places};
+use super::{TableError, columns, config_of, definition, is_wanted, places};
 use crate::local_state::ArchivedPartition;
 use crate::task_status::{TaskStatus, start_task};
 use crate::{Archiver, OpenArchive, location};
@@ -90,6 +90,11 @@ async fn tend(
     match config.table.is_iceberg {
         true => keep_lake(archiver, archive, partition).await?,
         false => define_in_glue(archiver, archive, partition).await?,
+    }
+    // Columns from a registry are unknown when the settings are checked. Rows do without a field that is missing.
+    if config.table.has_own_partitioning() {
+        let schema = columns::newest(archive, partition.topic_id()).await?;
+        config_of(&config.table)?.check_partitioning(Some(&schema))?;
     }
     let state = &partition.local().lake.keeper;
     state.last.replace(Some((began, config.table.clone())));

@@ -1,11 +1,12 @@
 //! Checks the settings of a topic's table, and converts them.
 
+use klamm_data_plane::partition::Partition;
 use klamm_lake::{Side, data_prefix};
-use klamm_metadata::{TableChecks, TableSettings};
-use klamm_model::{TopicId, TopicName};
-use klamm_table::{JsonSchema, KeyFormat, Prefix, TableConfig, ValueFormat};
+use klamm_metadata::{TABLE_PARTITIONS_LEVEL, TableChecks, TableSettings};
+use klamm_table::{JsonSchema, KeyFormat, Partitioning, Prefix, TableConfig, ValueFormat};
 
 use super::TableError;
+use crate::Archiver;
 
 /// The value of `klamm.table.catalog`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +57,15 @@ fn check(settings: &TableSettings, before: &TableSettings) -> Result<(), String>
         let checked = JsonSchema::check(&settings.value_schema);
         checked.map_err(|error| TableError::from(error).to_string())?;
     }
-    config(settings).map_err(|error| error.to_string())?;
+    let config = config(settings).map_err(|error| error.to_string())?;
+    if settings.has_own_partitioning() {
+        if settings.is_enabled && !settings.is_iceberg {
+            return Err("klamm.table.partition.time and .by need klamm.table.format=iceberg; folders follow klamm.table.prefix".to_owned());
+        }
+        config
+            .check_partitioning(None)
+            .map_err(|error| error.to_string())?;
+    }
     check_catalog(settings, before)?;
     let format = &settings.value_format[..];
     let needs_registry = match format {
@@ -98,17 +107,26 @@ fn check_catalog(settings: &TableSettings, before: &TableSettings) -> Result<(),
     }
 }
 
-/// The configuration for new files, with the folders of an Iceberg table if the topic has one.
+/// The configuration for new files, with the folders and partitions of an Iceberg table if the topic has one.
 pub(super) fn config_for_new_files(
-    topic: &TopicName,
-    topic_id: TopicId,
+    archiver: &Archiver,
+    partition: &Partition,
     settings: &TableSettings,
 ) -> Result<TableConfig, TableError> {
     let mut config = config(settings)?;
     if settings.is_iceberg {
-        let prefix = |side| Prefix::of_rows(&data_prefix(topic, topic_id, side));
-        (config.prefix, config.errors_prefix) =
-            (Some(prefix(Side::Rows)?), Some(prefix(Side::Errors)?));
+        let prefix = |side| {
+            Prefix::of_rows(&data_prefix(
+                &partition.id().topic,
+                partition.topic_id(),
+                side,
+            ))
+        };
+        config.prefix = Some(prefix(Side::Rows)?);
+        config.errors_prefix = Some(prefix(Side::Errors)?);
+    }
+    if archiver.shard.image().level() < TABLE_PARTITIONS_LEVEL {
+        config.partitioning = None;
     }
     Ok(config)
 }
@@ -129,7 +147,9 @@ pub(super) fn config(settings: &TableSettings) -> Result<TableConfig, TableError
     };
     let prefix = given(&settings.prefix);
     let errors_prefix = given(&settings.error_prefix);
+    let partitioning = Partitioning::parse(&settings.partition_time, &settings.partition_by)?;
     Ok(TableConfig {
+        partitioning: settings.is_iceberg.then_some(partitioning),
         value,
         key: match settings.has_text_keys {
             true => KeyFormat::Text,

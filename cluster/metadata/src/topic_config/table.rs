@@ -198,6 +198,10 @@ const TABLES: &[Setting] = &[
         .unit(Unit::Bytes)
         .valid(ValidValues::Between(1_048_576, 536_870_912))
         .says("The approximate size of merged files. A broker with little [memory](memory.md) writes smaller ones."),
+    topic("klamm.table.partition.time", Kind::String, Some(""))
+        .says("The column of timestamps or dates whose day is `dt` in an Iceberg table. If this is empty or the column is null, `dt` is the day of the record."),
+    topic("klamm.table.partition.by", Kind::String, Some(""))
+        .says("Up to four [partition fields](iceberg.md#partitions) of an Iceberg table besides `dt`, such as `tenant, bucket(16, kafka_key)`."),
     topic("klamm.table.value.format", Kind::String, Some("json"))
         .valid(ValidValues::OneOf(&["raw", "json", "json-schema", "avro", "protobuf"]))
         .says("How record values are stored: `raw` as bytes, `json` as text. The other formats have one column per field, and use the schema whose id precedes the value (`klamm.schema.registry.url`). Records that cannot be converted are written to the error table, with their original bytes."),

@@ -19,6 +19,10 @@ pub struct TableSettings {
     pub merges: bool,
     /// `klamm.table.merge.bytes`: the size of merged files.
     pub merge_bytes: u64,
+    /// `klamm.table.partition.time`: the column whose day is `dt`; empty for the time of the record.
+    pub partition_time: String,
+    /// `klamm.table.partition.by`: the partition fields besides `dt`.
+    pub partition_by: String,
     /// `klamm.table.value.format`: how values are converted to columns.
     pub value_format: String,
     /// `klamm.table.value.schema`: a JSON Schema for all values; empty if each value names its own
@@ -50,6 +54,8 @@ impl TableSettings {
         catalog: String::new(),
         merges: false,
         merge_bytes: 0,
+        partition_time: String::new(),
+        partition_by: String::new(),
         value_format: String::new(),
         value_schema: String::new(),
         has_strict_values: false,
@@ -59,6 +65,11 @@ impl TableSettings {
         flush_bytes: 0,
         flush_ms: 0,
     };
+
+    /// Whether the partitioning differs from the default, which is by the day of the record.
+    pub fn has_own_partitioning(&self) -> bool {
+        !self.partition_time.is_empty() || !self.partition_by.is_empty()
+    }
 }
 
 impl TopicConfig {

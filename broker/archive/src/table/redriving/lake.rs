@@ -30,7 +30,7 @@ pub(super) async fn redrive_all(
         archive,
         partition,
         lake: archiver.lake_of(archive, partition)?,
-        config: config_for_new_files(&partition.id().topic, partition.topic_id(), settings)?,
+        config: config_for_new_files(archiver, partition, settings)?,
     };
     let lake = errors.lake.clone();
     let _rewrites = archive.run(async move { lake.lock_rewrites().await }).await;

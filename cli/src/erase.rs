@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::admin::{Admin, BrokerResponse};
 use crate::error::{CliError, PARTLY};
 use crate::files;
-use crate::output::{Printer, TypedColumn, ask, cell, note};
+use crate::output::{Output, Printer, TypedColumn, ask, cell, note};
 
 const PATH: &str = "/archive/erasure";
 
@@ -86,7 +86,9 @@ impl Erase {
                 &format!("{} has no such records", self.topic),
             )?;
             if !self.dry_run {
-                return conclude(found);
+                printer.flush()?;
+                // An earlier run may have ended before the step that empties the caches.
+                return conclude(self.step(&mut request, ErasureStep::Check)?);
             }
             found
                 .remains
@@ -104,7 +106,9 @@ impl Erase {
         request.found = last_offsets(&found);
         self.step(&mut request, ErasureStep::Roll)?;
         let erased = self.step(&mut request, ErasureStep::Erase)?;
-        printer.title("Erased:")?;
+        if self.admin.options.output != Output::Json {
+            printer.title("Erased:")?;
+        }
         printer.rows(COLUMNS, &erased.partitions, "nothing")?;
         printer.flush()?;
         request.found = last_offsets(&erased);
@@ -172,7 +176,7 @@ impl Erase {
             )));
         }
         all.partitions
-            .retain(|row| row.result.last_offset.is_some());
+            .retain(|row| row.result.records + row.result.rows > 0);
         all.partitions.sort_by_key(|row| row.partition);
         Ok(all)
     }

@@ -7,15 +7,16 @@
 //! | `find` | searches the partitions that it leads |
 //! | `roll` | closes the active segment of its replicas, so that whole files can be deleted |
 //! | `erase` | for the partitions that it leads: disks, then archive, then tables |
-//! | `check` | searches again, empties its cache, and looks at the files of its replicas |
+//! | `check` | searches again, deletes the manifests of missing files, empties its cache, and looks at the files of its replicas |
 //!
 //! Each place is erased after those from which it could be filled again. So the steps can be repeated after
 //! any failure, and nothing has to be stored: a stored key would be another record of the person.
 
 mod records;
 mod selection;
+mod tables;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +33,7 @@ use serde_json::Value;
 
 use self::records::RecordSearch;
 pub use self::selection::Selection;
+use self::tables::Matches;
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
 use crate::revising::RevisionError;
@@ -128,8 +130,15 @@ async fn run(
     let led: Vec<_> = led_partitions(&archiver, &request.topic).collect();
     if !led.is_empty() {
         let archive = archiver.opened().ok_or(ErasureError::NoArchive)?;
-        let erases = request.step == ErasureStep::Erase;
-        let results = search(&archiver, &archive, &led, selection, erases, &mut report).await?;
+        let results = search(
+            &archiver,
+            &archive,
+            &led,
+            selection,
+            &request.step,
+            &mut report,
+        )
+        .await?;
         report.partitions = report_on_led(&archiver, &request.topic, results);
     }
     if request.step == ErasureStep::Check {
@@ -151,13 +160,13 @@ async fn run(
     Ok(to_json(&report))
 }
 
-/// Finds the records of partitions that are led here, and erases them if `erases`.
+/// Finds the records of partitions that are led here, and erases them if that is the step.
 async fn search(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     led: &[Rc<ArchivedPartition>],
     selection: Selection,
-    erases: bool,
+    step: &ErasureStep,
     report: &mut Erasure,
 ) -> Result<Vec<(PartitionIndex, FoundRecords)>, ErasureError> {
     let mut ends = BTreeMap::new();
@@ -173,93 +182,46 @@ async fn search(
         }
         ends.insert(partition.id().partition, end);
     }
-    let selection = Arc::new(selection.below(ends));
-    let mut searches = Vec::new();
+    let mut of_rows = selection.below(ends);
+    let of_records = Arc::new(of_rows.clone());
+    let mut matches: BTreeMap<_, Matches> = BTreeMap::new();
     for partition in led {
-        let mut search = RecordSearch::new(archiver, archive, partition, selection.clone());
+        let mut search = RecordSearch::new(archiver, archive, partition, of_records.clone());
         search.search().await?;
-        if erases {
+        if *step == ErasureStep::Erase {
             search.erase().await?;
         }
         report.remains.append(&mut search.damages);
-        searches.push((
-            partition.id().partition,
-            search.offsets,
-            search.objects.len(),
-        ));
+        of_rows.add(partition.id().partition, &search.offsets);
+        let found = matches.entry(partition.id().partition).or_default();
+        found.records = search.offsets;
+        found.objects = search.objects.len() as u64;
     }
+
     let first = &led[0];
+    let settings = &first.config().table;
     let mut roots = places::all_roots(archive, first).await?;
     roots.push(klamm_lake::folder_of(&first.id().topic, first.topic_id()));
-    let is_iceberg = first.config().table.is_iceberg;
-    let lake = is_iceberg
+    let lake = settings
+        .is_iceberg
         .then(|| archiver.lake_of(archive, first))
         .transpose()?;
-    let (mut rows, store) = (
-        RowSearch::new(archive.store.clone(), first.topic_id(), &roots, selection),
+    let rows = RowSearch::new(
         archive.store.clone(),
+        first.topic_id(),
+        &roots,
+        lake,
+        Arc::new(of_rows),
     );
-    let searched = archive.run(async move {
-        rows.search().await?;
-        let found = rows.found.clone();
-        if erases {
-            rows.erase(lake.as_deref()).await?;
-        }
-        Ok::<_, LakeError>((found, rows, store.keeps_versions().await?))
-    });
-    let (files, rows, keeps_versions) = searched.await?;
-    report
-        .remains
-        .extend(rows.damages.iter().map(ToString::to_string));
-    if erases {
-        let kept = rows.found.keys();
-        report.remains.extend(
-            kept.map(|key| {
-                format!("a tag or branch of the table, or gc.enabled=false, keeps {key}")
-            }),
-        );
+    tables::take_step(archive, rows, step, &mut matches, report).await?;
+    if settings.prefix.contains("partitionKeyFromQuery") {
+        let note = "folders of the table are named after fields of records, and keep their names";
+        report.notes.push(note.to_owned());
     }
-    if first
-        .config()
-        .table
-        .prefix
-        .contains("partitionKeyFromQuery")
-    {
-        report.notes.push(
-            "folders of the table are named after fields of records, and keep their names"
-                .to_owned(),
-        );
-    }
-    match keeps_versions {
-        Some(false) => {}
-        Some(true) => report.remains.push("the bucket has versioning: it keeps earlier versions of the objects until a rule with NoncurrentVersionExpiration removes them".to_owned()),
-        None => report.notes.push("the bucket may keep earlier versions of the objects: the brokers may not call s3:GetBucketVersioning".to_owned()),
-    }
-    let result = |(partition, offsets, objects): (PartitionIndex, BTreeSet<Offset>, usize)| {
-        let of = |rows: &Vec<(PartitionIndex, Offset)>| {
-            rows.iter()
-                .filter(|row| row.0 == partition)
-                .map(|row| row.1)
-                .collect::<Vec<_>>()
-        };
-        let files: Vec<_> = files
-            .values()
-            .map(of)
-            .filter(|rows| !rows.is_empty())
-            .collect();
-        let rows: BTreeSet<_> = files.iter().flatten().copied().collect();
-        let all = || offsets.iter().chain(&rows).map(|offset| offset.get());
-        let found = FoundRecords {
-            records: offsets.len() as u64,
-            objects: objects as u64,
-            rows: rows.len() as u64,
-            files: files.len() as u64,
-            first_offset: all().min(),
-            last_offset: all().max(),
-        };
-        (partition, found)
-    };
-    Ok(searches.into_iter().map(result).collect())
+    Ok(matches
+        .iter()
+        .map(|(partition, found)| (*partition, found.summary()))
+        .collect())
 }
 
 /// Removes the copies of archived objects from this broker's disk and memory.

@@ -4,24 +4,40 @@
 //! leave copies. Those of an Iceberg table are replaced by a commit and then deleted. All others are
 //! replaced under their own keys.
 
+mod purging;
+mod searching;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use klamm_model::{Offset, PartitionIndex, TopicId};
-use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout, list_keys};
+use klamm_model::TopicId;
+use klamm_tiering::{ObjectKey, ObjectStore, layout};
+use roaring::RoaringTreemap;
 
 use crate::error::LakeError;
-use crate::files::BYTES_MAX;
-use crate::folder::Side;
 use crate::lake::Lake;
-use crate::rewrite::{Input, RowFilter};
-use crate::table::{Change, blocking};
-use crate::version::LiveFile;
+use crate::rewrite::RecordId;
+use crate::table::{Replacement, Table, blocking};
+use crate::version::Version;
 
-/// How often the files are listed again, because a merge has copied rows meanwhile.
+/// How often the tables are read again, because another engine has copied rows meanwhile.
 const ROUNDS_MAX: usize = 20;
-/// Files that one commit replaces. Each commit competes with those that add rows.
+/// Files that one commit replaces. It fails if an engine changes one of them.
 const FILES_IN_COMMIT: usize = 32;
+
+/// Selects rows of a table.
+pub trait RowFilter: Send + Sync {
+    /// Whether a row is selected. `record` is `None` for a row that an engine has added. `key` is `None` for all rows
+    /// unless [`needs_keys`](Self::needs_keys).
+    fn selects(&self, record: Option<RecordId>, key: Option<&[u8]>) -> bool;
+
+    /// Whether a record with a partition and an offset in these ranges may be selected.
+    fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool;
+
+    /// Whether the selection depends on keys.
+    fn needs_keys(&self) -> bool;
+}
 
 /// The search for some rows of one topic.
 pub struct RowSearch {
@@ -29,21 +45,34 @@ pub struct RowSearch {
     topic_id: TopicId,
     /// The starts of the keys of all files.
     roots: Vec<String>,
+    lake: Option<Arc<Lake>>,
     filter: Arc<dyn RowFilter>,
-    /// The files that were read, except those of `found`.
-    read: BTreeSet<ObjectKey>,
-    /// The files with selected rows, and these rows.
-    pub found: BTreeMap<ObjectKey, Vec<(PartitionIndex, Offset)>>,
-    /// Why files could not be searched.
-    pub damages: Vec<LakeError>,
+    /// The files that were read, or need not be.
+    searched: BTreeSet<ObjectKey>,
+    /// The files with selected rows.
+    pub found: BTreeMap<ObjectKey, FoundRows>,
+    /// Sentences about places that may have selected rows, and could not be searched or erased.
+    pub remains: BTreeSet<String>,
+}
+
+/// The selected rows of one file.
+#[derive(Clone, Debug, Default)]
+pub struct FoundRows {
+    positions: RoaringTreemap,
+    /// Those that come from records.
+    pub records: Vec<RecordId>,
+    /// Number of those that engines have added.
+    pub others: u64,
 }
 
 impl RowSearch {
-    /// `roots` are the starts of the keys of the topic's tables. Sends no request yet.
+    /// `roots` are the starts of the keys of the topic's tables. `lake` is `None` unless it has Iceberg tables. Sends no
+    /// request yet.
     pub fn new(
         store: Arc<dyn ObjectStore>,
         topic_id: TopicId,
         roots: &[String],
+        lake: Option<Arc<Lake>>,
         filter: Arc<dyn RowFilter>,
     ) -> Self {
         let lost = roots
@@ -53,164 +82,101 @@ impl RowSearch {
             roots: lost.chain(roots.iter().cloned()).collect(),
             store,
             topic_id,
+            lake,
             filter,
-            read: BTreeSet::new(),
+            searched: BTreeSet::new(),
             found: BTreeMap::new(),
-            damages: Vec::new(),
+            remains: BTreeSet::new(),
         }
     }
 
-    /// Searches all files that were not searched before.
-    ///
-    /// # Errors
-    /// The store fails.
-    pub async fn search(&mut self) -> Result<(), LakeError> {
-        let id = self.topic_id.to_string();
-        for root in self.roots.clone() {
-            let mut keys = list_keys(&*self.store, &root, |_| true).await?;
-            // Trino's files have no ending.
-            let is_data = |key: &str| {
-                key.ends_with(".parquet") || key.starts_with("iceberg/") && key.contains("/data/")
-            };
-            keys.retain(|key| {
-                key.as_str().contains(&id)
-                    && is_data(key.as_str())
-                    && !key.as_str().ends_with(".crc")
-            });
-            self.search_in(keys).await?;
-        }
-        Ok(())
-    }
-
-    async fn search_in(&mut self, keys: Vec<ObjectKey>) -> Result<(), LakeError> {
-        for key in keys {
-            if self.found.contains_key(&key) || self.read.contains(&key) {
-                continue;
-            }
-            match self.open(&key).await {
-                Ok((_, rows)) if !rows.is_empty() => {
-                    self.found.insert(key, rows);
-                    continue;
-                }
-                Ok(_) | Err(LakeError::Store(StoreError::NotFound(_))) => {}
-                Err(damage @ LakeError::Damaged { .. }) => self.damages.push(damage),
-                Err(error) => return Err(error),
-            }
-            self.read.insert(key);
-        }
-        Ok(())
-    }
-
-    /// Reads a file, and drops its selected rows.
-    async fn open(
-        &self,
-        key: &ObjectKey,
-    ) -> Result<(Input, Vec<(PartitionIndex, Offset)>), LakeError> {
-        let (content, filter) = (
-            self.store.get_range(key, 0..BYTES_MAX).await?,
-            self.filter.clone(),
-        );
-        let name = key.clone();
-        blocking(key, move || {
-            let mut input = Input::open(name, content, &Default::default())?;
-            let rows = input.drop_rows(&*filter)?;
-            Ok((input, rows))
-        })
-        .await
-    }
-
-    /// Erases the rows that [`search`](Self::search) has found. `lake` is `None` unless the topic has Iceberg
-    /// tables. Afterwards, `found` has only the files that tags or branches keep.
+    /// Erases the rows that [`search`](Self::search) has found, and all copies that are made of them meanwhile.
+    /// Their records must have left the archive before.
     ///
     /// # Errors
     /// The store or the catalogue fails, or a file cannot be rewritten. Some rows may be gone.
-    pub async fn erase(&mut self, lake: Option<&Lake>) -> Result<(), LakeError> {
-        let is_listed = |key: &ObjectKey| lake.is_some() && !layout::is_lost(key);
-        for key in self
-            .found
-            .keys()
-            .filter(|key| !is_listed(key))
-            .cloned()
-            .collect::<Vec<_>>()
-        {
-            // Read the tag first: if a redrive changes the file after that, replacing it fails.
-            let tag = self.store.head(&key).await?.tag;
-            let (input, _) = self.open(&key).await?;
-            let content = blocking(&key, move || input.without_dropped()).await?;
-            self.store.put_if_match(&key, &tag, content).await?;
-            self.found.remove(&key);
-        }
-        let Some(lake) = lake.filter(|_| !self.found.is_empty()) else {
-            return Ok(());
+    pub async fn erase(&mut self) -> Result<(), LakeError> {
+        let Some(lake) = self.lake.clone() else {
+            return self.replace_in_place(|_| true).await;
         };
+        let _rewrites = lake.lock_rewrites().await;
+        // A rebuild that has lost the lock may have read the records while the archive had them.
+        lake.fence_rewrites().await?;
         for _ in 0..ROUNDS_MAX {
-            if !self.replace_live_files(lake).await? {
-                return self.delete_unused(lake).await;
+            // A redrive moves records from the errors to the rows.
+            let errors = lake.errors.repaired().await?;
+            lake.complete_redrives(&errors).await?;
+            let had_errors = self.replace_live_files(&lake.errors, &errors).await?;
+            let had_rows = self
+                .replace_live_files(&lake.rows, &*lake.rows.repaired().await?)
+                .await?;
+            // No commit can bring the rows back now: one that has read them fails, because its files are gone.
+            if !had_errors && !had_rows {
+                self.search().await?;
+                self.replace_in_place(layout::is_lost).await?;
+                return self
+                    .purge(&lake, self.found.keys().cloned().collect())
+                    .await;
             }
         }
         Err(LakeError::Contended)
     }
 
-    /// Returns whether a table had selected rows. If neither has, no commit can bring them back: a merge or
-    /// redrive that has read them fails, because its files are gone.
-    async fn replace_live_files(&mut self, lake: &Lake) -> Result<bool, LakeError> {
-        let mut had_rows = false;
-        // A redrive moves records in this direction.
-        for side in [Side::Errors, Side::Rows] {
-            let (table, version) = (lake.table(side), lake.table(side).current().await?);
-            if side == Side::Errors {
-                lake.complete_redrives(&version).await?;
-            }
-            let live = table.select(&version, |_| true).await?;
-            let key_of = |file: &LiveFile| table.files.folder.key_of(&file.file().path);
-            let keys = live.iter().map(key_of).collect::<Result<Vec<_>, _>>()?;
-            self.search_in(keys.clone()).await?;
-            let deletes = table.deletes(&version).await?;
-            let concerned = live
-                .into_iter()
-                .zip(keys)
-                .filter(|(_, key)| self.found.contains_key(key));
-            // Other brokers replace the files of several partitions too, which would fail a whole commit.
-            let (own, shared): (Vec<_>, Vec<_>) = concerned
-                .map(|(file, _)| file)
-                .partition(|file| file.file().partition().is_some());
-            for files in own.chunks(FILES_IN_COMMIT).chain(shared.chunks(1)) {
-                let mut replacement = crate::table::Replacement::new(table, &version, &deletes);
-                for file in files {
-                    let filter = self.filter.clone();
-                    let rest = table.with_input(&version, &deletes, file, move |mut input| {
-                        input.drop_rows(&*filter)?;
-                        input.rest()
-                    });
-                    replacement.replace(vec![file.clone()], rest.await?).await?;
-                }
-                replacement.commit(|_| true).await?;
-                had_rows = true;
-            }
+    /// Deletes the manifests that describe files which no longer exist. Nobody can tell whose values their bounds are.
+    ///
+    /// # Errors
+    /// The store or the catalogue fails.
+    pub async fn erase_traces(&mut self) -> Result<(), LakeError> {
+        match self.lake.clone() {
+            Some(lake) => self.purge(&lake, BTreeSet::new()).await,
+            None => Ok(()),
         }
-        Ok(had_rows)
     }
 
-    /// Removes the earlier snapshots of both tables, and deletes the files with selected rows.
-    async fn delete_unused(&mut self, lake: &Lake) -> Result<(), LakeError> {
-        self.search().await?;
-        let mut unused: BTreeSet<_> = self.found.keys().cloned().collect();
-        for table in Side::ALL.map(|side| lake.table(side)) {
-            let change = Change {
-                ends_history: true,
-                ..Change::default()
-            };
-            table.commit(|_| Some(change.clone())).await?;
-            table
-                .visit_used(&*table.current().await?, |key| {
-                    unused.remove(&key);
-                })
-                .await?;
-        }
-        for key in unused {
-            self.store.delete(&key).await?;
+    /// Replaces found files under their own keys. No Iceberg table may list them.
+    async fn replace_in_place(
+        &mut self,
+        is_wanted: fn(&ObjectKey) -> bool,
+    ) -> Result<(), LakeError> {
+        for key in Vec::from_iter(self.found.keys().filter(|key| is_wanted(key)).cloned()) {
+            // Read the tag first: if a redrive changes the file after that, replacing it fails.
+            let tag = self.store.head(&key).await?.tag;
+            let (mut input, rows) = self.read(&key, self.rows_version().await?).await?;
+            input.dropped = rows.positions;
+            let content = blocking(&key, move || input.without_dropped()).await?;
+            self.store.put_if_match(&key, &tag, content).await?;
             self.found.remove(&key);
         }
         Ok(())
+    }
+
+    /// Returns whether a version of a table had selected rows.
+    async fn replace_live_files(
+        &mut self,
+        table: &Table,
+        version: &Version,
+    ) -> Result<bool, LakeError> {
+        let concerned = self.search_live_files(table, version).await?;
+        let deletes = table.deletes(version).await?;
+        for files in concerned.chunks(FILES_IN_COMMIT) {
+            let mut replacement = Replacement::new(table, version, &deletes);
+            for file in files {
+                let positions = self.found[&table.key_of(file)?].positions.clone();
+                let rest = table.with_input(version, &deletes, file, move |mut input| {
+                    input.dropped |= positions;
+                    input.rest()
+                });
+                replacement.replace(vec![file.clone()], rest.await?).await?;
+            }
+            replacement.commit(|_| true).await?;
+        }
+        Ok(!concerned.is_empty())
+    }
+
+    async fn rows_version(&self) -> Result<Option<Arc<Version>>, LakeError> {
+        match &self.lake {
+            Some(lake) => lake.rows.current().await.map(Some),
+            None => Ok(None),
+        }
     }
 }

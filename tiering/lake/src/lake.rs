@@ -23,7 +23,7 @@ use crate::format::data_file::NewFile;
 use crate::format::metadata::ColumnChanges;
 use crate::progress::Progress;
 use crate::table::{Append, Change, Condition, Replacement, Table};
-use crate::version::{LiveFile, Version};
+use crate::version::{GENERATION_PROPERTY, LiveFile, Version};
 
 /// With a partition, in the table of errors: the number of its last redrive, and the keys of its rows.
 const REDRIVE_PROPERTY: &str = "klamm.redrive.";
@@ -304,6 +304,28 @@ impl Lake {
         let current = self.errors.current().await?;
         self.complete_redrives(&current).await?;
         Ok(current.metadata.property(&property) == Some(&note))
+    }
+
+    /// Makes sure that no file which was rewritten so far is added to a table any more. Returns the new generation.
+    pub(crate) async fn fence_rewrites(&self) -> Result<u64, LakeError> {
+        let current = self
+            .rows
+            .current()
+            .await?
+            .generation()
+            .max(self.errors.current().await?.generation());
+        self.raise_generation(current + 2).await?;
+        Ok(current + 2)
+    }
+
+    pub(crate) async fn raise_generation(&self, next: u64) -> Result<(), LakeError> {
+        let change = Change::default().setting(GENERATION_PROPERTY, next);
+        for table in [&self.rows, &self.errors] {
+            table
+                .commit(|base| (base.generation() < next).then(|| change.clone()))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Adds the rows of the redrives in this version of the table of errors, unless they are there.

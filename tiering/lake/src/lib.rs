@@ -27,7 +27,7 @@ mod version;
 
 pub use catalog::{Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest};
 pub use committer::{CommitterAnswer, CommitterLink, LockGuard};
-pub use erasure::RowSearch;
+pub use erasure::{FoundRows, RowFilter, RowSearch};
 pub use error::LakeError;
 pub use files::Host;
 pub use folder::{Side, data_prefix, folder_of};
@@ -35,6 +35,6 @@ pub use format::data_file::{DataFile, NewFile};
 pub use keeper::{Keeper, KeeperReport, KeeperSettings};
 pub use lake::{Lake, LakeConfig};
 pub use progress::Progress;
-pub use rewrite::{RecordId, RowFilter};
+pub use rewrite::RecordId;
 pub use table::{Deletes, Registration, Table};
 pub use version::{LiveFile, Version};

@@ -13,7 +13,6 @@ mod values;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_model::{Offset, PartitionIndex};
 use parquet::basic::Type as PhysicalType;
 use parquet::column::writer::ColumnCloseResult;
 use parquet::errors::{ParquetError, Result};
@@ -35,45 +34,6 @@ use crate::format::schema::{self, Field};
 
 /// Row groups of this size are copied without decoding them, if nothing in them changes.
 const COPIED_BYTES_MIN: i64 = 8 << 20;
-
-/// Selects rows of a table.
-pub trait RowFilter: Send + Sync {
-    /// Whether a row is selected. `key` is `None` for all rows unless [`needs_keys`](Self::needs_keys).
-    fn selects(&self, partition: PartitionIndex, offset: Offset, key: Option<&[u8]>) -> bool;
-
-    /// Whether the selection depends on keys.
-    fn needs_keys(&self) -> bool {
-        false
-    }
-}
-
-impl<F: Fn(PartitionIndex, Offset) -> bool + Send + Sync> RowFilter for F {
-    fn selects(&self, partition: PartitionIndex, offset: Offset, _: Option<&[u8]>) -> bool {
-        self(partition, offset)
-    }
-}
-
-impl Input {
-    /// Leaves out the rows that a filter selects, and returns their partitions and offsets.
-    pub(crate) fn drop_rows(
-        &mut self,
-        filter: &dyn RowFilter,
-    ) -> Result<Vec<(PartitionIndex, Offset)>, LakeError> {
-        let mut dropped = std::mem::take(&mut self.dropped);
-        let mut selected = Vec::new();
-        self.scan(filter.needs_keys(), |row| {
-            if let Some(record) = row
-                .record
-                .filter(|it| filter.selects(it.partition, it.offset, row.key))
-            {
-                dropped.insert(row.position);
-                selected.push((record.partition, record.offset));
-            }
-        })?;
-        self.dropped = dropped;
-        Ok(selected)
-    }
-}
 
 /// One row group of an input.
 #[derive(Clone, Copy)]

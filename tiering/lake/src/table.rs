@@ -253,6 +253,7 @@ impl Table {
         let mut add = |uri: &str| files.folder.key_of(uri).into_iter().for_each(&mut each);
         metadata
             .previous_files()
+            .chain(metadata.statistics_files())
             .chain([version.location()])
             .for_each(&mut add);
         // Most manifests are in many snapshots.

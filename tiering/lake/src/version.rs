@@ -14,6 +14,7 @@ use crate::format::metadata::Metadata;
 use crate::format::metrics::OWN_IDS;
 use crate::format::schema::{DELETED_PATH_ID, KEY_ID, OFFSET_ID};
 use crate::progress::{self, Progress};
+use crate::rewrite::RecordId;
 
 /// Counts the keeper's searches for unused files. See [`Version::generation`].
 pub(crate) const GENERATION_PROPERTY: &str = "klamm.generation";
@@ -114,6 +115,16 @@ impl Version {
     /// How far a partition is listed; `None` before its first commit.
     pub fn progress(&self, partition: PartitionIndex) -> Option<Progress> {
         self.progress.get(&partition).copied()
+    }
+
+    /// Whether a record is below the position of its partition.
+    pub(crate) fn has_listed(&self, record: RecordId) -> bool {
+        self.progress(record.partition)
+            .is_some_and(|listed| record.offset < listed.end)
+    }
+
+    pub(crate) fn has_column(&self, id: i32) -> bool {
+        self.metadata.columns.iter().any(|column| column.id == id)
     }
 
     /// Whether another engine has changed the table's files, and so may have deleted or added rows.

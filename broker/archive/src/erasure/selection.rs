@@ -1,23 +1,27 @@
 //! The records that a user wants to erase.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use klamm_admin_api::job::ErasureRequest;
-use klamm_lake::RowFilter;
+use klamm_lake::{RecordId, RowFilter};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 
 /// The largest batch that is decompressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
+/// The leader of this partition erases the rows that engines have added, and reports them as its own.
+pub(super) const PARTITION_OF_OTHERS: PartitionIndex = PartitionIndex(0);
 
 /// Keys and offsets. It has no `Debug`, so that keys cannot end up in a log.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Selection {
     keys: BTreeSet<Vec<u8>>,
     offsets: BTreeSet<(i32, i64)>,
     /// The partitions to search, each with its end when the search began. Later records are not selected.
-    ends: BTreeMap<PartitionIndex, Offset>,
+    /// `None` stands for all records of all partitions.
+    ends: Option<BTreeMap<PartitionIndex, Offset>>,
 }
 
 impl Selection {
@@ -39,12 +43,30 @@ impl Selection {
                 .collect::<Option<_>>()
                 .ok_or("keys have to be in Base64")?,
             offsets: request.offsets.iter().copied().collect(),
-            ends: BTreeMap::new(),
+            ends: None,
         })
     }
 
     pub(super) fn below(self, ends: BTreeMap<PartitionIndex, Offset>) -> Self {
-        Self { ends, ..self }
+        Self {
+            ends: Some(ends),
+            ..self
+        }
+    }
+
+    /// Also selects the rows of these records, whose keys an engine may have changed or dropped.
+    pub(super) fn add(&mut self, partition: PartitionIndex, offsets: &BTreeSet<Offset>) {
+        self.offsets
+            .extend(offsets.iter().map(|offset| (partition.0, offset.get())));
+    }
+
+    /// `None` if the partition is not searched.
+    fn end_of(&self, partition: PartitionIndex) -> Option<Offset> {
+        self.ends
+            .as_ref()
+            .map_or(Some(Offset::new(i64::MAX)), |ends| {
+                ends.get(&partition).copied()
+            })
     }
 
     /// Whether a range of offsets can have a selected record.
@@ -76,7 +98,7 @@ impl Selection {
         for record in batch.facts(&inflated) {
             let record = record.ok()?;
             let offset = batch.base_offset().plus(record.offset_delta.into());
-            match self.selects(partition, offset, record.key) {
+            match self.selects(Some(RecordId { partition, offset }), record.key) {
                 true => erased.push(offset),
                 false => kept.push(record),
             }
@@ -94,10 +116,26 @@ impl Selection {
 }
 
 impl RowFilter for Selection {
-    fn selects(&self, partition: PartitionIndex, offset: Offset, key: Option<&[u8]>) -> bool {
-        let is_named = self.offsets.contains(&(partition.0, offset.get()))
-            || key.is_some_and(|key| self.keys.contains(key));
-        is_named && self.ends.get(&partition).is_some_and(|end| offset < *end)
+    fn selects(&self, record: Option<RecordId>, key: Option<&[u8]>) -> bool {
+        let has_key = key.is_some_and(|key| self.keys.contains(key));
+        let Some(RecordId { partition, offset }) = record else {
+            return has_key && self.end_of(PARTITION_OF_OTHERS).is_some();
+        };
+        (has_key || self.offsets.contains(&(partition.0, offset.get())))
+            && Some(offset) < self.end_of(partition)
+    }
+
+    fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool {
+        let Some(ends) = &self.ends else {
+            return true;
+        };
+        let mut searched = ends
+            .keys()
+            .filter(|partition| partitions.contains(&partition.0.into()));
+        searched.any(|partition| {
+            let next = self.offsets.range((partition.0, *offsets.start())..).next();
+            self.needs_keys() || next.is_some_and(|next| *next <= (partition.0, *offsets.end()))
+        })
     }
 
     fn needs_keys(&self) -> bool {

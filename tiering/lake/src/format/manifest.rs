@@ -61,6 +61,14 @@ pub(crate) fn read(
     })
 }
 
+/// The URIs of all files in a manifest, or of all manifests in a list.
+pub(crate) fn described_files(content: &[u8]) -> Result<Vec<String>, FormatError> {
+    avro::read(content, |entry| {
+        let uri = entry.field(2).field(100).text().or(entry.field(500).text());
+        Ok(uri.unwrap_or_default().to_owned())
+    })
+}
+
 fn read_file(file: &Datum<'_>, spec: &PartitionSpec) -> Option<DataFile> {
     let numbers = |id| {
         file.field(id)

@@ -222,6 +222,13 @@ impl Metadata {
         entries.filter_map(|entry| entry["metadata-file"].as_str())
     }
 
+    /// The URIs of the statistics that engines have computed for partitions.
+    pub(crate) fn statistics_files(&self) -> impl Iterator<Item = &str> {
+        items(&self.json["partition-statistics"])
+            .iter()
+            .filter_map(|entry| entry["statistics-path"].as_str())
+    }
+
     /// The numbers of the next snapshot.
     pub(crate) fn next_snapshot(&self, random: u64) -> SnapshotNumbers {
         SnapshotNumbers {

@@ -5,7 +5,7 @@ use klamm_table::PartitionValue;
 use serde_json::{Value, json};
 
 use super::avro::{Datum, Output, optional};
-use super::schema::PlainColumn;
+use super::schema::{DAY_ID, PlainColumn};
 use super::value::{self, ValueType};
 
 /// A list of partition fields. Each manifest has one, and a table may use several at a time.
@@ -71,6 +71,11 @@ impl PartitionSpec {
                 .iter()
                 .zip(partition)
                 .all(|(field, value)| field.describes(value))
+    }
+
+    /// Whether it has other fields than `dt`.
+    pub(crate) fn has_values(&self) -> bool {
+        self.fields.iter().any(|field| field.source_id != DAY_ID)
     }
 
     /// Whether a manifest with this spec can be written again without losing its values.

@@ -16,8 +16,7 @@ use super::KeeperSettings;
 use crate::error::LakeError;
 use crate::folder::{FileOrigin, version_of};
 use crate::lake::Lake;
-use crate::table::Change;
-use crate::version::{GENERATION_PROPERTY, Version};
+use crate::version::Version;
 
 /// The shortest and the longest time between two searches, which is half the delete delay otherwise.
 const INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30 * 60));
@@ -112,12 +111,7 @@ impl Sweeper {
         (self.last, self.unused) = (Some((now, seen)), unused);
         if awaits_generation {
             let next = versions.rows.generation().max(versions.errors.generation()) + 1;
-            let change = Change::default().setting(GENERATION_PROPERTY, next);
-            for (table, _) in both {
-                table
-                    .commit(|base| (base.generation() < next).then(|| change.clone()))
-                    .await?;
-            }
+            lake.raise_generation(next).await?;
         }
         Ok(count)
     }

@@ -1,5 +1,5 @@
 use klamm_model::record_batch::BatchBuilder;
-use klamm_model::{LeaderEpoch, Timestamp, TopicId, TopicName};
+use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_table::{
     Edition, JsonSchema, RowRules, SchemaChanged, TableBuilder, TableConfig, TablePlan,
     TableSchema, ValueFormat,
@@ -117,7 +117,7 @@ proptest! {
         let (old, columns) = file(&values[..count], false, none);
         let (new, columns) = file(&values[count..], true, columns);
         let mut rewriter = Rewriter::new(&NewFile::of(key(), &new).unwrap().columns).unwrap();
-        let mut inputs = [old, new].map(|content| open(content));
+        let mut inputs = [old, new].map(open);
         for input in &mut inputs {
             let mut positions = Vec::new();
             input.scan(false, |row| {

@@ -1,11 +1,14 @@
 //! Erased rows are in no file afterwards, and all others stay.
 
+use std::cell::Cell;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use klamm_lake::{Keeper, RowFilter, RowSearch};
+use klamm_lake::{Keeper, Lake, RecordId, RowFilter, RowSearch};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
-use klamm_tiering::{ObjectName, ObjectStore};
+use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
 
 use crate::world::{TOPIC_ID, World, check_all, commits, tend};
 
@@ -13,8 +16,12 @@ use crate::world::{TOPIC_ID, World, check_all, commits, tend};
 struct Keys;
 
 impl RowFilter for Keys {
-    fn selects(&self, _: PartitionIndex, _: Offset, key: Option<&[u8]>) -> bool {
+    fn selects(&self, _: Option<RecordId>, key: Option<&[u8]>) -> bool {
         matches!(key, Some(b"k3" | b"k19"))
+    }
+
+    fn may_select(&self, _: RangeInclusive<i64>, _: RangeInclusive<i64>) -> bool {
+        true
     }
 
     fn needs_keys(&self) -> bool {
@@ -22,11 +29,44 @@ impl RowFilter for Keys {
     }
 }
 
-async fn search(world: &Arc<World>) -> RowSearch {
-    let mut search = RowSearch::new(world.clone(), TOPIC_ID, &[String::new()], Arc::new(Keys));
+/// Offsets in partition 0.
+pub(crate) struct Offsets(pub(crate) Vec<i64>);
+
+impl RowFilter for Offsets {
+    fn selects(&self, record: Option<RecordId>, _: Option<&[u8]>) -> bool {
+        record.is_some_and(|it| it.partition.0 == 0 && self.0.contains(&it.offset.get()))
+    }
+
+    fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool {
+        partitions.contains(&0) && self.0.iter().any(|offset| offsets.contains(offset))
+    }
+
+    fn needs_keys(&self) -> bool {
+        false
+    }
+}
+
+async fn search(
+    world: &Arc<World>,
+    lake: Option<&Arc<Lake>>,
+    filter: impl RowFilter + 'static,
+) -> RowSearch {
+    let mut search = RowSearch::new(
+        world.clone(),
+        TOPIC_ID,
+        &[String::new()],
+        lake.cloned(),
+        Arc::new(filter),
+    );
     search.search().await.unwrap();
-    assert_eq!(search.damages, []);
+    assert_eq!(search.remains.first(), None);
     search
+}
+
+pub(crate) async fn erase(world: &Arc<World>, lake: &Arc<Lake>, filter: impl RowFilter + 'static) {
+    let mut search = search(world, Some(lake), filter).await;
+    search.erase().await.unwrap();
+    assert_eq!(search.remains.first(), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -35,19 +75,24 @@ async fn rows_leave_all_snapshots_although_a_merge_copies_them() {
         let world = World::new(seed);
         let lake = world.broker();
         world.fill(&lake, 0, 8).await;
-        let mut found = search(&world).await;
+        let mut found = search(&world, Some(&lake), Keys).await;
         assert_eq!(found.found.len(), 2);
         let merge = async {
             tokio::time::sleep(std::time::Duration::from_millis(seed * 8)).await;
             tend(&mut Keeper::default(), &world.broker(), 12_000).await
         };
-        let (erased, merged) = tokio::join!(found.erase(Some(&lake)), merge);
+        let (erased, merged) = tokio::join!(found.erase(), merge);
         erased.unwrap();
-        merged.unwrap();
+        // Without a committer, the erasure may delete a file that the keeper is about to read.
+        merged.ok();
         check_all(&lake, 0, (0..40).filter(|offset| ![3, 19].contains(offset))).await;
         // A merge that has failed may have written its file after the last search.
-        search(&world).await.erase(Some(&lake)).await.unwrap();
-        assert_eq!(search(&world).await.found.len(), 0, "seed {seed}");
+        erase(&world, &lake, Keys).await;
+        assert_eq!(
+            search(&world, None, Keys).await.found.len(),
+            0,
+            "seed {seed}"
+        );
     }
 }
 
@@ -58,17 +103,13 @@ async fn small_files_share_commits() {
     world.fill(&lake, 0, 40).await;
     let sequence = async || commits(&lake.rows).await;
     let before = sequence().await;
-    let in_each_file = |_: PartitionIndex, offset: Offset| offset.get() % 5 == 0;
-    let mut search = RowSearch::new(
-        world.clone(),
-        TOPIC_ID,
-        &[String::new()],
-        Arc::new(in_each_file),
-    );
-    search.search().await.unwrap();
-    search.erase(Some(&lake)).await.unwrap();
+    erase(&world, &lake, Offsets((0..200).step_by(5).collect())).await;
     check_all(&lake, 0, (0..200).filter(|offset| offset % 5 != 0)).await;
-    assert_eq!(sequence().await - before, 3, "the last ends the history");
+    assert_eq!(
+        sequence().await - before,
+        4,
+        "the first is a fence, and the last ends the history"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,8 +118,8 @@ async fn files_in_folders_keep_their_names_and_their_plans() {
     let plan = ObjectName::new(Offset::new(15), Offset::new(20), LeaderEpoch(0), 1).unwrap();
     let files = world.build(PartitionIndex(0), plan, false);
     world.put(&files).await;
-    search(&world).await.erase(None).await.unwrap();
-    assert_eq!(search(&world).await.found.len(), 0);
+    search(&world, None, Keys).await.erase().await.unwrap();
+    assert_eq!(search(&world, None, Keys).await.found.len(), 0);
     for file in files {
         let content = world.get_range(&file.key, 0..u64::MAX).await.unwrap();
         assert!(is_whole(&content));
@@ -87,4 +128,67 @@ async fn files_in_folders_keep_their_names_and_their_plans() {
             PlanNote::of_file(&file.content)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_erasure_by_offset_reads_only_the_files_that_can_have_it() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 20).await;
+    world.fill(&lake, 1, 5).await;
+    world.read.lock().clear();
+    erase(&world, &lake, Offsets(vec![50])).await;
+    let mut read = world.read.lock().clone();
+    read.retain(|key| key.as_str().ends_with(".parquet"));
+    assert_eq!(read.len(), 1, "{read:?}");
+    check_all(&lake, 0, (0..100).filter(|offset| *offset != 50)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn manifests_that_describe_an_erased_file_are_deleted_whoever_wrote_them() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    for key in world.keys(".avro").await {
+        let foreign =
+            ObjectKey::new(&key.as_str().replace("/metadata/s", "/metadata/engine")).unwrap();
+        let content = world.get_range(&key, 0..u64::MAX).await.unwrap();
+        world
+            .put_if_absent(&foreign, Arc::new(content))
+            .await
+            .unwrap();
+    }
+    let mut describing = world.keys(".avro").await;
+    // The first snapshot is empty.
+    describing.retain(|key| !key.as_str().contains("/engine1-"));
+    erase(&world, &lake, Keys).await;
+    assert_eq!(&world.keys(".avro").await & &describing, [].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_store_and_a_busy_committer_do_not_starve_an_erasure() {
+    let world = World::new(0);
+    let committer = world.broker();
+    world.fill(&committer, 0, 8).await;
+    world.latency_ms.store(500, Ordering::Relaxed);
+    let is_erased = Cell::new(false);
+    let write = async |partition| {
+        let mut plans = 0;
+        while !is_erased.get() {
+            world.fill(&committer, partition, 2).await;
+            plans += 2;
+            assert!(plans < 100, "the erasure does not end");
+        }
+    };
+    let erasure = async {
+        erase(
+            &world,
+            &world.broker_with(Some(&committer)),
+            Offsets(vec![3]),
+        )
+        .await;
+        is_erased.set(true);
+    };
+    tokio::join!(write(1), write(2), erasure);
+    check_all(&committer, 0, (0..40).filter(|offset| *offset != 3)).await;
 }

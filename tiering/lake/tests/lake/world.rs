@@ -44,6 +44,10 @@ pub(crate) struct World {
     millis: AtomicI64,
     /// Of 100 swaps of a table's metadata, this many take effect but get no response.
     pub(crate) lost_percent: AtomicU64,
+    /// The additional time of each request.
+    pub(crate) latency_ms: AtomicU64,
+    /// The objects that were read.
+    pub(crate) read: Mutex<BTreeSet<ObjectKey>>,
 }
 
 impl World {
@@ -54,6 +58,8 @@ impl World {
             // 2026-12-29T10:00:00Z
             millis: AtomicI64::new(1_798_538_400_000),
             lost_percent: AtomicU64::new(0),
+            latency_ms: AtomicU64::new(0),
+            read: Mutex::default(),
         })
     }
 
@@ -187,7 +193,8 @@ impl World {
     /// Lets other tasks run before and after a request.
     fn slowly<'a, T: Send + 'a>(&'a self, request: Completion<'a, T>) -> Completion<'a, T> {
         Box::pin(async move {
-            tokio::time::sleep(Duration::from_millis(self.below(3))).await;
+            let latency = self.latency_ms.load(Ordering::Relaxed);
+            tokio::time::sleep(Duration::from_millis(latency + self.below(3))).await;
             let result = request.await;
             tokio::time::sleep(Duration::from_millis(self.below(3))).await;
             result
@@ -309,6 +316,7 @@ impl ObjectStore for World {
     }
 
     fn get_range<'a>(&'a self, key: &'a ObjectKey, range: Range<u64>) -> Completion<'a, Bytes> {
+        self.read.lock().insert(key.clone());
         self.slowly(self.store.get_range(key, range))
     }
 

@@ -1,0 +1,105 @@
+//! Takes a step of an erasure in the tables of a topic, and adds up what was found.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_admin_api::job::{Erasure, ErasureStep, FoundRecords};
+use klamm_lake::{FoundRows, LakeError, RowSearch};
+use klamm_model::{Offset, PartitionIndex};
+
+use super::selection::PARTITION_OF_OTHERS;
+use crate::OpenArchive;
+
+/// The selected records and rows of one partition.
+#[derive(Default)]
+pub(super) struct Matches {
+    pub(super) records: BTreeSet<Offset>,
+    pub(super) objects: u64,
+    rows: BTreeSet<Offset>,
+    /// Rows that engines have added. Each copy counts, because nothing identifies them.
+    other_rows: u64,
+    files: u64,
+}
+
+/// Searches the tables, and erases from them if that is the step. `matches` has the partitions that are searched.
+pub(super) async fn take_step(
+    archive: &OpenArchive,
+    mut search: RowSearch,
+    step: &ErasureStep,
+    matches: &mut BTreeMap<PartitionIndex, Matches>,
+    report: &mut Erasure,
+) -> Result<(), LakeError> {
+    let erases = *step == ErasureStep::Erase;
+    // This is needed even if no rows were found, and one broker is enough.
+    let erases_traces = *step == ErasureStep::Check && matches.contains_key(&PARTITION_OF_OTHERS);
+    let searched = archive.run(async move {
+        search.search().await?;
+        let found = search.found.clone();
+        if erases {
+            search.erase().await?;
+        } else if erases_traces {
+            search.erase_traces().await?;
+        }
+        search.found = found;
+        Ok::<_, LakeError>(search)
+    });
+    let search = searched.await?;
+    search
+        .found
+        .values()
+        .for_each(|file| add_file(file, matches));
+    report.remains.extend(search.remains);
+
+    let store = archive.store.clone();
+    match archive
+        .run(async move { store.keeps_versions().await })
+        .await?
+    {
+        Some(false) => {}
+        Some(true) => report.remains.push(VERSIONING.to_owned()),
+        None => report.notes.push(VERSIONING_UNKNOWN.to_owned()),
+    }
+    Ok(())
+}
+
+const VERSIONING: &str = "the bucket has versioning: it keeps earlier versions of the objects until a rule with \
+    NoncurrentVersionExpiration removes them";
+const VERSIONING_UNKNOWN: &str = "the bucket may keep earlier versions of the objects: the brokers may not call \
+    s3:GetBucketVersioning";
+
+fn add_file(file: &FoundRows, matches: &mut BTreeMap<PartitionIndex, Matches>) {
+    let mut partitions = BTreeSet::new();
+    for record in &file.records {
+        matches
+            .entry(record.partition)
+            .or_default()
+            .rows
+            .insert(record.offset);
+        partitions.insert(record.partition);
+    }
+    if file.others > 0 {
+        matches.entry(PARTITION_OF_OTHERS).or_default().other_rows += file.others;
+        partitions.insert(PARTITION_OF_OTHERS);
+    }
+    for partition in partitions {
+        matches.entry(partition).or_default().files += 1;
+    }
+}
+
+impl Matches {
+    pub(super) fn summary(&self) -> FoundRecords {
+        let offsets = || {
+            self.records
+                .iter()
+                .chain(&self.rows)
+                .map(|offset| offset.get())
+        };
+        FoundRecords {
+            records: self.records.len() as u64,
+            objects: self.objects,
+            rows: self.rows.len() as u64 + self.other_rows,
+            files: self.files,
+            first_offset: offsets().min(),
+            last_offset: offsets().max(),
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Deletes the files with erased rows once their tables have replaced them, and the manifests that describe them.
+//!
+//! A manifest has the lowest and the highest value of each column, and a manifest list those of each partition field.
+//! Manifests are deleted first, so that an interrupted erasure still finds its rows when it is repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_tiering::{ObjectKey, StoreError};
+
+use super::RowSearch;
+use crate::error::LakeError;
+use crate::files::Files;
+use crate::folder::{FileOrigin, Side};
+use crate::format::manifest;
+use crate::lake::Lake;
+use crate::table::{Change, Table};
+use crate::version::Version;
+
+type Keys = BTreeSet<ObjectKey>;
+
+/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own are
+/// deleted no later than their files.
+struct Descriptions(BTreeMap<ObjectKey, Vec<ObjectKey>>);
+
+impl RowSearch {
+    pub(super) async fn purge(&mut self, lake: &Lake, erased: Keys) -> Result<(), LakeError> {
+        let mut kept = Keys::new();
+        for table in Side::ALL.map(|side| lake.table(side)) {
+            kept.extend(self.purge_manifests(table, &erased).await?);
+        }
+        lake.rows
+            .files
+            .delete_all(erased.difference(&kept).cloned().collect())
+            .await?;
+        let reason = "a tag, a branch or a delete file of the table, or gc.enabled=false, keeps";
+        self.remains
+            .extend(kept.iter().map(|key| format!("{reason} {key}")));
+        Ok(())
+    }
+
+    /// Returns the files that should be deleted, but that the table still uses.
+    async fn purge_manifests(&self, table: &Table, erased: &Keys) -> Result<Keys, LakeError> {
+        let files = &table.files;
+        // The commit comes before the listing, so that no manifest is added that describes an erased file.
+        let mut has_history = erased.is_empty();
+        loop {
+            if !has_history {
+                let change = Change {
+                    ends_history: true,
+                    ..Change::default()
+                };
+                table.commit(|_| Some(change.clone())).await?;
+            }
+            let mut listed = Keys::new();
+            files
+                .list(&files.folder.metadata_prefix(), |object| {
+                    listed.extend([object.key])
+                })
+                .await?;
+            let descriptions = Descriptions::read(files, &listed, &*table.current().await?).await?;
+            let missing = descriptions
+                .missing(files, |key| {
+                    listed.contains(key) || self.searched.contains(key)
+                })
+                .await?;
+            if has_history && missing.is_empty() {
+                return Ok(Keys::new());
+            }
+
+            let version = table.current().await?;
+            let mut used = Keys::new();
+            table.visit_used(&version, |key| used.extend([key])).await?;
+            let mut due = Keys::new();
+            if !has_history {
+                due.extend(
+                    listed
+                        .difference(&used)
+                        .filter(|key| is_obsolete(files, &version, key))
+                        .cloned(),
+                );
+            }
+            // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
+            // still wants to use it fails, because it began with an earlier version.
+            let gone = &(erased | &missing) - &used;
+            let tainted = descriptions.of_any(&gone);
+            if has_history && !tainted.is_disjoint(&used) {
+                has_history = false;
+                continue;
+            }
+            due.extend(&tainted - &used);
+            files
+                .delete_all(Vec::from_iter(&descriptions.of_any(&due) - &used))
+                .await?;
+            files.delete_all(Vec::from_iter(due)).await?;
+            return Ok(&(erased | &tainted) & &used);
+        }
+    }
+}
+
+/// Whether an unused file of the metadata may have values, and no commit needs it.
+fn is_obsolete(files: &Files, version: &Version, key: &ObjectKey) -> bool {
+    match files.folder.origin(key) {
+        Some(FileOrigin::Manifest { sequence }) => sequence <= version.metadata.sequence(),
+        _ => key.as_str().contains("/metadata/partition-stats-"),
+    }
+}
+
+impl Descriptions {
+    async fn read(files: &Files, listed: &Keys, version: &Version) -> Result<Self, LakeError> {
+        let is_foreign = |key: &&ObjectKey| {
+            key.as_str().ends_with(".avro") && files.folder.origin(key).is_none()
+        };
+        let mut keys: Keys = listed.iter().filter(is_foreign).cloned().collect();
+        // The entry of a removed file keeps its partition values.
+        for manifest in version
+            .manifests
+            .iter()
+            .filter(|manifest| manifest.has_removed_files())
+        {
+            if version
+                .metadata
+                .spec(manifest.spec_id)
+                .is_some_and(|spec| spec.has_values())
+            {
+                keys.extend(files.folder.key_of(&manifest.path));
+            }
+        }
+        let read = files.for_all(keys, |files, key| async move {
+            let uris = match files
+                .get_if_any(&key)
+                .await?
+                .filter(|content| !content.is_empty())
+            {
+                Some(content) => {
+                    manifest::described_files(&content).map_err(LakeError::damaged(&key))?
+                }
+                None => Vec::new(),
+            };
+            Ok((
+                key,
+                uris.iter()
+                    .flat_map(|uri| files.folder.key_of(uri))
+                    .collect(),
+            ))
+        });
+        Ok(Self(read.await?.into_iter().collect()))
+    }
+
+    /// The described files that do not exist.
+    async fn missing(
+        &self,
+        files: &Files,
+        is_known: impl Fn(&ObjectKey) -> bool,
+    ) -> Result<Keys, LakeError> {
+        let unknown: Keys = self
+            .0
+            .values()
+            .flatten()
+            .filter(|key| !is_known(key))
+            .cloned()
+            .collect();
+        let checked = files.for_all(unknown, |files, key| async move {
+            match files.store.head(&key).await {
+                Ok(_) => Ok(None),
+                Err(StoreError::NotFound(_)) => Ok(Some(key)),
+                Err(error) => Err(error.into()),
+            }
+        });
+        Ok(checked.await?.into_iter().flatten().collect())
+    }
+
+    /// Those that describe one of these files.
+    fn of_any(&self, keys: &Keys) -> Keys {
+        let matching = self
+            .0
+            .iter()
+            .filter(|(_, described)| described.iter().any(|key| keys.contains(key)));
+        matching.map(|(key, _)| key.clone()).collect()
+    }
+}

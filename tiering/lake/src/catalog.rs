@@ -159,11 +159,26 @@ impl Catalog {
         let next = base.after(update, &pointer.location)?;
         let version = version_of(&pointer.location).unwrap_or(0) + 1;
         let location = files.put_metadata(version, &next).await?;
-        let is_swapped = match self {
-            Self::Glue(glue) => glue.swap(files, pointer, &location, &next).await?,
-            _ => store::swap(files, pointer, &location).await?,
-        };
+        let is_swapped = self.swap(files, pointer, &location, &next).await?;
         Ok(is_swapped.then_some((location, next)))
+    }
+
+    /// Makes the metadata at `location` the current one. Returns `false` if the table has changed since `pointer` was read.
+    pub(crate) async fn swap(
+        &self,
+        files: &Files,
+        pointer: &Pointer,
+        location: &str,
+        metadata: &Metadata,
+    ) -> Result<bool, LakeError> {
+        match self {
+            Self::Store => store::swap(files, pointer, location).await,
+            Self::Glue(glue) => glue.swap(files, pointer, location, metadata).await,
+            Self::Rest(_) => Err(LakeError::Refused {
+                remedy: format!("drop its table {} first", pointer.name),
+                reason: "its metadata cannot be replaced".to_owned(),
+            }),
+        }
     }
 }
 

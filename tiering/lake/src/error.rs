@@ -46,8 +46,8 @@ pub enum LakeError {
     Outside(String),
     /// A column of new files does not fit the table's column with the same id.
     #[error(
-        "a column does not fit the table: undo the change of klamm.table.key.format, or of the table's \
-         schema column={column} table={table} files={files}"
+        "a column does not fit the table: run `klamm table rebuild` to get binary keys, or undo the change \
+         of the table's schema column={column} table={table} files={files}"
     )]
     Incompatible {
         /// The name of the column.
@@ -58,10 +58,14 @@ pub enum LakeError {
         files: String,
     },
     /// Another engine has given the table a feature that Klamm does not have.
-    #[error("Klamm cannot change a table with {0}: undo that with the engine that added it")]
+    #[error(
+        "Klamm cannot change a table with {0}: undo that with the engine that added it, or see `klamm table rebuild`"
+    )]
     Unsupported(String),
     /// A file of the table cannot be parsed.
-    #[error("a file of the table cannot be read: {reason} key={key}")]
+    #[error(
+        "a file of the table cannot be read: {reason}; restore it, or run `klamm table rebuild` key={key}"
+    )]
     Damaged {
         /// The file.
         key: ObjectKey,
@@ -71,6 +75,17 @@ pub enum LakeError {
     /// The table continues, but some earlier records may be missing from it, or be in it twice.
     #[error("the table may lack rows: run `klamm table rebuild` reason={0:?}")]
     Incomplete(String),
+    /// A rebuild would give up rows that cannot be read.
+    #[error("the rebuild needs --accept-loss: {0}")]
+    LossNotAccepted(String),
+    /// A rebuild cannot tell which rows are those of its records.
+    #[error(
+        "an engine has dropped kafka_partition or kafka_offset: drop the table from its catalogue, and rebuild it"
+    )]
+    WithoutOffsets,
+    /// The files of a rebuild may have rows that must not return.
+    #[error("an erasure, a recovery or a new committer has interrupted the rebuild: run it again")]
+    Overtaken,
     /// One of the other errors, as the committer has described it.
     #[error("{0}")]
     AtCommitter(String),

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_table::{TableFile, TableFileName};
-use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
+use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
 use crate::catalog::Catalog;
 use crate::committer::{Committer, CommitterLink, LockName, SharedLock};
@@ -275,9 +275,18 @@ impl Lake {
         let last = self.errors.current().await?;
         self.complete_redrives(&last).await?;
         let last = last.metadata.property(&property);
-        let mut note = (last.map_or(0, |last| parse_redrive(last).0) + 1).to_string();
-        let files = &self.rows.files;
         let table = self.rows.current().await?;
+        // The table of errors may have begun again.
+        let completed = table
+            .metadata
+            .property(&format!("{REDRIVEN_PROPERTY}{}", partition.0));
+        let number = last
+            .into_iter()
+            .chain(completed)
+            .map(|note| parse_redrive(note).0)
+            .max();
+        let mut note = (number.unwrap_or(0) + 1).to_string();
+        let files = &self.rows.files;
         for file in rows {
             // The commit that removes the errors cannot be undone, so the rows have to fit before it.
             let new = NewFile::of(file.key.clone(), &file.content)?;
@@ -347,10 +356,19 @@ impl Lake {
                     < number
             };
             if is_due(&rows) {
-                let added = self.rows.describe(keys).await?;
+                let added = match self.rows.describe(keys).await {
+                    // The table has begun again without its files. Its rebuild makes these rows, too.
+                    Err(LakeError::Store(StoreError::NotFound(_)))
+                        if rows.incompleteness().is_some() =>
+                    {
+                        Vec::new()
+                    }
+                    described => described?,
+                };
                 // An earlier version of Klamm has decided redrives without checking their keys.
                 let columns = ColumnChanges {
                     makes_keys_binary: added.iter().any(NewFile::has_binary_keys),
+                    ..ColumnChanges::default()
                 };
                 let change = Change {
                     added,

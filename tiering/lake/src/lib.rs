@@ -5,6 +5,7 @@
 //! may commit, even twice or late, and each record is in the table once.
 //!
 //! Start with [`Lake`], then [`Table`]. A [`Keeper`] merges small files and deletes unused ones,
+//! a [`Rebuild`] makes rows again,
 //! and a [`RowSearch`] erases rows, also from tables that are only folders.
 //! `format` has Iceberg's files, versions 2 and 3 of its specification, and `rewrite` turns Parquet files into
 //! other Parquet files. Both perform no IO.
@@ -22,6 +23,7 @@ mod folder;
 mod format;
 mod keeper;
 mod progress;
+mod rebuild;
 mod rewrite;
 mod version;
 
@@ -35,6 +37,10 @@ pub use format::data_file::{DataFile, NewFile};
 pub use keeper::{Keeper, KeeperReport, KeeperSettings};
 pub use lake::{Lake, LakeConfig};
 pub use progress::Progress;
+pub use rebuild::{
+    BuildOrder, BuildOutput, OffsetSummary, PartitionOutcome, Rebuild, RebuildOptions,
+    RebuildOutcome,
+};
 pub use rewrite::RecordId;
 pub use table::{Deletes, Registration, Table};
 pub use version::{LiveFile, Version};

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
 pub use self::deletes::Deletes;
-pub(crate) use self::reading::blocking;
+pub(crate) use self::reading::{blocking, rewriter_for};
 pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;

@@ -84,5 +84,5 @@ pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};
 pub use proposal::Proposal;
 pub use redrive::{NotRedriven, Redriven, offsets_of, redrive};
-pub use schema::{InvalidTableSchema, TableSchema};
+pub use schema::{FieldColumns, InvalidTableSchema, TableSchema};
 pub use shared_prefix::{FileOwner, OwnPlaces};

@@ -31,6 +31,15 @@ pub struct TableSchema {
     upgrade: Option<Upgrade>,
 }
 
+/// The columns of a field whose type has changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FieldColumns {
+    /// The name of the first.
+    pub name: String,
+    /// Their ids, the oldest first.
+    pub ids: Vec<i32>,
+}
+
 /// The state of a table when it got the rules of level 11.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Upgrade {
@@ -99,6 +108,11 @@ impl TableSchema {
     pub(crate) fn earlier_columns(&self) -> EarlierColumns<'_> {
         let of = |it: Upgrade| EarlierColumns::new(&self.columns, it.edition, it.next_id, RESERVED);
         self.upgrade.map(of).unwrap_or_default()
+    }
+
+    /// The fields that have several columns, also within structs.
+    pub fn retyped_fields(&self) -> Vec<FieldColumns> {
+        owners::retyped(&self.columns)
     }
 
     pub(crate) fn columns(&self) -> &[Column] {

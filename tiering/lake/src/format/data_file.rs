@@ -1,6 +1,7 @@
 //! What a table knows about one of its files.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -168,6 +169,23 @@ impl NewFile {
             columns: columns.into(),
             sequence: None,
         })
+    }
+
+    /// Adds the ids of the columns that have values, and of the fields around them.
+    pub(crate) fn collect_filled(&self, ids: &mut BTreeSet<i32>) {
+        fn collect(fields: &[Field], metrics: &Metrics, ids: &mut BTreeSet<i32>) {
+            for field in fields {
+                collect(field.kind.parts(), metrics, ids);
+                let has_values = metrics
+                    .0
+                    .get(&field.id)
+                    .is_some_and(|column| column.nulls != column.values);
+                if has_values || field.kind.parts().iter().any(|part| ids.contains(&part.id)) {
+                    ids.insert(field.id);
+                }
+            }
+        }
+        collect(&self.columns, &self.file.metrics, ids);
     }
 
     pub(crate) fn has_binary_keys(&self) -> bool {

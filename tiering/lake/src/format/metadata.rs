@@ -12,7 +12,7 @@ use std::sync::Arc;
 use klamm_model::Timestamp;
 use serde_json::{Value, json};
 
-pub(crate) use self::columns::ColumnChanges;
+pub(crate) use self::columns::{ColumnChanges, NameClaim};
 pub(crate) use self::specs::NextSpecs;
 use super::manifest_list::SnapshotNumbers;
 use super::partition::PartitionSpec;
@@ -99,6 +99,20 @@ impl Metadata {
             "refs": {}, "snapshots": [], "snapshot-log": [], "metadata-log": [],
         });
         Self::parse(json).expect("a new table is valid")
+    }
+
+    /// Lets a new table continue the sequence numbers of an earlier one, with further properties.
+    #[must_use]
+    pub(crate) fn continuing(
+        mut self,
+        sequence: i64,
+        properties: BTreeMap<String, String>,
+    ) -> Self {
+        self.json["last-sequence-number"] = sequence.into();
+        for (name, value) in properties {
+            self.json["properties"][name] = value.into();
+        }
+        self
     }
 
     pub(crate) fn parse(mut json: Value) -> Result<Self, LakeError> {

@@ -1,17 +1,19 @@
 //! Creates a table in its catalogue, and adds it again after it was dropped there or from another one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_model::PartitionIndex;
 use klamm_tiering::StoreError;
 
 use super::Table;
 use crate::catalog::{Catalog, Listing, TOPIC_PROPERTY, resolve};
 use crate::error::LakeError;
-use crate::folder::{uuid, version_of};
+use crate::folder::{FileOrigin, uuid, version_of};
 use crate::format::metadata::Metadata;
-use crate::version::Version;
+use crate::progress::{self, Progress};
+use crate::version::{INCOMPLETE_PROPERTY, Version};
 
 /// The result of adding a table to a catalogue again.
 pub struct Registration {
@@ -231,6 +233,43 @@ impl Table {
         missing
             .first()
             .map_or(Ok(()), |key| Err(LakeError::damaged(key)("it is missing")))
+    }
+
+    /// Replaces a table that cannot be read with an empty one at these positions.
+    pub(crate) async fn start_over(
+        &self,
+        positions: &BTreeMap<PartitionIndex, Progress>,
+    ) -> Result<Arc<Version>, LakeError> {
+        let files = &self.files;
+        // The numbers continue, so that the files of the old table can be told from those of running commits.
+        let mut last_version = 0;
+        let mut last_sequence = 0;
+        let prefix = files.folder.metadata_prefix();
+        let listed = files.list(&prefix, |object| match files.folder.origin(&object.key) {
+            Some(FileOrigin::Metadata { version }) => last_version = version.max(last_version),
+            Some(FileOrigin::Manifest { sequence }) => last_sequence = sequence.max(last_sequence),
+            _ => {}
+        });
+        listed.await?;
+        let properties = BTreeMap::from([
+            (progress::PROPERTY.to_owned(), progress::format(positions)),
+            (
+                INCOMPLETE_PROPERTY.to_owned(),
+                "it has begun again".to_owned(),
+            ),
+        ]);
+        let metadata = self.empty_metadata().continuing(last_sequence, properties);
+        let location = files.put_metadata(last_version + 1, &metadata).await?;
+        match self.resolve().await? {
+            Ok((pointer, _))
+                if self
+                    .catalog
+                    .swap(files, &pointer, &location, &metadata)
+                    .await? => {}
+            Ok(_) => return Err(LakeError::Contended),
+            Err(name) => drop(self.register(&name, &location, &metadata).await?),
+        }
+        self.current().await
     }
 
     fn empty_metadata(&self) -> Metadata {

@@ -129,6 +129,21 @@ impl Table {
     }
 }
 
+impl Version {
+    /// Whether its snapshot is that of an earlier version, or may have come from it.
+    pub(crate) fn descends_from(&self, earlier: &Self) -> bool {
+        earlier.metadata.snapshot().is_none_or(|ancestor| {
+            let line = ancestors_while(&self.metadata, self.metadata.snapshot(), |it| {
+                it.sequence > ancestor.sequence
+            });
+            // If the ancestor has expired, nothing speaks against it.
+            line.last().is_some_and(|oldest| {
+                oldest.id == ancestor.id || oldest.sequence > ancestor.sequence
+            })
+        })
+    }
+}
+
 fn is_own(snapshot: &Snapshot, operation: &str) -> bool {
     snapshot.is_own() && snapshot.summary()["operation"] == operation
 }

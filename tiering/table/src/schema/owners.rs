@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use klamm_schema::{Column, ColumnKind, Source, earlier_name, is_variant_of};
 
+use super::FieldColumns;
 use super::names::Depth;
 
 /// The part of the values that a field of a schema stands for.
@@ -68,4 +69,23 @@ fn is_contested(claimed: &[usize], claims: &[Vec<usize>]) -> bool {
     let rivals: Vec<_> = claims.iter().filter(is_rival).collect();
     let columns: BTreeSet<_> = rivals.iter().copied().flatten().collect();
     rivals.len() > columns.len()
+}
+
+/// The fields that own several of these columns, or of those within them.
+pub(super) fn retyped(columns: &[Column]) -> Vec<FieldColumns> {
+    let mut found = Vec::new();
+    for column in columns {
+        let owned = columns.iter().filter(|other| other.source == column.source);
+        let ids: Vec<_> = owned.map(|other| other.id).collect();
+        if column.source != Source::Unknown && ids.len() > 1 && ids[0] == column.id {
+            found.push(FieldColumns {
+                name: column.name.clone(),
+                ids,
+            });
+        }
+        if let ColumnKind::Struct(fields) = &column.kind {
+            found.extend(retyped(fields));
+        }
+    }
+    found
 }

@@ -17,6 +17,33 @@ const IDS_PROPERTY: &str = "klamm.column-ids";
 pub(crate) struct ColumnChanges {
     /// Whether `kafka_key` becomes binary. Parquet stores text in the same way, so all files stay readable.
     pub(crate) makes_keys_binary: bool,
+    pub(crate) name_claims: Vec<NameClaim>,
+}
+
+/// Lets a column swap names with the rival that has this name, if there is one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NameClaim {
+    pub(crate) id: i32,
+    pub(crate) name: String,
+    pub(crate) rivals: Vec<i32>,
+}
+
+impl NameClaim {
+    fn apply(&self, fields: &mut [Field]) {
+        let own = fields.iter().position(|field| field.id == self.id);
+        let rival = fields
+            .iter()
+            .position(|field| field.name == self.name && self.rivals.contains(&field.id));
+        if let (Some(own), Some(rival)) = (own, rival) {
+            fields[rival].name = std::mem::replace(&mut fields[own].name, self.name.clone());
+            fields.swap(own, rival);
+        }
+        for field in fields {
+            if let Kind::Struct(within) = &mut field.kind {
+                self.apply(within);
+            }
+        }
+    }
 }
 
 /// The columns of a table after a commit.
@@ -48,6 +75,20 @@ impl Metadata {
         }
         for file in files {
             schema::admit(&mut columns, file, &dropped)?;
+        }
+        // A partition field has the name of its column, and engines refuse it if another column has that.
+        let is_source = |id: &i32| {
+            self.specs
+                .iter()
+                .flat_map(|spec| &spec.fields)
+                .any(|field| field.source_id == *id)
+        };
+        for claim in changes
+            .name_claims
+            .iter()
+            .filter(|claim| !is_source(&claim.id) && !claim.rivals.iter().any(is_source))
+        {
+            claim.apply(&mut columns);
         }
         schema::collect_ids(&columns, &mut all_ids);
 

@@ -1,0 +1,442 @@
+//! Makes the rows of a topic's tables again from its records, while queries continue and new rows arrive.
+//!
+//! 1. [`Rebuild::begin`] notes where each partition ends.
+//! 2. The leaders turn records into files, one [`BuildOrder`] after the other.
+//! 3. [`Rebuild::finish`] adds these files, and removes the other rows of the same records, in one commit for each table.
+//!
+//! Only rows whose records were read are removed, so a rebuild loses nothing that the archive lacks.
+
+mod order;
+mod records;
+mod swapping;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use klamm_model::{Offset, PartitionIndex};
+use klamm_table::FieldColumns;
+
+pub use self::order::{BuildOrder, BuildOutput};
+use self::records::RecordSet;
+use self::swapping::{Scope, Survey};
+use crate::committer::LockGuard;
+use crate::error::LakeError;
+use crate::folder::Side;
+use crate::format::data_file::NewFile;
+use crate::format::metadata::{ColumnChanges, NameClaim};
+use crate::format::schema::{OFFSET_ID, PARTITION_ID};
+use crate::lake::Lake;
+use crate::progress::Progress;
+use crate::table::{Change, Replacement};
+use crate::version::{INCOMPLETE_PROPERTY, Version};
+
+/// The generation of the last rebuild that a table has committed.
+const REBUILT_PROPERTY: &str = "klamm.rebuilt";
+/// The reason why the tables are incomplete between the two commits.
+const UNFINISHED: &str = "a rebuild has not ended";
+/// How often a table is read, because other engines change its files meanwhile.
+const ATTEMPTS_MAX: usize = 5;
+
+/// What to rebuild, and the settings of the topic that matter for it.
+#[derive(Clone, Debug, Default)]
+pub struct RebuildOptions {
+    /// Days since 1970; `None` for the whole table. A record is rebuilt if its old or its new `dt` is among them.
+    pub days: Option<RangeInclusive<i32>>,
+    /// Whether nothing is written.
+    pub is_dry_run: bool,
+    /// Whether files and tables that cannot be read are given up.
+    pub accepts_loss: bool,
+    /// Whether `dt` comes from a field of the value.
+    pub has_time_column: bool,
+    /// Whether `klamm.table.key.format` is `binary`.
+    pub has_binary_keys: bool,
+}
+
+/// The effect of a rebuild.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RebuildOutcome {
+    /// Its effect on the rows and errors of each partition.
+    pub partitions: BTreeMap<PartitionIndex, PartitionOutcome>,
+    /// Sentences about the files and tables that cannot be read, and are given up.
+    pub losses: Vec<String>,
+    /// Sentences about other effects.
+    pub notes: Vec<String>,
+}
+
+/// The effect of a rebuild on one partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PartitionOutcome {
+    /// Records that were read again.
+    pub rebuilt: u64,
+    /// Those of them that neither table had.
+    pub returning: OffsetSummary,
+    /// Rows that stay, because the archive no longer has their records.
+    pub kept: OffsetSummary,
+    /// The change in the number of errors.
+    pub more_errors: i64,
+}
+
+/// Describes some offsets of a partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OffsetSummary {
+    /// Their number.
+    pub count: u64,
+    /// The lowest and the highest.
+    pub range: Option<RangeInclusive<u64>>,
+}
+
+/// A rebuild in progress. Dropping it leaves the tables as they were.
+pub struct Rebuild {
+    lake: Arc<Lake>,
+    options: RebuildOptions,
+    _rewrites: Option<LockGuard>,
+    /// The number in the names of new files; `None` in a dry run.
+    generation: Option<u64>,
+    /// The tables that can be read. In a dry run, the others count as empty.
+    readable: Vec<Side>,
+    /// Later records are left to the ordinary plans.
+    ends: BTreeMap<PartitionIndex, Offset>,
+    /// The records whose rows have one of the days now.
+    filed: RecordSet,
+    rebuilt: RecordSet,
+    files: Vec<NewFile>,
+    /// The ids of the columns and structs that have values in these files.
+    filled: BTreeSet<i32>,
+    outcome: RebuildOutcome,
+}
+
+impl Rebuild {
+    /// `positions` says up to where the group of each partition has completed its plans.
+    ///
+    /// # Errors
+    /// The catalogue or the store fails, or a table cannot be read and its loss is not accepted.
+    pub async fn begin(
+        lake: Arc<Lake>,
+        options: RebuildOptions,
+        positions: BTreeMap<PartitionIndex, Progress>,
+    ) -> Result<Self, LakeError> {
+        let mut rebuild = Self {
+            _rewrites: match options.is_dry_run {
+                true => None,
+                false => Some(lake.lock_rewrites().await),
+            },
+            lake: lake.clone(),
+            options,
+            generation: None,
+            readable: Vec::new(),
+            ends: positions
+                .iter()
+                .map(|(partition, at)| (*partition, at.end))
+                .collect(),
+            filed: RecordSet::default(),
+            rebuilt: RecordSet::default(),
+            files: Vec::new(),
+            filled: BTreeSet::new(),
+            outcome: RebuildOutcome::default(),
+        };
+        rebuild.open(Side::Rows, &positions).await?;
+        rebuild.open(Side::Errors, &BTreeMap::new()).await?;
+        if !rebuild.options.is_dry_run {
+            // An erasure raises the generation after its records have left the archive. So either they are not read
+            // from now on, or the new files are refused, or it finds them in the table.
+            rebuild.generation = Some(lake.fence_rewrites().await?);
+            lake.complete_redrives(&*lake.errors.current().await?)
+                .await?;
+        }
+        if rebuild.options.days.is_some() {
+            for side in rebuild.readable.clone() {
+                let survey = rebuild.survey(side, &Arc::default()).await?;
+                rebuild.filed.extend(survey.kept);
+            }
+        }
+        Ok(rebuild)
+    }
+
+    /// Checks that a table can be read. Otherwise it begins again, empty and at these positions.
+    async fn open(
+        &mut self,
+        side: Side,
+        positions: &BTreeMap<PartitionIndex, Progress>,
+    ) -> Result<(), LakeError> {
+        let table = self.lake.table(side);
+        let read = async {
+            let version = table.current().await?;
+            table.select(&version, |_| false).await?;
+            table.deletes(&version).await.map(|_| version)
+        };
+        let version = match read.await {
+            Err(
+                reason @ (LakeError::Dropped
+                | LakeError::Damaged { .. }
+                | LakeError::Unsupported(_)),
+            ) if self.options.days.is_none() => {
+                let loss = format!(
+                    "the table of {} begins again, with only the archive's records: {reason}",
+                    side.name()
+                );
+                self.outcome.losses.push(loss);
+                if self.options.is_dry_run {
+                    return Ok(());
+                }
+                self.check_losses()?;
+                table.start_over(positions).await?
+            }
+            read => read?,
+        };
+        if !version.has_column(PARTITION_ID) || !version.has_column(OFFSET_ID) {
+            return Err(LakeError::WithoutOffsets);
+        }
+        if side == Side::Rows {
+            // A leader is going to list the records that the table's position does not cover.
+            for (partition, end) in &mut self.ends {
+                *end = version
+                    .progress(*partition)
+                    .map_or(Offset::ZERO, |listed| listed.end.min(*end));
+            }
+        }
+        self.readable.push(side);
+        Ok(())
+    }
+
+    /// The order for the next records of a partition; `None` at its end.
+    pub fn order(&self, partition: PartitionIndex, from: Offset) -> Option<BuildOrder> {
+        let end = *self.ends.get(&partition).filter(|end| from < **end)?;
+        Some(BuildOrder::new(
+            from..end,
+            &self.options,
+            &self.filed.of(partition),
+            self.generation,
+        ))
+    }
+
+    /// Takes the result of an order, and returns the offset from which the next one begins.
+    pub fn add(&mut self, partition: PartitionIndex, output: BuildOutput) -> Offset {
+        self.rebuilt.add_runs(partition, &output.offsets);
+        for mut new in output.files {
+            if new.has_errors() {
+                self.outcome
+                    .partitions
+                    .entry(partition)
+                    .or_default()
+                    .more_errors += new.file.rows.cast_signed();
+            } else {
+                new.collect_filled(&mut self.filled);
+            }
+            // There may be very many files, and nearly all have the same columns.
+            if let Some(same) = self
+                .files
+                .iter()
+                .rfind(|known| known.columns == new.columns)
+            {
+                new.columns = same.columns.clone();
+            }
+            if !self.options.is_dry_run {
+                self.files.push(new);
+            }
+        }
+        Offset::new(output.end)
+    }
+
+    /// Puts the new files in the place of the old rows. `retyped` are the fields that have several columns.
+    ///
+    /// # Errors
+    /// The catalogue or the store fails, a loss is not accepted, or the tables have changed in another way than by new rows.
+    pub async fn finish(mut self, retyped: &[FieldColumns]) -> Result<RebuildOutcome, LakeError> {
+        let rebuilt = Arc::new(std::mem::take(&mut self.rebuilt));
+        let mut present = RecordSet::default();
+        let mut kept = RecordSet::default();
+        for side in self.readable.clone() {
+            let survey = match self.generation {
+                Some(generation) => self.swap(side, &rebuilt, generation, retyped).await?,
+                None => self.survey(side, &rebuilt).await?,
+            };
+            self.note(side, &survey, retyped);
+            present.extend(survey.replaced);
+            kept.extend(survey.kept);
+        }
+        if !self.options.is_dry_run {
+            self.note_complete().await?;
+        }
+        for partition in self.ends.keys().copied() {
+            let outcome = self.outcome.partitions.entry(partition).or_default();
+            outcome.rebuilt = rebuilt.of(partition).len();
+            outcome.returning = records::summary(&(rebuilt.of(partition) - present.of(partition)));
+            outcome.kept = records::summary(&kept.of(partition));
+        }
+        Ok(self.outcome)
+    }
+
+    /// Finds out what a table has, without changing it.
+    async fn survey(&self, side: Side, rebuilt: &Arc<RecordSet>) -> Result<Survey, LakeError> {
+        let table = self.lake.table(side);
+        let version = table.current().await?;
+        self.scope(side, rebuilt)
+            .examine(table, &version, &table.deletes(&version).await?, None)
+            .await
+    }
+
+    /// Commits the new files of one table.
+    async fn swap(
+        &self,
+        side: Side,
+        rebuilt: &Arc<RecordSet>,
+        generation: u64,
+        retyped: &[FieldColumns],
+    ) -> Result<Survey, LakeError> {
+        let table = self.lake.table(side);
+        let is_done = |version: &Version| {
+            version.metadata.property(REBUILT_PROPERTY) == Some(&generation.to_string())
+        };
+        let is_valid = |version: &Version| {
+            version.accepts_generation(generation)
+                && (side == Side::Errors || self.is_covered_by(version))
+        };
+        for _ in 0..ATTEMPTS_MAX {
+            let version = table.repaired().await?;
+            if !is_valid(&version) {
+                return Err(LakeError::Overtaken);
+            }
+            let deletes = table.deletes(&version).await?;
+            let mut replacement = Replacement::new(table, &version, &deletes);
+            replacement.change = self
+                .change(side, &version)
+                .setting(REBUILT_PROPERTY, generation);
+            let survey = self
+                .scope(side, rebuilt)
+                .examine(table, &version, &deletes, Some(&mut replacement))
+                .await?;
+            if let Some(loss) = survey.losses.first().filter(|_| !self.options.accepts_loss) {
+                return Err(LakeError::LossNotAccepted(loss.clone()));
+            }
+            replacement.change.columns.name_claims = self.name_claims(side, &survey, retyped);
+            // After a rollback, the table may have rows of these records in files that were not examined.
+            let is_due =
+                |base: &Version| is_valid(base) && !is_done(base) && base.descends_from(&version);
+            // The response to a successful commit may have been lost.
+            if replacement.commit(is_due).await? || is_done(&*table.current().await?) {
+                return Ok(survey);
+            }
+        }
+        Err(LakeError::Contended)
+    }
+
+    /// Whether no partition was taken back below its end.
+    fn is_covered_by(&self, rows: &Version) -> bool {
+        self.ends.iter().all(|(partition, end)| {
+            *end <= rows
+                .progress(*partition)
+                .map_or(Offset::ZERO, |listed| listed.end)
+        })
+    }
+
+    /// The new files and columns of a table.
+    fn change(&self, side: Side, version: &Version) -> Change {
+        let added = self
+            .files
+            .iter()
+            .filter(|new| new.has_errors() == (side == Side::Errors));
+        let columns = ColumnChanges {
+            makes_keys_binary: self.options.has_binary_keys,
+            ..ColumnChanges::default()
+        };
+        let change = Change {
+            added: added.cloned().collect(),
+            columns,
+            ..Change::default()
+        };
+        // Until the errors are committed too, a record that changes sides is in both tables or in neither.
+        match side == Side::Rows && version.incompleteness().is_none() {
+            true => change.setting(INCOMPLETE_PROPERTY, self.unfinished()),
+            false => change,
+        }
+    }
+
+    fn unfinished(&self) -> String {
+        match &self.options.days {
+            Some(days) => format!("{UNFINISHED}, for the days {days:?} since 1970"),
+            None => UNFINISHED.to_owned(),
+        }
+    }
+
+    /// Removes the reasons for a rebuild that this one has dealt with.
+    async fn note_complete(&self) -> Result<(), LakeError> {
+        let change = Change::default().setting(INCOMPLETE_PROPERTY, "");
+        let is_settled = |reason| {
+            self.options.days.is_none() || reason == LakeError::Incomplete(self.unfinished())
+        };
+        for table in [&self.lake.rows, &self.lake.errors] {
+            table
+                .commit(|base| {
+                    base.incompleteness()
+                        .is_some_and(is_settled)
+                        .then(|| change.clone())
+                })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// If all values of a field are in one of its columns afterwards, that column gets the field's first name.
+    fn name_claims(&self, side: Side, survey: &Survey, retyped: &[FieldColumns]) -> Vec<NameClaim> {
+        if side == Side::Errors || self.options.days.is_some() || survey.keeps_rows {
+            return Vec::new();
+        }
+        let claim = |field: &FieldColumns| {
+            let (filled, empty): (Vec<_>, _) =
+                field.ids.iter().partition(|id| self.filled.contains(id));
+            let [id] = filled.try_into().ok()?;
+            Some(NameClaim {
+                id,
+                name: field.name.clone(),
+                rivals: empty,
+            })
+        };
+        retyped.iter().filter_map(claim).collect()
+    }
+
+    fn note(&mut self, side: Side, survey: &Survey, retyped: &[FieldColumns]) {
+        let claims = self.name_claims(side, survey, retyped);
+        let outcome = &mut self.outcome;
+        outcome.losses.extend_from_slice(&survey.losses);
+        if side == Side::Errors {
+            for partition in self.ends.keys() {
+                outcome
+                    .partitions
+                    .entry(*partition)
+                    .or_default()
+                    .more_errors -= survey.replaced.of(*partition).len().cast_signed();
+            }
+        }
+        if survey.is_shared {
+            outcome.notes.push(format!(
+                "other engines have changed the table of {}: their updates and equality deletes of rebuilt rows are \
+                 undone too, and are not counted", side.name()));
+        }
+        for field in retyped.iter().filter(|_| side == Side::Rows) {
+            let name = &field.name;
+            outcome.notes.push(match claims.iter().any(|claim| field.ids.contains(&claim.id)) {
+                true => format!("{name} has changed its type: the new column takes this name, unless it is a partition field"),
+                false => format!("{name} has changed its type: its columns keep their names, and rebuilt rows use the one that fits"),
+            });
+        }
+    }
+
+    fn check_losses(&self) -> Result<(), LakeError> {
+        match self.outcome.losses.first() {
+            Some(loss) if !self.options.accepts_loss => {
+                Err(LakeError::LossNotAccepted(loss.clone()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn scope(&self, side: Side, rebuilt: &Arc<RecordSet>) -> Arc<Scope> {
+        Arc::new(Scope {
+            days: self.options.days.clone(),
+            ends: self.ends.clone(),
+            rebuilt: rebuilt.clone(),
+            corrects_days: side == Side::Errors || !self.options.has_time_column,
+        })
+    }
+}

@@ -1,0 +1,203 @@
+//! Goes through the old files of a table: removes the rows that were rebuilt, and corrects `dt` in the others.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_model::{Offset, PartitionIndex};
+use klamm_table::PartitionValue;
+use roaring::RoaringTreemap;
+
+use super::records::RecordSet;
+use crate::error::LakeError;
+use crate::format::data_file::DataFile;
+use crate::format::schema::DAY_ID;
+use crate::rewrite::{Input, RecordId, Rewriter};
+use crate::table::{Deletes, Replacement, Table, rewriter_for};
+use crate::version::{LiveFile, Version};
+
+/// The rows that a rebuild concerns.
+pub(super) struct Scope {
+    pub(super) days: Option<RangeInclusive<i32>>,
+    pub(super) ends: BTreeMap<PartitionIndex, Offset>,
+    pub(super) rebuilt: Arc<RecordSet>,
+    /// Whether `dt` is the day of `kafka_timestamp`, so that it can be corrected without the record.
+    pub(super) corrects_days: bool,
+}
+
+/// The contents of a table's old files.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// The rebuilt records that have rows.
+    pub(super) replaced: RecordSet,
+    /// The other records that have rows, within the days and below the ends.
+    pub(super) kept: RecordSet,
+    /// Whether there are such records, or rows that engines have added.
+    pub(super) keeps_rows: bool,
+    pub(super) is_shared: bool,
+    /// Sentences about the files that cannot be read, and leave the table.
+    pub(super) losses: Vec<String>,
+}
+
+/// The contents of one old file.
+#[derive(Default)]
+struct FileSurvey {
+    survey: Survey,
+    /// The positions of the rebuilt rows.
+    replaced: RoaringTreemap,
+    /// The right value of `dt` for each row.
+    days: Vec<Option<i32>>,
+    /// Whether one of the rows that stay has another value, or none in the file itself.
+    needs_days: bool,
+}
+
+enum FileChange {
+    None,
+    /// The file with the remaining rows, if there are any.
+    Replace(Option<Bytes>),
+}
+
+impl Scope {
+    /// Reads the files that the rebuild concerns, and adds their changes to `replacement` if there is one.
+    pub(super) async fn examine(
+        self: Arc<Self>,
+        table: &Table,
+        version: &Version,
+        deletes: &Deletes,
+        mut replacement: Option<&mut Replacement<'_>>,
+    ) -> Result<Survey, LakeError> {
+        let mut all = Survey {
+            is_shared: version.is_shared(),
+            ..Survey::default()
+        };
+        let is_concerned =
+            |it: &LiveFile| self.may_have_days(it.file()) || self.rebuilt.may_be_in(it.file());
+        for file in table.select(version, is_concerned).await? {
+            if file.lacks_records {
+                all.keeps_rows = true;
+                continue;
+            }
+            let scope = self.clone();
+            let rewrites = replacement.is_some();
+            let rewriter = can_change_days(version, deletes, &file)
+                .then(|| rewriter_for(version))
+                .transpose()?;
+            let listed = version.clone();
+            let examined = table.with_input(version, deletes, &file, move |input| {
+                let mut found = scope.survey(&input, &listed)?;
+                let survey = std::mem::take(&mut found.survey);
+                Ok((
+                    survey,
+                    if rewrites {
+                        found.change(input, rewriter)?
+                    } else {
+                        FileChange::None
+                    },
+                ))
+            });
+            let change = match examined.await {
+                Ok((survey, change)) => {
+                    all.replaced.extend(survey.replaced);
+                    all.kept.extend(survey.kept);
+                    all.keeps_rows |= survey.keeps_rows;
+                    change
+                }
+                // The rows of other days would not be made again.
+                Err(reason @ (LakeError::Damaged { .. } | LakeError::Outside(_)))
+                    if self.has_all_days(file.file()) =>
+                {
+                    all.losses.push(format!(
+                        "{} rows leave the table, and only the archive's records return: {reason}",
+                        file.file().rows
+                    ));
+                    FileChange::Replace(None)
+                }
+                Err(error) => return Err(error),
+            };
+            if let (Some(replacement), FileChange::Replace(rest)) = (&mut replacement, change) {
+                replacement.replace(vec![file], rest).await?;
+            }
+        }
+        Ok(all)
+    }
+
+    fn survey(&self, input: &Input, version: &Version) -> Result<FileSurvey, LakeError> {
+        let mut found = FileSurvey::default();
+        let stores_days = input.has_column(DAY_ID);
+        input.scan(false, |row| {
+            let mut day = row.day;
+            match row.record {
+                _ if input.dropped.contains(row.position) => {}
+                Some(record) if self.rebuilt.contains(record) => {
+                    found.survey.replaced.insert(record);
+                    found.replaced.insert(row.position);
+                }
+                Some(record) if self.is_below_end(record) && self.has_day(row.day) => {
+                    found.survey.kept.insert(record);
+                    found.survey.keeps_rows = true;
+                    day = row.record_day.filter(|_| self.corrects_days).or(day);
+                    found.needs_days |= day != row.day || !stores_days;
+                }
+                other => {
+                    found.survey.keeps_rows |=
+                        !other.is_some_and(|record| version.has_listed(record))
+                }
+            }
+            found.days.push(day);
+        })?;
+        Ok(found)
+    }
+
+    fn is_below_end(&self, record: RecordId) -> bool {
+        self.ends
+            .get(&record.partition)
+            .is_some_and(|end| record.offset < *end)
+    }
+
+    fn has_day(&self, day: Option<i32>) -> bool {
+        self.days
+            .as_ref()
+            .is_none_or(|days| day.is_some_and(|day| days.contains(&day)))
+    }
+
+    fn has_all_days(&self, file: &DataFile) -> bool {
+        self.has_day(file.day())
+    }
+
+    fn may_have_days(&self, file: &DataFile) -> bool {
+        match (&self.days, file.day(), file.metrics.range(DAY_ID)) {
+            (Some(days), Some(day), _) => days.contains(&day),
+            (Some(days), None, Some(bounds)) => {
+                *bounds.start() <= i64::from(*days.end())
+                    && i64::from(*days.start()) <= *bounds.end()
+            }
+            _ => true,
+        }
+    }
+}
+
+impl FileSurvey {
+    fn change(self, mut input: Input, rewriter: Option<Rewriter>) -> Result<FileChange, LakeError> {
+        input.dropped |= &self.replaced;
+        match rewriter.filter(|rewriter| self.needs_days && rewriter.accepts(&input)) {
+            Some(rewriter) => {
+                input.new_days = Some(self.days);
+                rewriter.convert(input).map(FileChange::Replace)
+            }
+            None if self.replaced.is_empty() => Ok(FileChange::None),
+            None => input.rest().map(FileChange::Replace),
+        }
+    }
+}
+
+/// Whether a file may move to another partition. Equality deletes would no longer apply to it there, and Klamm does
+/// not compute other transforms of `dt`.
+fn can_change_days(version: &Version, deletes: &Deletes, file: &LiveFile) -> bool {
+    let is_derived = |field: &PartitionValue| {
+        field.source_id == DAY_ID && field.transform != PartitionValue::IDENTITY
+    };
+    version.has_column(DAY_ID)
+        && !deletes.have_equality_for(file)
+        && !file.file().partition_values.iter().any(is_derived)
+}

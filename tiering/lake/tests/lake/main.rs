@@ -8,4 +8,5 @@ mod erasure;
 mod keeping;
 #[path = "../../../tests/archive/memory_store.rs"]
 mod memory_store;
+mod rebuilds;
 mod world;

@@ -1,0 +1,139 @@
+//! A rebuild leaves each record once, loses none that the archive lacks, and brings back none that was erased.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use klamm_lake::{Keeper, Lake, LakeError, Progress, Rebuild, RebuildOptions};
+use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
+use klamm_tiering::{ObjectName, ObjectStore};
+
+use crate::engines::{change, keep_only, snapshot_id};
+use crate::erasure::{Offsets, erase};
+use crate::world::{World, check_all, tend};
+
+const FIRST: PartitionIndex = PartitionIndex(0);
+
+/// Builds the files of a partition that is at this position, and whose archive begins at `start`.
+async fn prepare(
+    world: &Arc<World>,
+    at: Progress,
+    start: i64,
+    options: RebuildOptions,
+) -> Result<Rebuild, LakeError> {
+    let lake = world.broker();
+    let mut rebuild = Rebuild::begin(lake.clone(), options, [(FIRST, at)].into()).await?;
+    let mut next = Offset::new(start);
+    while let Some(order) = rebuild.order(FIRST, next) {
+        let range = ObjectName::new(next, next.plus(8), LeaderEpoch(0), 0).unwrap();
+        next = rebuild.add(
+            FIRST,
+            order
+                .write(&lake, world.build(FIRST, range, true), range.end())
+                .await?,
+        );
+    }
+    Ok(rebuild)
+}
+
+async fn trouble(lake: &Lake) -> Option<LakeError> {
+    tend(&mut Keeper::default(), lake, 1 << 20)
+        .await
+        .unwrap()
+        .damage
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeating_it_after_lost_responses_leaves_each_record_once() {
+    for seed in 0..6 {
+        let world = World::new(seed);
+        let lake = world.broker();
+        let mut at = world.fill(&lake, 0, 6).await;
+        world.fill(&lake, 1, 6).await;
+        tend(&mut Keeper::default(), &lake, 25_000).await.unwrap();
+        let mut is_done = false;
+        while !is_done {
+            let rebuild = prepare(&world, at, 12, RebuildOptions::default())
+                .await
+                .unwrap();
+            at = world.fill(&lake, 0, 1).await;
+            world.lost_percent.store(50, Ordering::Relaxed);
+            is_done = rebuild.finish(&[]).await.is_ok();
+            world.lost_percent.store(0, Ordering::Relaxed);
+            check_all(&lake, 0, 0..at.end.get()).await;
+        }
+        check_all(&lake, 1, 0..30).await;
+        assert_eq!(trouble(&lake).await, None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dry_run_tells_which_rows_return_and_which_the_archive_lacks() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    let early = snapshot_id(&lake).await;
+    let at = world.fill(&lake, 0, 2).await;
+    change(&world, &lake, |json| keep_only(json, early)).await;
+
+    let before = world.keys("").await;
+    let dry_run = RebuildOptions {
+        is_dry_run: true,
+        ..RebuildOptions::default()
+    };
+    let told = prepare(&world, at, 3, dry_run)
+        .await
+        .unwrap()
+        .finish(&[])
+        .await
+        .unwrap();
+    assert_eq!(world.keys("").await, before);
+    assert_eq!(told.partitions[&FIRST].kept.range, Some(0..=2));
+    assert_eq!(told.partitions[&FIRST].returning.range, Some(10..=18));
+
+    let rebuild = prepare(&world, at, 3, RebuildOptions::default())
+        .await
+        .unwrap();
+    assert_eq!(rebuild.finish(&[]).await, Ok(told));
+    check_all(&lake, 0, 0..20).await;
+    assert_eq!(trouble(&lake).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_that_is_erased_meanwhile_does_not_return() {
+    let world = World::new(0);
+    let lake = world.broker();
+    let at = world.fill(&lake, 0, 2).await;
+    let rebuild = prepare(&world, at, 0, RebuildOptions::default())
+        .await
+        .unwrap();
+    erase(&world, &lake, Offsets(vec![0])).await;
+    assert_eq!(rebuild.finish(&[]).await, Err(LakeError::Overtaken));
+    check_all(&lake, 0, 1..10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_files_are_given_up_only_on_request() {
+    for ending in [".parquet", ".avro", ".metadata.json", "version-hint.text"] {
+        let world = World::new(0);
+        let at = world.fill(&world.broker(), 0, 4).await;
+        for key in world.keys(ending).await {
+            world.delete(&key).await.unwrap();
+        }
+        let run = async |accepts_loss| {
+            let options = RebuildOptions {
+                accepts_loss,
+                ..RebuildOptions::default()
+            };
+            prepare(&world, at, 0, options).await?.finish(&[]).await
+        };
+        assert!(
+            matches!(run(false).await, Err(LakeError::LossNotAccepted(_))),
+            "{ending}"
+        );
+        assert!(!run(true).await.unwrap().losses.is_empty());
+        let lake = world.broker();
+        world.fill(&lake, 0, 2).await;
+        check_all(&lake, 0, 0..30).await;
+        assert_eq!(trouble(&lake).await, None);
+    }
+}

@@ -227,6 +227,11 @@ impl Admin {
         self.await_job(port, path, &begun)
     }
 
+    /// Runs a job on the first broker that answers. It has to be one that can be repeated on the next.
+    pub(crate) fn run_job_on_any(&self, path: &str, body: &str) -> Result<Value, CliError> {
+        self.first(|port| self.run_job(port, path, path, body))
+    }
+
     /// Waits for a job to finish. `begun` is the broker's answer to the request that started it.
     pub(crate) fn await_job(&self, port: &str, path: &str, begun: &str) -> Result<Value, CliError> {
         let read =

@@ -1,6 +1,7 @@
 //! `klamm table`: creates the tables of topics, and defines them in query engines.
 
 mod create;
+mod rebuild;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm table create orders --catalog glue:telemetry\n  \
     klamm table ddl orders --engine athena\n  \
     klamm table ddl orders --engine duckdb --errors\n  \
+    klamm table rebuild orders --from 2026-12-01 --dry-run\n  \
     klamm table redrive orders\n  \
     aws firehose describe-delivery-stream --delivery-stream-name orders > stream.json\n  \
     klamm table from-firehose stream.json > orders.properties\n  \
@@ -62,6 +64,8 @@ enum Action {
         /// The topic
         topic: String,
     },
+    /// Makes the rows of an Iceberg table again from the archive, with the current settings. Queries continue.
+    Rebuild(rebuild::Rebuild),
     /// Prints the IAM policy with which brokers register tables in Glue. Needs no broker.
     Policy {
         /// The database in Glue
@@ -150,6 +154,7 @@ impl Table {
     pub(crate) fn run(self, import_firehose: Import) -> Result<(), CliError> {
         let answer = match self.action {
             Action::Create(create) => return create.run(&self.admin),
+            Action::Rebuild(rebuild) => return rebuild.run(&self.admin),
             Action::Register { topic } => self.admin.post_to_any(
                 &format!("/iceberg/registration?topic={}", encoded(&topic)),
                 "",

@@ -45,6 +45,7 @@ use std::collections::btree_map::Entry;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_admin_api::job::PartitionResult;
 use klamm_data_plane::background::Background;
@@ -114,6 +115,8 @@ pub struct Archiver {
     pub redriving: Job,
     /// Runs that find or erase records.
     pub erasure: Job,
+    /// Runs that rebuild an Iceberg table.
+    pub rebuild: Job,
     /// One compaction at a time, because each needs memory for the keys of its partition.
     compaction_turns: Semaphore,
 }
@@ -169,6 +172,7 @@ impl Archiver {
             verification: Job::default(),
             redriving: Job::default(),
             erasure: Job::default(),
+            rebuild: Job::default(),
             compaction_turns: Semaphore::new(1),
         }
     }
@@ -206,6 +210,17 @@ impl Archiver {
     /// Returns the archive if it is open.
     pub fn opened(&self) -> Option<Rc<OpenArchive>> {
         self.opened.borrow().clone()
+    }
+
+    /// Opens the archive, and waits a few seconds for that. A broker without archived partitions may not have it open.
+    async fn await_opened(self: &Rc<Self>) -> Option<Rc<OpenArchive>> {
+        const PATIENCE: Duration = Duration::from_secs(5);
+        self.open_when_needed();
+        let deadline = self.shard.clock.now() + PATIENCE;
+        while self.place.is_some() && self.opened().is_none() && self.shard.clock.now() < deadline {
+            tokio::time::sleep(PATIENCE / 100).await;
+        }
+        self.opened()
     }
 
     /// Runs a future on the store's threads. Dropping the returned future cancels it.

@@ -288,7 +288,8 @@ async fn advance(
                 return Ok(false);
             }
         }
-        let end = records::end_of_next(archiver, partition).await?;
+        let from = self::end(&partition.driver());
+        let end = records::end_of_plan_from(archiver, partition, from).await?;
         let at = records::time_of(archiver, partition, end).await?;
         let schema = columns::latest(archiver, archive, partition)
             .await?

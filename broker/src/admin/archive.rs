@@ -3,12 +3,13 @@
 use std::rc::Rc;
 
 use hyper::StatusCode;
-use klamm_admin_api::job::ErasureRequest;
+use klamm_admin_api::job::{ErasureRequest, RebuildRequest};
 use klamm_admin_api::table::Sample;
 use klamm_admin_api::to_json;
 use klamm_archive::Archiver;
 use klamm_archive::erasure::{self, Selection};
 use klamm_archive::job::JobStartError;
+use klamm_archive::table::iceberg::rebuilding;
 use klamm_archive::table::{self, DefinitionRequest, proposing, redriving};
 use klamm_archive::{status, verification};
 use klamm_data_plane::shard::Shard;
@@ -30,6 +31,7 @@ pub(super) const VERIFICATION: StateOf =
     |broker, number| broker.archiver.verification.state(number);
 pub(super) const REDRIVING: StateOf = |broker, number| broker.archiver.redriving.state(number);
 pub(super) const ERASURE: StateOf = |broker, number| broker.archiver.erasure.state(number);
+pub(super) const REBUILD: StateOf = |broker, number| broker.archiver.rebuild.state(number);
 
 /// The largest body with keys to erase.
 const ERASURE_BYTES_MAX: usize = 16 << 20;
@@ -90,6 +92,15 @@ pub(super) async fn verify(call: Call<'_>) -> Outcome {
 /// `POST /tables/redriving?topic=orders`: starts to retry records that could not become rows.
 pub(super) async fn redrive(call: Call<'_>) -> Outcome {
     begin(call, redriving::begin).await
+}
+
+/// `POST /iceberg/rebuild`: starts to make the rows of a topic's Iceberg tables again.
+pub(super) async fn rebuild(mut call: Call<'_>) -> Outcome {
+    let body = call.read_body(BODY_BYTES_MAX).await?;
+    let request: RebuildRequest = serde_json::from_slice(&body).map_err(malformed)?;
+    let days = rebuilding::days_of(&request).map_err(malformed)?;
+    let begun = call.ask(async move |broker| rebuilding::begin(&broker.archiver, request, days));
+    job_response(begun.await?)
 }
 
 /// `POST /archive/erasure`: starts a step of erasing records. The keys are in the body, which is not logged.

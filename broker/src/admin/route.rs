@@ -10,7 +10,7 @@ use klamm_metadata::acl::{Operation, Resource};
 
 use self::Rule::{Alter, Describe, DescribeTopic, Open};
 use self::Service::{Cluster, Controller, Metrics, Own};
-use super::archive::{ERASURE, RECOVERY, REDRIVING, VERIFICATION};
+use super::archive::{ERASURE, REBUILD, RECOVERY, REDRIVING, VERIFICATION};
 use super::call::{Call, Outcome};
 use super::cluster::ClusterRoute;
 use super::{acls, archive, cluster, devices, iceberg, latency, mirrors, pushes, replays, routes};
@@ -56,6 +56,8 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("GET /iceberg/v1/config", Describe, Own(|_| Box::pin(iceberg::config()))),
     ("GET /iceberg/v1/namespaces", Describe, Own(|call| Box::pin(iceberg::namespaces(call)))),
     ("GET /iceberg/v1/namespaces/{*PATH}", Describe, Own(|call| Box::pin(iceberg::within_namespace(call)))),
+    ("GET /iceberg/rebuild", Describe, Own(|call| Box::pin(archive::state(call, REBUILD)))),
+    ("POST /iceberg/rebuild", Alter, Own(|call| Box::pin(archive::rebuild(call)))),
     ("POST /iceberg/registration", Alter, Own(|call| Box::pin(iceberg::register(call)))),
 
     ("GET /cluster", Describe, Cluster(ClusterRoute::Status)),

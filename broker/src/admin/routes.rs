@@ -56,6 +56,8 @@ POST /table-proposals/TOPIC\n\
 \x20                   the settings and columns of a table for the records in the body\n\
 GET /iceberg/v1/config, /iceberg/v1/namespaces/...\n\
 \x20                   all Iceberg tables, as a read-only catalogue with Iceberg's REST API\n\
+POST /iceberg/rebuild\n\
+\x20                   makes the rows of a topic's Iceberg tables again from the archive; GET shows the result\n\
 POST /iceberg/registration?topic=NAME\n\
 \x20                   adds a topic's Iceberg tables to its catalogue, after they were dropped or from another one\n\
 POST /tables/redriving?topic=NAME\n\

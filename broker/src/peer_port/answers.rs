@@ -1,7 +1,7 @@
 //! Answers the requests of other brokers.
 
 use klamm_archive::location;
-use klamm_archive::table::iceberg::committer;
+use klamm_archive::table::iceberg::{committer, rebuilding};
 use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request};
@@ -94,6 +94,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if let Request::CommitTable(group, query) = request {
         return committer::answer(&broker.archiver, group, query).await;
+    }
+    if let Request::RebuildTable(group, query) = request {
+        return rebuilding::answer(&broker.archiver, group, &query).await;
     }
     if let Request::Mirror(query) = request {
         return broker.mirrors.answer(&query).await;

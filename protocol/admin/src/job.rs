@@ -112,3 +112,49 @@ pub struct FoundRecords {
     pub first_offset: Option<i64>,
     pub last_offset: Option<i64>,
 }
+
+/// The body of `POST /iceberg/rebuild`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RebuildRequest {
+    pub topic: String,
+    /// The first day, such as `2026-12-01`.
+    pub from: Option<String>,
+    /// The last day.
+    pub to: Option<String>,
+    pub dry_run: bool,
+    /// Whether files and tables that cannot be read are given up.
+    pub accept_loss: bool,
+}
+
+/// The effect that a rebuild has had, or would have.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RebuildReport {
+    pub partitions: Vec<PartitionResult<RebuiltRows>>,
+    /// Sentences about the files and tables that are given up.
+    pub losses: Vec<String>,
+    /// Sentences about other effects.
+    pub notes: Vec<String>,
+}
+
+/// The effect on the rows and errors of one partition.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RebuiltRows {
+    /// Records that are read again.
+    pub rebuilt: u64,
+    /// Those of them that the tables lack, for example because an engine has deleted them.
+    pub returning: RowRange,
+    /// Rows that stay as they are, because the archive no longer has their records.
+    pub not_in_archive: RowRange,
+}
+
+/// Some rows of a partition. Others may lie between them.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RowRange {
+    pub count: u64,
+    pub first_offset: Option<u64>,
+    pub last_offset: Option<u64>,
+}

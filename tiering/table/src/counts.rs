@@ -80,6 +80,13 @@ impl TableCounts {
         self.last_error.take_if(|_| self.errors == 0);
     }
 
+    /// Takes the result of a rebuild, in which so many rows have become errors, or the other way round.
+    pub fn add_rebuild(&mut self, more_errors: i64) {
+        self.errors = self.errors.saturating_add_signed(more_errors);
+        self.rows = self.rows.saturating_add_signed(-more_errors);
+        self.last_error.take_if(|_| self.errors == 0);
+    }
+
     /// The counts as they are stored.
     pub fn to_json(&self) -> Value {
         let last_error = self.last_error.as_ref().map(|error| {

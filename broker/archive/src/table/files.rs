@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_model::archive::{ArchiveState, TablePart};
-use klamm_model::{Instant, LeaderEpoch};
+use klamm_model::{LeaderEpoch, RecordBatch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
     AbortedProducer, Audit, LastError, PlanNote, SchemaChanged, SchemaWanted, TableBuilder,
@@ -14,7 +14,6 @@ use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
 use super::iceberg::Listing;
 use super::records::{self, Records};
-use super::registry::Registry;
 use super::{TableError, columns, earlier, places, settings};
 use crate::Archiver;
 use crate::OpenArchive;
@@ -50,11 +49,7 @@ pub(super) async fn write(
     let epoch = partition.driver().leader_epoch();
     // The settings may change before the files are written.
     let topic = partition.config();
-    let mut config = settings::config_for_new_files(archiver, partition, &topic.table)?;
-    // The plan's size is not enough of a limit: its batches may be compressed, and a broker with more
-    // memory may have made it.
-    let affordable = archiver.memory().table_plan_bytes();
-    config.row_group_bytes = config.row_group_bytes.min(affordable);
+    let config = settings::config_for_new_files(archiver, partition, &topic.table)?;
     let schema = columns::of_version(archive, partition, part.schema).await?;
     let records = records::read(archiver, archive, partition, range).await?;
     let plan = TablePlan {
@@ -66,9 +61,7 @@ pub(super) async fn write(
         schema,
         aborted: records.aborted.iter().map(aborted).collect(),
     };
-    let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
-    let built = archive.run_blocking(move || build(plan, config, records, &registry, now));
-    let built = built.await?;
+    let built = build(archiver, archive, plan, config, records, |_| true).await?;
     if topic.table.is_iceberg {
         let files = match built {
             Ok(files) => files,
@@ -192,25 +185,39 @@ pub(crate) fn aborted(transaction: &AbortedTransaction) -> AbortedProducer {
     }
 }
 
-/// Builds the files. Takes long, and may send requests to the schema registry.
-fn build(
+/// Builds the files for the batches that `is_wanted` selects. May send requests to the schema registry.
+pub(super) async fn build(
+    archiver: &Archiver,
+    archive: &OpenArchive,
     plan: TablePlan,
-    config: TableConfig,
+    mut config: TableConfig,
     records: Records,
-    registry: &Registry,
-    now: Instant,
+    is_wanted: impl Fn(&RecordBatch) -> bool + Send + 'static,
 ) -> Result<Result<TableFiles, SchemaChanged>, TableError> {
-    let (range, subject) = (plan.range, plan.subject());
-    let mut builder = TableBuilder::new(plan, config);
-    records.each(range.base(), |batch| {
-        // The batches that were read from the archive may extend beyond the plan.
-        let is_planned = batch.base_offset() < range.end();
-        while is_planned && let Err(SchemaWanted(id)) = builder.add(batch) {
-            builder.learn(id, registry.schema(&subject, id, now)?.as_deref());
-        }
-        Ok(is_planned)
-    })?;
-    Ok(builder.finish())
+    // The plan's size is not enough of a limit: its batches may be compressed, and a broker with more
+    // memory may have made it.
+    let affordable = archiver.memory().table_plan_bytes();
+    config.row_group_bytes = config.row_group_bytes.min(affordable);
+    let registry = archiver.registry.clone();
+    let now = archiver.shard.clock.now();
+    let range = plan.range;
+    let subject = plan.subject();
+    let built = archive.run_blocking(move || {
+        let mut builder = TableBuilder::new(plan, config);
+        records.each(range.base(), |batch| {
+            // The batches that were read from the archive may extend beyond the plan.
+            let is_planned = batch.base_offset() < range.end();
+            while is_planned
+                && is_wanted(batch)
+                && let Err(SchemaWanted(id)) = builder.add(batch)
+            {
+                builder.learn(id, registry.schema(&subject, id, now)?.as_deref());
+            }
+            Ok(is_planned)
+        })?;
+        Ok(builder.finish())
+    });
+    built.await
 }
 
 /// Writes a file unless it exists: an earlier attempt may have written it, on this broker or under

@@ -6,6 +6,7 @@
 
 pub mod committer;
 mod leaders;
+pub mod rebuilding;
 pub(super) mod rounds;
 mod served;
 mod synchronizing;

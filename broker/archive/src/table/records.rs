@@ -27,14 +27,15 @@ pub(super) struct Records {
     pub(super) aborted: Vec<AbortedTransaction>,
 }
 
-/// Returns the end offset of the next plan.
-pub(super) async fn end_of_next(
+/// Returns the end offset of a plan that begins at `from`.
+pub(super) async fn end_of_plan_from(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
+    from: Offset,
 ) -> Result<Offset, TableError> {
     let bytes_max = super::plan_bytes(archiver, partition);
-    let (from, committed, log_start) = place(partition);
-    if from >= log_start {
+    let committed = partition.driver().decided_offset();
+    if from >= partition.driver().log_start_offset() {
         return Ok(end_in_log(archiver, partition, from..committed, bytes_max).await?);
     }
     let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
@@ -51,8 +52,7 @@ pub(super) async fn time_of(
     end: Offset,
 ) -> Result<Timestamp, TableError> {
     let now = archiver.shard.clock.wall();
-    let (_, _, log_start) = place(partition);
-    if end > log_start {
+    if end > partition.driver().log_start_offset() {
         return Ok(now);
     }
     let last = Offset::new(end.get() - 1);
@@ -63,14 +63,6 @@ pub(super) async fn time_of(
         0.. => written.min(now),
         _ => now,
     })
-}
-
-/// Returns the table's end, the offset below which records may become rows, and the log start
-/// offset.
-fn place(partition: &ArchivedPartition) -> (Offset, Offset, Offset) {
-    let driver = partition.driver();
-    let (committed, log_start) = (driver.decided_offset(), driver.log_start_offset());
-    (super::end(&driver), committed, log_start)
 }
 
 async fn end_in_log(

@@ -131,6 +131,8 @@ pub enum Request {
     },
     /// A query for the committer of an Iceberg table, which leads this partition. `klamm-lake` has its format.
     CommitTable(Group, Bytes),
+    /// A step of a table's rebuild for the leader of this partition, in JSON.
+    RebuildTable(Group, Bytes),
 }
 
 mod kind {
@@ -167,6 +169,7 @@ mod kind {
     pub(super) const SUSPECT_LOG: u8 = 31;
     pub(super) const LIST_STARTS: u8 = 32;
     pub(super) const COMMIT_TABLE: u8 = 33;
+    pub(super) const REBUILD_TABLE: u8 = 34;
 }
 
 impl Request {
@@ -189,7 +192,7 @@ impl Request {
             | Self::CheckLogs
             | Self::SuspectLog(_)
             | Self::ListStarts { .. } => Levels::HALF_FAILURES,
-            Self::CommitTable(..) => Levels::TABLE_COMMITS,
+            Self::CommitTable(..) | Self::RebuildTable(..) => Levels::TABLE_COMMITS,
             _ => Levels::FIRST,
         }
     }
@@ -277,6 +280,11 @@ impl Request {
             }
             Self::CommitTable(group, query) => {
                 out.put_u8(kind::COMMIT_TABLE);
+                put_group(&mut out, *group);
+                put_document(&mut out, query);
+            }
+            Self::RebuildTable(group, query) => {
+                out.put_u8(kind::REBUILD_TABLE);
                 put_group(&mut out, *group);
                 put_document(&mut out, query);
             }
@@ -376,6 +384,7 @@ impl Request {
             kind::CREATE_TOPIC => Self::CreateTopic(groups::take_topic(bytes)?),
             kind::MIRROR => Self::Mirror(bytes.try_split_u32()?),
             kind::COMMIT_TABLE => Self::CommitTable(take_group(bytes)?, bytes.try_split_u32()?),
+            kind::REBUILD_TABLE => Self::RebuildTable(take_group(bytes)?, bytes.try_split_u32()?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
@@ -498,6 +507,7 @@ mod tests {
             }),
             Request::Append(group, Bytes::from_static(b"batch")),
             Request::CommitTable(group, Bytes::from_static(b"{}")),
+            Request::RebuildTable(group, Bytes::from_static(b"{}")),
             Request::Mirror(Bytes::from_static(b"{}")),
             Request::CreateTopic(NewTopic {
                 num_partitions: 3,

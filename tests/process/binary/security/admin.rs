@@ -90,12 +90,13 @@ fn send(port: u16, user: &str, (method, path, body): Request) -> Answer {
 /// A method, a path and a body.
 type Request = (&'static str, &'static str, &'static str);
 
-const READS: [Request; 25] = [
+const READS: [Request; 26] = [
     ("GET", "/", ""),
     ("GET", "/log/level", ""),
     ("GET", "/archive", ""),
     ("GET", "/archive/verification", ""),
     ("GET", "/archive/erasure", ""),
+    ("GET", "/iceberg/rebuild", ""),
     ("GET", "/iceberg/v1/config", ""),
     ("GET", "/iceberg/v1/namespaces", ""),
     ("GET", "/iceberg/v1/namespaces/klamm/tables", ""),
@@ -130,7 +131,7 @@ const REPLAY: Request = (
     "/replays",
     r#"{"topic": "t", "to": ["again"], "name": "x", "create_target": true}"#,
 );
-const CHANGES: [Request; 21] = [
+const CHANGES: [Request; 22] = [
     ("PUT", "/cluster/brokers/self/duty", r#"{"duty": "full"}"#),
     ("DELETE", "/cluster/brokers/self", ""),
     ("POST", "/cluster/balance", ""),
@@ -145,6 +146,7 @@ const CHANGES: [Request; 21] = [
     ("PUT", "/log/level", "debug"),
     ("POST", "/archive/verification?topic=t", ""),
     ("POST", "/archive/erasure", "{}"),
+    ("POST", "/iceberg/rebuild", "{}"),
     ("POST", "/iceberg/registration?topic=t", ""),
     ("POST", "/recovery?trial=true", ""),
     ("POST", "/replays/x/pause", ""),

@@ -74,11 +74,6 @@ impl BuildOrder {
         Offset::new(self.offsets.start)..Offset::new(self.offsets.end)
     }
 
-    /// Whether nothing is written.
-    pub fn is_dry_run(&self) -> bool {
-        self.generation.is_none()
-    }
-
     /// Whether a batch may have a wanted record. Converting its values would take much longer than this.
     pub fn may_want(&self, batch: &RecordBatch, inflated_bytes_max: usize) -> bool {
         if self.days.is_none() || self.has_time_column {

@@ -70,7 +70,7 @@ impl Levels {
     pub(crate) const HALF_FAILURES: u8 = 12;
     /// The first level on which followers reply on the connection that their leader has made.
     pub(crate) const RETURNED_REPLIES: u8 = 13;
-    /// The first level on which one broker commits to an Iceberg table for all.
+    /// The first level on which one broker commits to an Iceberg table for all, and tables are rebuilt.
     pub(crate) const TABLE_COMMITS: u8 = 14;
 
     /// The newest level that both brokers support; `None` if they have none in common.

@@ -1,0 +1,123 @@
+//! `klamm table rebuild`: shows what a rebuild would change, asks, and has a broker carry it out.
+
+use std::io::{IsTerminal as _, stdin};
+
+use clap::Args;
+use klamm_admin_api::job::{PartitionResult, RebuildReport, RebuildRequest, RebuiltRows, RowRange};
+use serde_json::json;
+
+use crate::admin::{Admin, BrokerResponse};
+use crate::error::CliError;
+use crate::output::{Output, Printer, TypedColumn, ask, cell, note};
+
+const PATH: &str = "/iceberg/rebuild";
+
+/// `klamm table rebuild`.
+#[derive(Debug, Args)]
+pub(super) struct Rebuild {
+    /// The topic
+    topic: String,
+    /// The first day, such as 2026-12-01 [default: the first of the table]
+    #[arg(long, value_name = "DAY")]
+    from: Option<String>,
+    /// The last day [default: the last of the table]
+    #[arg(long, value_name = "DAY")]
+    to: Option<String>,
+    /// Give up files or a whole table that cannot be read; only the records in the archive return
+    #[arg(long)]
+    accept_loss: bool,
+    /// Only show what would change
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(short, long)]
+    yes: bool,
+}
+
+const COLUMNS: &[TypedColumn<PartitionResult<RebuiltRows>>] = &[
+    ("PARTITION", |it| cell(it.partition)),
+    ("REBUILT", |it| cell(it.result.rebuilt)),
+    ("DELETED OR MISSING, RETURN", |it| {
+        cell(described(&it.result.returning))
+    }),
+    ("NOT IN THE ARCHIVE, STAY", |it| {
+        cell(described(&it.result.not_in_archive))
+    }),
+];
+
+fn described(rows: &RowRange) -> String {
+    match rows.first_offset.zip(rows.last_offset) {
+        Some((first, last)) => format!("{} (offsets {first} to {last})", rows.count),
+        None => rows.count.to_string(),
+    }
+}
+
+impl Rebuild {
+    pub(super) fn run(self, admin: &Admin) -> Result<(), CliError> {
+        let mut printer = Printer::new(admin.options.output);
+        let is_json = admin.options.output == Output::Json;
+        let preview = self.run_job(admin, true)?;
+        // A program gets one line for each partition.
+        if !(is_json && self.yes) {
+            printer.rows(COLUMNS, &preview.partitions, "")?;
+            printer.flush()?;
+        }
+        preview
+            .notes
+            .iter()
+            .chain(&preview.losses)
+            .for_each(|text| note(text));
+        if self.dry_run {
+            return Ok(());
+        }
+        if !preview.losses.is_empty() && !self.accept_loss {
+            return Err(nothing_rebuilt(
+                "restore what cannot be read, or add --accept-loss",
+            ));
+        }
+        if !self.yes {
+            self.confirm()?;
+        }
+
+        let done = self.run_job(admin, false)?;
+        if is_json && self.yes {
+            printer.rows(COLUMNS, &done.partitions, "")?;
+        }
+        let count: u64 = done.partitions.iter().map(|row| row.result.rebuilt).sum();
+        note(&format!("rebuilt {count} records of {}", self.topic));
+        printer.flush()
+    }
+
+    fn run_job(&self, admin: &Admin, dry_run: bool) -> Result<RebuildReport, CliError> {
+        let request = RebuildRequest {
+            topic: self.topic.clone(),
+            from: self.from.clone(),
+            to: self.to.clone(),
+            dry_run,
+            accept_loss: self.accept_loss,
+        };
+        Ok(BrokerResponse::<RebuildReport>::of(
+            admin.run_job_on_any(PATH, &json!(request).to_string())?,
+        )?
+        .into_fields())
+    }
+
+    fn confirm(&self) -> Result<(), CliError> {
+        if !stdin().is_terminal() {
+            return Err(nothing_rebuilt(
+                "add --yes, because there is no terminal to ask",
+            ));
+        }
+        ask("Type the name of the topic to rebuild its table")?;
+        let mut answer = String::new();
+        stdin().read_line(&mut answer)?;
+        match answer.trim() == self.topic {
+            true => Ok(()),
+            false => Err(nothing_rebuilt("that is another name")),
+        }
+    }
+}
+
+fn nothing_rebuilt(reason: &str) -> CliError {
+    CliError::Usage(format!("nothing was rebuilt: {reason}"))
+}

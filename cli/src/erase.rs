@@ -34,6 +34,9 @@ pub struct Erase {
     /// Erase the records in a CSV file of partitions and offsets, or - for standard input
     #[arg(long, group = "records", value_name = "FILE")]
     offsets: Option<PathBuf>,
+    /// Erase from the tables of a deleted topic with this id; only needed if its name was used again
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    deleted_id: Option<String>,
     /// Only show what would be erased
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
@@ -134,6 +137,7 @@ impl Erase {
         let keys = self.key.iter().map(|key| BASE64_STANDARD.encode(key));
         Ok(ErasureRequest {
             topic: self.topic.clone(),
+            deleted_id: self.deleted_id.clone(),
             keys: keys.chain(self.key_base64.clone()).collect(),
             offsets: self
                 .offsets

@@ -12,6 +12,7 @@
 //! Each place is erased after those from which it could be filled again. So the steps can be repeated after
 //! any failure, and nothing has to be stored: a stored key would be another record of the person.
 
+mod deleted;
 mod records;
 mod selection;
 mod tables;
@@ -66,6 +67,12 @@ enum ErasureError {
          `kafka-delete-records.sh`, or wait for the local retention"
     )]
     OnlyOnDisks(String, Offset),
+    #[error("several deleted topics had this name: choose one with --deleted-id ids={0:?}")]
+    Ambiguous(String),
+    #[error(
+        "the topic is deleted, and its table was dropped from its catalogue: delete its folder from the archive folder={0}"
+    )]
+    Abandoned(String),
     #[error("records cannot be deleted from the disks error={0}")]
     Disks(ErrorCode),
     #[error(transparent)]
@@ -82,18 +89,35 @@ enum ErasureError {
     Lake(#[from] LakeError),
 }
 
-/// Starts a step. Fails if one is running.
-pub fn begin(
+/// Starts a step. Fails if one is running, or if there is no such topic and none has left a table.
+pub async fn begin(
     archiver: &Rc<Archiver>,
     request: ErasureRequest,
     selection: Selection,
 ) -> Result<Value, JobStartError> {
+    if is_for_deleted(archiver, &request)
+        && deleted::candidates(archiver, &request)
+            .await
+            .is_ok_and(|ids| ids.is_empty())
+    {
+        return Err(JobStartError::NoTopic(match request.deleted_id {
+            Some(id) => format!(
+                "{} that had the id {id} and has left a table",
+                request.topic
+            ),
+            None => request.topic,
+        }));
+    }
     archiver.open_when_needed();
     job::begin(
         archiver,
         |archiver| &archiver.erasure,
         run(archiver.clone(), request, selection),
     )
+}
+
+fn is_for_deleted(archiver: &Archiver, request: &ErasureRequest) -> bool {
+    request.deleted_id.is_some() || archiver.shard.image().topic(&request.topic).is_none()
 }
 
 async fn run(
@@ -103,6 +127,14 @@ async fn run(
 ) -> Result<Value, ErasureError> {
     if archiver.shard.image().level() < LAKE_LEVEL {
         return Err(ErasureError::Level);
+    }
+    if is_for_deleted(&archiver, &request) {
+        if request.step == ErasureStep::Check {
+            forget_cached(&archiver, &[]);
+        }
+        return Ok(to_json(
+            &deleted::take_step(&archiver, &request, selection).await?,
+        ));
     }
     let found: BTreeMap<_, _> = request.found.iter().copied().collect();
     let replicas = archiver
@@ -140,6 +172,9 @@ async fn run(
         )
         .await?;
         report.partitions = report_on_led(&archiver, &request.topic, results);
+        for id in deleted::ids(&archiver, &archive, &request.topic).await? {
+            report.notes.push(format!("a deleted topic with this name has left a table: erase there with --deleted-id {id}"));
+        }
     }
     if request.step == ErasureStep::Check {
         forget_cached(&archiver, &replicas);

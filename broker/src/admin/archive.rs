@@ -111,12 +111,8 @@ pub(super) async fn erase(mut call: Call<'_>) -> Outcome {
         malformed("the body must be a JSON object with topic, step, and keys or offsets")
     })?;
     let selection = Selection::of(&request).map_err(malformed)?;
-    let begun = call.ask(
-        async move |broker| match broker.shard.image().topic(&request.topic) {
-            Some(_) => erasure::begin(&broker.archiver, request, selection),
-            None => Err(JobStartError::NoTopic(request.topic)),
-        },
-    );
+    let begun =
+        call.ask(async move |broker| erasure::begin(&broker.archiver, request, selection).await);
     job_response(begun.await?)
 }
 

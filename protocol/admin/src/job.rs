@@ -62,6 +62,9 @@ pub struct Redrive {
 #[serde(default, deny_unknown_fields)]
 pub struct ErasureRequest {
     pub topic: String,
+    /// The id of a deleted topic with this name, whose tables are meant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted_id: Option<String>,
     pub step: ErasureStep,
     /// The keys of the records, in Base64.
     pub keys: Vec<String>,

@@ -112,7 +112,7 @@ impl Lakes {
 
 impl Archiver {
     /// The Iceberg tables of a topic.
-    pub(super) fn lake(
+    pub(crate) fn lake(
         &self,
         archive: &OpenArchive,
         (topic, topic_id): (&TopicName, TopicId),

@@ -139,8 +139,23 @@ pub(crate) async fn all_roots(
     archive: &OpenArchive,
     partition: &ArchivedPartition,
 ) -> Result<Vec<String>, StoreError> {
-    let (store, settings) = (archive.store.clone(), partition.config().table.clone());
-    let (topic, topic_id) = (partition.id().topic.clone(), partition.topic_id());
+    roots_of(
+        archive,
+        partition.id().topic.clone(),
+        partition.topic_id(),
+        partition.config().table.clone(),
+    )
+    .await
+}
+
+/// Like [`all_roots`], for a topic that need not exist.
+pub(crate) async fn roots_of(
+    archive: &OpenArchive,
+    topic: TopicName,
+    topic_id: TopicId,
+    settings: TableSettings,
+) -> Result<Vec<String>, StoreError> {
+    let store = archive.store.clone();
     let [rows, errors] = archive
         .run(async move { roots(&*store, &topic, topic_id, &settings).await })
         .await?;

@@ -67,7 +67,11 @@ pub(super) async fn within_namespace(call: Call<'_>) -> Outcome {
                     );
                     Ok(response::whole(StatusCode::OK, response::JSON, body))
                 }
-                Err(why) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)),
+                Err(why) => failure(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "ServiceUnavailableException",
+                    why,
+                ),
             }
         }
         [NAMESPACE, ..] => missing("NotFoundException", "this catalogue only has tables"),
@@ -79,7 +83,10 @@ pub(super) async fn within_namespace(call: Call<'_>) -> Outcome {
 }
 
 fn missing(kind: &str, message: impl ToString) -> Outcome {
-    let status = StatusCode::NOT_FOUND;
+    failure(StatusCode::NOT_FOUND, kind, message)
+}
+
+fn failure(status: StatusCode, kind: &str, message: impl ToString) -> Outcome {
     let error = json!({"message": message.to_string(), "type": kind, "code": status.as_u16()});
     Ok(response::json(status, &json!({ "error": error })))
 }

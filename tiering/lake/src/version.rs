@@ -12,7 +12,7 @@ use crate::format::manifest::Entry;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Metadata;
 use crate::format::metrics::OWN_IDS;
-use crate::format::schema::{DELETED_PATH_ID, KEY_ID, OFFSET_ID};
+use crate::format::schema::{DELETED_PATH_ID, KEY_ID, OFFSET_ID, athena};
 use crate::progress::{self, Progress};
 use crate::rewrite::RecordId;
 
@@ -110,6 +110,11 @@ impl Version {
     /// The metadata, in JSON.
     pub fn metadata_text(&self) -> String {
         self.metadata.to_text()
+    }
+
+    /// The expressions with which a view in Athena selects all columns of the table with the alias `t`.
+    pub fn athena_view_columns(&self) -> String {
+        athena::view_columns(&self.metadata.columns)
     }
 
     /// How far a partition is listed; `None` before its first commit.

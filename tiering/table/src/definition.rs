@@ -27,7 +27,7 @@ use crate::prefix::Prefix;
 use crate::schema::TableSchema;
 use crate::{fault, lineage};
 pub(crate) use athena::hive_type;
-pub use iceberg::IcebergDefinition;
+pub use iceberg::{AthenaTable, IcebergDefinition};
 use place::TableLocation;
 
 /// The kind of definition to write.
@@ -181,7 +181,7 @@ impl TableDefinition {
 
     /// A view of each key's latest row, for the table that [`ddl`](Self::ddl) defines.
     pub fn latest(&self, engine: Engine) -> Result<String, NoDefinition> {
-        latest::view(engine, &self.name, &format!("\"{}\"", self.name))
+        latest::view(engine, &self.name, &format!("\"{}\"", self.name), None)
     }
 
     /// The `TableInput` of Glue's API.

@@ -70,7 +70,8 @@ pub use checksum::is_whole;
 pub use config::{KeyFormat, TableConfig, ValueFormat};
 pub use counts::{LastError, TableCounts};
 pub use definition::{
-    Engine, IcebergDefinition, NoDefinition, TableDefinition, table_name, unique_table_name,
+    AthenaTable, Engine, IcebergDefinition, NoDefinition, TableDefinition, table_name,
+    unique_table_name,
 };
 pub use file::{NO_NANS_NOTE, TableFile, encoding, seal};
 pub use firehose::{FirehoseImport, NotFirehose};

@@ -8,7 +8,9 @@ use klamm_metadata::{TableSettings, TopicConfig};
 use klamm_model::{PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_settings::ArchivePlace;
 use klamm_storage::GroupId;
-use klamm_table::{Engine, IcebergDefinition, NoDefinition, TableConfig, TableDefinition};
+use klamm_table::{
+    AthenaTable, Engine, IcebergDefinition, NoDefinition, TableConfig, TableDefinition,
+};
 use klamm_tiering::{ArchiveOwner, PartitionArchive};
 
 use super::first_file::first_file;
@@ -80,10 +82,14 @@ pub async fn definition(
     {
         Some(served) => {
             let in_glue = match CatalogName::of(&config.table) {
-                Some(CatalogName::Glue { database }) if engine == Engine::Athena => Some((
-                    database.to_owned(),
-                    iceberg::load(archiver, &served).await?.name().to_owned(),
-                )),
+                Some(CatalogName::Glue { database }) if engine == Engine::Athena => {
+                    let version = iceberg::load(archiver, &served).await?;
+                    Some(AthenaTable {
+                        database: database.to_owned(),
+                        name: version.name().to_owned(),
+                        view_columns: version.athena_view_columns(),
+                    })
+                }
                 _ => None,
             };
             let table = IcebergDefinition {

@@ -3,6 +3,7 @@
 //! Files and table share the ids of their columns. Names may differ, because other engines can rename
 //! columns.
 
+pub(crate) mod athena;
 mod parquet;
 
 use std::collections::BTreeSet;

@@ -12,8 +12,19 @@ pub struct IcebergDefinition {
     pub catalog_url: String,
     /// The table's name there.
     pub name: String,
-    /// Its database and name in Glue, if it is there.
-    pub in_glue: Option<(String, String)>,
+    /// The table as Athena sees it; `None` for other engines, and if it is not in Glue.
+    pub in_glue: Option<AthenaTable>,
+}
+
+/// An Iceberg table in Glue.
+#[derive(Clone, Debug)]
+pub struct AthenaTable {
+    /// The database.
+    pub database: String,
+    /// Its name there.
+    pub name: String,
+    /// The expressions with which a view selects all its columns from the alias `t`.
+    pub view_columns: String,
 }
 
 impl IcebergDefinition {
@@ -52,14 +63,21 @@ impl IcebergDefinition {
 
     /// A view of each key's latest row.
     pub fn latest(&self, engine: Engine) -> Result<String, NoDefinition> {
-        latest::view(engine, &self.name, &self.table(engine)?)
+        latest::view(
+            engine,
+            &self.name,
+            &self.table(engine)?,
+            self.in_glue.as_ref().map(|glue| &*glue.view_columns),
+        )
     }
 
     /// How a query refers to the table.
     fn table(&self, engine: Engine) -> Result<String, NoDefinition> {
         let name = &self.name;
         Ok(match (engine, &self.in_glue) {
-            (Engine::Athena, Some((database, name))) => format!("\"{database}\".\"{name}\""),
+            (Engine::Athena, Some(AthenaTable { database, name, .. })) => {
+                format!("\"{database}\".\"{name}\"")
+            }
             (Engine::Athena, None) => return Err(NoDefinition::NotInGlue),
             // DuckDB cannot tell a catalogue from a schema with the same name.
             (Engine::DuckDb, _) => format!("{KLAMM}_catalog.{KLAMM}.\"{name}\""),

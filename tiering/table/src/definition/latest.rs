@@ -2,19 +2,25 @@
 
 use super::{Engine, NoDefinition};
 
-/// `name` is that of the table, and `table` is how a query refers to it.
+/// `name` is that of the table, and `table` is how a query refers to it. `columns` replaces `t.*`.
 ///
 /// Within a partition the highest offset wins, as in compaction. If partitions were added, a key can be in
 /// two, and then the one with the later record wins.
-pub(super) fn view(engine: Engine, name: &str, table: &str) -> Result<String, NoDefinition> {
+pub(super) fn view(
+    engine: Engine,
+    name: &str,
+    table: &str,
+    columns: Option<&str>,
+) -> Result<String, NoDefinition> {
     let view = match engine {
         Engine::CloudFormation | Engine::Glue => return Err(NoDefinition::NoViews),
         Engine::Spark => format!("TEMPORARY VIEW `{name}_latest`"),
         Engine::Athena | Engine::DuckDb | Engine::Trino => format!("VIEW \"{name}_latest\""),
     };
+    let columns = columns.unwrap_or("t.*");
     Ok(format!(
         "CREATE OR REPLACE {view} AS
-SELECT t.* FROM {table} t JOIN (
+SELECT {columns} FROM {table} t JOIN (
   SELECT kafka_partition, max(kafka_offset) AS last_offset,
     row_number() OVER (PARTITION BY kafka_key ORDER BY max(kafka_timestamp) DESC, kafka_partition) AS age
   FROM {table} WHERE kafka_key IS NOT NULL GROUP BY kafka_key, kafka_partition

@@ -55,14 +55,23 @@ pub(super) async fn time_of(
     if end > partition.driver().log_start_offset() {
         return Ok(now);
     }
-    let last = Offset::new(end.get() - 1);
-    let archived = read_archived(archiver, partition, last, 1).await?;
-    let last = batches(archived.records.records, last)?.pop();
-    let written = last.map_or(now, |batch| batch.header().max_timestamp());
-    Ok(match written.millis() {
-        0.. => written.min(now),
-        _ => now,
-    })
+    let from = super::end(&partition.driver());
+    let bytes_max = usize::try_from(super::plan_bytes(archiver, partition)).unwrap_or(usize::MAX);
+    let archived = read_archived(archiver, partition, from, bytes_max).await?;
+    let batches = batches(archived.records.records, from)?;
+    Ok(latest_plausible(
+        batches.iter().map(|batch| batch.header().max_timestamp()),
+        now,
+    ))
+}
+
+/// The latest time that has passed. The time of any single batch may come from a wrong clock, and would then put the
+/// rows of all others into its folder.
+fn latest_plausible(times: impl Iterator<Item = Timestamp>, now: Timestamp) -> Timestamp {
+    times
+        .filter(|time| (Timestamp(0)..=now).contains(time))
+        .max()
+        .unwrap_or(now)
 }
 
 async fn end_in_log(
@@ -167,4 +176,14 @@ impl Records {
         })?;
         goes_on.map(drop)
     }
+}
+
+#[test]
+fn one_wrong_clock_does_not_decide_the_time_of_a_plan() {
+    let time = |times: &[i64]| {
+        latest_plausible(times.iter().copied().map(Timestamp), Timestamp(1000)).millis()
+    };
+    assert_eq!(time(&[800, 801, 5]), 801);
+    assert_eq!(time(&[800, 9999]), 800);
+    assert_eq!(time(&[-1]), 1000);
 }

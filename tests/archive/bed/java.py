@@ -13,6 +13,8 @@ from .store import ACCESS_KEY, SECRET_KEY
 JAVA = ["java", "-Xmx1G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.timezone=UTC"]
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_REGION": "us-east-1"}
 CREDENTIAL = "klamm:a-secret"
+# The token that the catalogue accepts until `lose_responses` is called.
+FIRST_TOKEN = "t0"
 
 
 def file_io(store):

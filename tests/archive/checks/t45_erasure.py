@@ -1,10 +1,6 @@
 """Erased records are gone from every file of three brokers and their archive, and all other records stay."""
 
-import io
-
-import pyarrow.parquet
-
-from bed import lake, records
+from bed import lake, records, traces
 from bed.store import BUCKET
 from runner.programs import eventually
 
@@ -46,8 +42,29 @@ def check(world):
     eventually("the topic is restored", lambda: recovered.try_klamm("undelete", "folders").returncode == 0)
     has_the_others(world, recovered, store, "folders")
     assert not files_with_erased(world)
+    of_deleted_topic(world)
     reports_versions(world)
     return f"{len(ERASED)} records are gone from two topics, also after a recovery"
+
+
+def of_deleted_topic(world):
+    store = world.shared_directory("deleted")
+    cluster = world.cluster(store)
+    cluster.create("gone", **lake.ICEBERG)
+    records.produce(cluster, "gone", range(200), value=value)
+    cluster.wait_until_caught_up("gone")
+    location = lake.served(cluster, store).load_table("klamm.gone").location()
+    cluster.klamm("topic", "delete", "gone")
+    done = cluster.try_klamm("erase", "gone", "--key", KEY, "--yes")
+    assert done.returncode != 0 and "klamm undelete gone" in done.stderr, done
+
+    cluster.create("gone")
+    topic_id = location.split("/")[-2]
+    assert f"--deleted-id {topic_id}" in cluster.try_klamm("erase", "gone", "--key", KEY, "--yes").stderr
+    cluster.try_klamm("erase", "gone", "--deleted-id", topic_id, "--offsets", "-", "--yes", stdin="0,30\n")
+    assert not traces.files_with(["private"], store.directory / "iceberg")
+    assert world.duckdb(cluster, store, "gone").ask(f"SELECT count(*) FROM iceberg_scan('{location}')") == [(198,)]
+    assert "there is no topic" in cluster.try_klamm("erase", "never", "--key", KEY, "--yes").stderr
 
 
 def reports_versions(world):
@@ -73,18 +90,7 @@ def erase(cluster, topic):
 
 
 def files_with_erased(world):
-    """The producer does not compress, so the text is in logs as it is."""
-    found = []
-    for file in world.directory.rglob("*"):
-        try:
-            content = file.read_bytes()
-        except (FileNotFoundError, IsADirectoryError):
-            continue
-        if file.suffix == ".parquet":
-            content = repr(pyarrow.parquet.read_table(io.BytesIO(content)).to_pydict()).encode()
-        if b"private" in content:
-            found.append(file)
-    return found
+    return traces.files_with(["private"], world.directory)
 
 
 def has_the_others(world, cluster, store, topic):

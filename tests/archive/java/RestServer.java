@@ -16,6 +16,7 @@ import org.apache.iceberg.exceptions.NoSuchTableException;
 import org.apache.iceberg.jdbc.JdbcCatalog;
 import org.apache.iceberg.rest.CatalogHandlers;
 import org.apache.iceberg.rest.RESTCatalogProperties;
+import org.apache.iceberg.rest.requests.CommitTransactionRequestParser;
 import org.apache.iceberg.rest.requests.RegisterTableRequestParser;
 import org.apache.iceberg.rest.requests.UpdateTableRequestParser;
 import org.apache.iceberg.rest.responses.LoadTableResponse;
@@ -104,6 +105,13 @@ public class RestServer {
             return new Reply(200, "{\"defaults\": {}, \"overrides\": {\"prefix\": \"main\"}}");
         }
         try {
+            if (path.equals("/v1/main/transactions/commit")) {
+                // DuckDB commits in this way, even to one table.
+                for (var change : CommitTransactionRequestParser.fromJson(body).tableChanges()) {
+                    CatalogHandlers.updateTable(catalog, change.identifier(), change);
+                }
+                return new Reply(200, "{}");
+            }
             var table = table(path.substring(PREFIX.length()).split("/"), body);
             if (!body.isEmpty() && chance.nextDouble() < lostShare) {
                 losses++;

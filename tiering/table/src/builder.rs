@@ -258,8 +258,8 @@ impl TableBuilder {
         let Self {
             plan,
             audit,
-            rows,
-            errors,
+            mut rows,
+            mut errors,
             last_fault,
             ..
         } = self;

@@ -52,8 +52,8 @@ impl Files {
         }
     }
 
-    /// Number of files.
-    pub(crate) fn count(&self) -> usize {
+    /// Number of files. No row may follow.
+    pub(crate) fn count(&mut self) -> usize {
         match self {
             Self::Folders(files) => files.count(),
             Self::Partitions(files) => files.count(),

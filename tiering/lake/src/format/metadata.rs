@@ -60,17 +60,12 @@ pub(crate) struct Update {
     pub(crate) schema: Option<Value>,
     /// New partition specs.
     pub(crate) specs: Vec<PartitionSpec>,
+    /// The spec with which other engines write from now on.
+    pub(crate) default_spec_id: Option<i64>,
     pub(crate) snapshot: Value,
     pub(crate) properties: BTreeMap<String, String>,
     /// The ids of snapshots to remove.
     pub(crate) expired: BTreeSet<i64>,
-}
-
-impl Update {
-    /// The spec with which other engines write from now on: one that the topic's settings have brought.
-    fn default_spec(&self) -> Option<&PartitionSpec> {
-        self.specs.iter().rfind(|spec| spec.fields.len() > 1)
-    }
 }
 
 impl Metadata {
@@ -278,8 +273,8 @@ impl Metadata {
             .flat_map(|spec| &spec.fields)
             .map(|field| field.id);
         json["last-partition-id"] = field_ids.fold(self.last_partition_id(), i64::max).into();
-        if let Some(spec) = update.default_spec() {
-            json["default-spec-id"] = spec.id.into();
+        if let Some(id) = update.default_spec_id {
+            json["default-spec-id"] = id.into();
         }
         if let Some(first) = update.snapshot["first-row-id"].as_i64() {
             json["next-row-id"] =
@@ -340,8 +335,8 @@ impl Metadata {
         );
         updates.extend(
             update
-                .default_spec()
-                .map(|spec| json!({"action": "set-default-spec", "spec-id": spec.id})),
+                .default_spec_id
+                .map(|id| json!({"action": "set-default-spec", "spec-id": id})),
         );
         let mut main = self.main_at(&update.snapshot["snapshot-id"]);
         (main["action"], main["ref-name"]) = ("set-snapshot-ref".into(), "main".into());

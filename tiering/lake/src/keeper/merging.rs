@@ -16,6 +16,10 @@ const FAN_IN: u64 = 64;
 const PARTITION_FAN_IN: u64 = 16;
 /// Partitions of one day that keep small files of their own.
 const PARTITIONS_MAX: usize = 256;
+/// A day with fewer rows in its small files is sparse.
+const DAY_ROWS_MIN: u64 = 100;
+/// Earlier sparse days than so many are merged with each other. Wrong clocks would leave a file for each record otherwise.
+const SPARSE_DAYS_MAX: usize = 1000;
 /// Files in one merge.
 const FILES_MAX: usize = 1024;
 
@@ -50,7 +54,24 @@ impl Policy {
                 .push(file);
         }
         let mut bins = Vec::new();
-        for ((day, _), partitions) in days.into_iter().rev() {
+        let mut sparse_days = 0;
+        let mut strays: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ((day, of_topic), partitions) in days.into_iter().rev() {
+            let is_sparse = day.is_some()
+                && partitions
+                    .values()
+                    .flatten()
+                    .map(|it| it.file().rows)
+                    .sum::<u64>()
+                    < DAY_ROWS_MIN;
+            sparse_days += usize::from(is_sparse);
+            if is_sparse && sparse_days > SPARSE_DAYS_MAX {
+                strays
+                    .entry(of_topic)
+                    .or_default()
+                    .extend(partitions.into_values().flatten());
+                continue;
+            }
             let groups = without_surplus(partitions.into_values().collect());
             bins.extend(
                 groups
@@ -58,6 +79,11 @@ impl Policy {
                     .filter_map(|files| self.choose_in_day(day, files)),
             );
         }
+        bins.extend(
+            strays
+                .into_values()
+                .filter_map(|files| self.choose_in_day(None, files)),
+        );
         // Those that save most files come first, so that a busy partition cannot keep the others waiting.
         bins.sort_by_key(|bin| Reverse(bin.len()));
         let mut chosen = Vec::new();
@@ -224,6 +250,13 @@ mod tests {
         };
         assert!(bins(PARTITIONS_MAX).is_empty());
         assert_eq!(bins(PARTITIONS_MAX + 100), [100]);
+    }
+
+    #[test]
+    fn files_of_different_days_are_merged_only_if_too_many_have_few_rows() {
+        let days = |count| Vec::from_iter((0..).take(count).map(|day| (1, day, 3000, 9)));
+        check(&days(SPARSE_DAYS_MAX), None);
+        check(&days(SPARSE_DAYS_MAX + 70), Some(70));
     }
 
     #[test]

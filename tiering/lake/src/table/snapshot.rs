@@ -17,6 +17,9 @@ use crate::format::metadata::{ColumnChanges, NextSpecs, Update};
 use crate::format::metrics::MetricsLimits;
 use crate::version::{LiveFile, SHARED_PROPERTY, Version};
 
+/// The id of the spec that the topic's settings give. It becomes the default whenever it changes.
+const SPEC_PROPERTY: &str = "klamm.spec-id";
+
 /// The effect of a commit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Change {
@@ -115,7 +118,10 @@ pub(super) async fn write(
         .put(&key, manifest_list::write(&manifests, numbers))
         .await?;
 
+    let default_spec_id = own_spec(&change.added, &mut specs)
+        .filter(|id| metadata.property(SPEC_PROPERTY).unwrap_or("0") != id.to_string());
     let mut properties = change.properties;
+    properties.extend(default_spec_id.map(|id| (SPEC_PROPERTY.to_owned(), id.to_string())));
     properties.extend(next.properties);
     rollback::note(numbers, &mut properties);
     if base.is_shared() {
@@ -128,6 +134,7 @@ pub(super) async fn write(
     let update = Update {
         schema: next.json,
         specs: specs.into_added(),
+        default_spec_id,
         snapshot,
         properties,
         expired,
@@ -149,6 +156,18 @@ async fn removed_files(
     let obsolete = removal.files.iter().flat_map(|file| deletes.only_of(file));
     let is_unchanged = deletes.ids_of(&removal.files) == removal.deletes;
     Ok(is_unchanged.then(|| removal.files.iter().chain(obsolete).cloned().collect()))
+}
+
+/// The spec with all partition fields, if there are new files of records. Rewritten files keep older specs.
+fn own_spec(added: &[NewFile], specs: &mut NextSpecs) -> Option<i64> {
+    let of_records = added
+        .iter()
+        .filter(|new| !new.columns.is_empty())
+        .map(|new| &new.file.partition_values);
+    let longest = of_records
+        .max_by_key(|values| values.len())
+        .filter(|values| !values.is_empty())?;
+    Some(specs.admit(&mut longest.clone()))
 }
 
 /// Reserves ids for the rows of new manifests, and returns their number.

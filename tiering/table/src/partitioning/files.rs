@@ -1,13 +1,14 @@
 //! The files of a plan for an Iceberg table.
 //!
 //! Each row has its own day in the column `dt`. To limit the number of files, some files have fewer partition
-//! fields than the table. Engines then filter their rows by the columns.
+//! fields than the table. Engines then filter their rows by the columns. That is a last resort: some
+//! engines cannot overwrite or delete rows in such files.
 //!
 //! | rows | file | folder |
 //! |---|---|---|
 //! | of the first [`PARTITIONS_MAX`] combinations of day and values | one for each | `dt=DAY/NUMBER/` |
 //! | with other values, or in a table without further fields | one for each day | `dt=DAY/` |
-//! | of distant days with few rows, as wrong clocks give them | one for all | `mixed/` |
+//! | of distant days with few rows, if there are more than [`STRAY_DAYS_MAX`] | one for all | `mixed/` |
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -27,11 +28,13 @@ use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 
 /// Files with all partition fields in one plan.
-pub(super) const PARTITIONS_MAX: usize = 128;
-/// A distant day needs this many rows to get files of its own. Files of different days are never merged.
+pub(super) const PARTITIONS_MAX: usize = 256;
+/// A distant day with fewer rows is a stray one.
 pub(super) const DAY_ROWS_MIN: usize = 100;
 /// No further distant day gets files once this many days have some.
-const DAYS_MAX: usize = 64;
+const DAYS_MAX: usize = 400;
+/// More stray days come from wrong clocks, not from late records.
+const STRAY_DAYS_MAX: usize = 64;
 /// Days before that of the plan which are not distant. The day after it is not either.
 const RECENT_DAYS: i64 = 7;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -96,7 +99,7 @@ impl PartitionFiles {
         let strays = self.strays.entry(day).or_default();
         strays.push(row);
         if strays.len() >= DAY_ROWS_MIN && self.days.len() < DAYS_MAX {
-            for row in std::mem::take(strays) {
+            for row in self.strays.remove(&day).unwrap_or_default() {
                 self.append_to_day(day, row);
             }
         }
@@ -120,6 +123,12 @@ impl PartitionFiles {
 
     /// Encodes the rows in memory.
     pub(crate) fn end_row_groups(&mut self) {
+        if self.strays.len() <= STRAY_DAYS_MAX && self.days.len() < DAYS_MAX {
+            for (day, rows) in std::mem::take(&mut self.strays) {
+                rows.into_iter()
+                    .for_each(|row| self.append_to_day(day, row));
+            }
+        }
         let mut strays: Vec<_> = std::mem::take(&mut self.strays)
             .into_values()
             .flatten()
@@ -137,10 +146,10 @@ impl PartitionFiles {
             .for_each(FileWriter::end_row_group);
     }
 
-    /// Number of files.
-    pub(crate) fn count(&self) -> usize {
-        let has_mixed = self.mixed.is_some() || self.strays.values().any(|rows| !rows.is_empty());
-        self.days.values().map(BTreeMap::len).sum::<usize>() + usize::from(has_mixed)
+    /// Number of files. No row may follow.
+    pub(crate) fn count(&mut self) -> usize {
+        self.end_row_groups();
+        self.days.values().map(BTreeMap::len).sum::<usize>() + usize::from(self.mixed.is_some())
     }
 
     pub(crate) fn finish(mut self, note: &PlanNote) -> Vec<TableFile> {

@@ -118,7 +118,7 @@ fn the_day_comes_from_a_field_unless_that_is_null() {
     ];
     assert_eq!(
         files(&config("at", ""), records),
-        [file(&[TODAY], &[TODAY]), file(&[], &[1])]
+        [file(&[1], &[1]), file(&[TODAY], &[TODAY])]
     );
 }
 

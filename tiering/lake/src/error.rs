@@ -41,7 +41,7 @@ pub enum LakeError {
     /// The table refers to a file that the broker cannot reach.
     #[error(
         "the table refers to a file outside klamm.archive.url: all brokers need the URL that the table \
-         was created with file={0}"
+         was created with, and no engine may change its location file={0}"
     )]
     Outside(String),
     /// A column of new files does not fit the table's column with the same id.

@@ -18,6 +18,7 @@ use super::manifest_list::SnapshotNumbers;
 use super::partition::PartitionSpec;
 use super::schema::{self, DAY_ID, Field};
 use super::snapshot::Snapshot;
+use super::value::ValueType;
 use crate::error::LakeError;
 
 /// Earlier metadata files that the current one names.
@@ -149,13 +150,13 @@ impl Metadata {
 
     fn parse_specs(&self) -> Option<Vec<PartitionSpec>> {
         let mut columns = schema::plain_columns(&self.columns);
-        let parse = |columns: &[_]| -> Option<Vec<_>> {
+        let parse = |columns: &[_], unknown| -> Option<Vec<_>> {
             items(&self.json["partition-specs"])
                 .iter()
-                .map(|spec| PartitionSpec::parse(spec, columns))
+                .map(|spec| PartitionSpec::parse(spec, columns, unknown))
                 .collect()
         };
-        let specs = parse(&columns)?;
+        let specs = parse(&columns, None)?;
         if specs.iter().all(PartitionSpec::is_known) {
             return Some(specs);
         }
@@ -164,7 +165,8 @@ impl Metadata {
             self.all_schemas()
                 .flat_map(|earlier| schema::plain_columns(&earlier)),
         );
-        parse(&columns)
+        // If no schema has it, no filter can use its values. They only have to stay different from each other.
+        parse(&columns, Some(ValueType::Binary))
     }
 
     pub(crate) fn spec(&self, id: i64) -> Option<&PartitionSpec> {

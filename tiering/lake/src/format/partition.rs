@@ -26,8 +26,12 @@ pub(crate) struct SpecField {
 }
 
 impl PartitionSpec {
-    /// `columns` may have those of several schemas, the newest first.
-    pub(super) fn parse(spec: &Value, columns: &[PlainColumn]) -> Option<Self> {
+    /// `columns` may have those of several schemas, the newest first. Other columns count as having the type `unknown`.
+    pub(super) fn parse(
+        spec: &Value,
+        columns: &[PlainColumn],
+        unknown: Option<ValueType>,
+    ) -> Option<Self> {
         let field = |field: &Value| {
             let source_id = field["source-id"]
                 .as_i64()
@@ -41,7 +45,7 @@ impl PartitionSpec {
                 name: field["name"].as_str()?.to_owned(),
                 source_id: source_id.try_into().ok()?,
                 transform: transform.to_owned(),
-                kind: result_type(transform, source.and_then(|source| source.kind)),
+                kind: result_type(transform, source.map_or(unknown, |source| source.kind)),
             })
         };
         Some(Self {

@@ -45,10 +45,7 @@ pub(super) struct Step {
 
 impl NameMapping {
     pub(crate) fn of(metadata: &Metadata) -> Self {
-        let text = metadata
-            .property("schema.name-mapping.default")
-            .unwrap_or_default();
-        Self(Arc::new(serde_json::from_str(text).unwrap_or_default()))
+        Self(metadata.name_mapping().into())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Metadata, items};
 use crate::error::LakeError;
@@ -11,6 +11,7 @@ use crate::format::schema::{self, DAY_ID, Field, KEY_ID, Kind};
 /// The ids of all columns that Klamm has ever added, such as `1-12,1000-1003`. Those that the table lacks were
 /// dropped on purpose. Earlier schemas would show that too, but engines remove them.
 const IDS_PROPERTY: &str = "klamm.column-ids";
+const MAPPING_PROPERTY: &str = "schema.name-mapping.default";
 
 /// Changes of a schema that new files do not cause by themselves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,6 +94,15 @@ impl Metadata {
         schema::collect_ids(&columns, &mut all_ids);
 
         let mut properties = BTreeMap::from([(IDS_PROPERTY.to_owned(), format_ids(&all_ids))]);
+        if columns != self.columns
+            && let Value::Array(mut mapping) = self.name_mapping()
+        {
+            extend_mapping(&mut mapping, &columns);
+            properties.insert(
+                MAPPING_PROPERTY.to_owned(),
+                Value::from(mapping).to_string(),
+            );
+        }
         properties.retain(|name, value| self.property(name) != Some(value));
         let json = (columns != self.columns).then(|| self.schema_with(&columns));
         Ok(NextSchema {
@@ -100,6 +110,12 @@ impl Metadata {
             json,
             properties,
         })
+    }
+
+    /// The ids for the names in imported files; null if the table has none.
+    pub(crate) fn name_mapping(&self) -> Value {
+        serde_json::from_str(self.property(MAPPING_PROPERTY).unwrap_or_default())
+            .unwrap_or_default()
     }
 
     /// The columns of each schema that the metadata still has, the newest first.
@@ -129,6 +145,31 @@ impl Metadata {
     }
 }
 
+/// Adds the fields that a name mapping lacks. A name that is taken keeps its meaning.
+fn extend_mapping(mapping: &mut Vec<Value>, fields: &[Field]) {
+    for field in fields {
+        let has_name = |entry: &Value| {
+            items(&entry["names"])
+                .iter()
+                .any(|name| *name == field.name)
+        };
+        if !mapping
+            .iter()
+            .any(|entry| entry["field-id"] == field.id || has_name(entry))
+        {
+            mapping.push(json!({"field-id": field.id, "names": [field.name]}));
+        }
+        let entry = mapping
+            .iter_mut()
+            .find(|entry| entry["field-id"] == field.id);
+        if let Some(entry) = entry.filter(|_| !field.kind.parts().is_empty()) {
+            let mut within = items(&entry["fields"]).to_vec();
+            extend_mapping(&mut within, field.kind.parts());
+            entry["fields"] = within.into();
+        }
+    }
+}
+
 fn format_ids(ids: &BTreeSet<i32>) -> String {
     let own: Vec<_> = ids.range(..=DAY_ID).copied().collect();
     let runs = own.chunk_by(|id, next| id + 1 == *next);
@@ -154,6 +195,23 @@ fn a_dropped_column_stays_out_although_no_schema_has_it() {
     let mut metadata = Metadata::new("", "", ("a", "b"), klamm_model::Timestamp(0));
     let first = next(&metadata);
     assert!(first.columns.contains(&file[0]));
-    metadata.json["properties"] = serde_json::json!(first.properties);
+    metadata.json["properties"] = json!(first.properties);
     assert_eq!(next(&metadata).json, None);
+}
+
+#[test]
+fn new_fields_join_the_name_mapping() {
+    let text = |id, name| Field::new(id, name, false, Kind::primitive("string"));
+    let mut mapping = vec![json!({"field-id": 1, "names": ["a"]})];
+    extend_mapping(
+        &mut mapping,
+        &[
+            text(2, "a"),
+            Field::new(3, "b", false, Kind::Struct(vec![text(4, "c")])),
+        ],
+    );
+    assert_eq!(
+        mapping[1..],
+        [json!({"field-id": 3, "names": ["b"], "fields": [{"field-id": 4, "names": ["c"]}]})]
+    );
 }

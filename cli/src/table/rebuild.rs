@@ -43,6 +43,9 @@ const COLUMNS: &[TypedColumn<PartitionResult<RebuiltRows>>] = &[
     ("NOT IN THE ARCHIVE, STAY", |it| {
         cell(described(&it.result.not_in_archive))
     }),
+    ("BECOME ERRORS", |it| {
+        cell(described(&it.result.becoming_errors))
+    }),
 ];
 
 fn described(rows: &RowRange) -> String {

@@ -151,6 +151,8 @@ pub struct RebuiltRows {
     pub returning: RowRange,
     /// Rows that stay as they are, because the archive no longer has their records.
     pub not_in_archive: RowRange,
+    /// Rows that become errors with the current settings.
+    pub becoming_errors: RowRange,
 }
 
 /// Some rows of a partition. Others may lie between them.

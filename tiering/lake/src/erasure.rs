@@ -28,9 +28,11 @@ const FILES_IN_COMMIT: usize = 32;
 
 /// Selects rows of a table.
 pub trait RowFilter: Send + Sync {
-    /// Whether a row is selected. `record` is `None` for a row that an engine has added. `key` is `None` for all rows
-    /// unless [`needs_keys`](Self::needs_keys).
-    fn selects(&self, record: Option<RecordId>, key: Option<&[u8]>) -> bool;
+    /// Whether the row of a record is selected. `key` is `None` for all rows unless [`needs_keys`](Self::needs_keys).
+    fn selects(&self, record: RecordId, key: Option<&[u8]>) -> bool;
+
+    /// The same for a row that an engine has added. It may have the partition and offset of an unrelated record.
+    fn selects_other(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool;
 
     /// Whether a record with a partition and an offset in these ranges may be selected.
     fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool;

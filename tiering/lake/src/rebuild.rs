@@ -73,6 +73,8 @@ pub struct PartitionOutcome {
     pub returning: OffsetSummary,
     /// Rows that stay, because the archive no longer has their records.
     pub kept: OffsetSummary,
+    /// Rows that become errors with the current settings.
+    pub failing: OffsetSummary,
     /// The change in the number of errors.
     pub more_errors: i64,
 }
@@ -100,6 +102,8 @@ pub struct Rebuild {
     /// The records whose rows have one of the days now.
     filed: RecordSet,
     rebuilt: RecordSet,
+    /// Those of them that are errors now.
+    errors: RecordSet,
     files: Vec<NewFile>,
     /// The ids of the columns and structs that have values in these files.
     filled: BTreeSet<i32>,
@@ -131,6 +135,7 @@ impl Rebuild {
                 .collect(),
             filed: RecordSet::default(),
             rebuilt: RecordSet::default(),
+            errors: RecordSet::default(),
             files: Vec::new(),
             filled: BTreeSet::new(),
             outcome: RebuildOutcome::default(),
@@ -213,16 +218,9 @@ impl Rebuild {
     /// Takes the result of an order, and returns the offset from which the next one begins.
     pub fn add(&mut self, partition: PartitionIndex, output: BuildOutput) -> Offset {
         self.rebuilt.add_runs(partition, &output.offsets);
+        self.errors.add_runs(partition, &output.errors);
         for mut new in output.files {
-            if new.has_errors() {
-                self.outcome
-                    .partitions
-                    .entry(partition)
-                    .or_default()
-                    .more_errors += new.file.rows.cast_signed();
-            } else {
-                new.collect_filled(&mut self.filled);
-            }
+            new.collect_filled(&mut self.filled);
             // There may be very many files, and nearly all have the same columns.
             if let Some(same) = self
                 .files
@@ -244,7 +242,8 @@ impl Rebuild {
     /// The catalogue or the store fails, a loss is not accepted, or the tables have changed in another way than by new rows.
     pub async fn finish(mut self, retyped: &[FieldColumns]) -> Result<RebuildOutcome, LakeError> {
         let rebuilt = Arc::new(std::mem::take(&mut self.rebuilt));
-        let mut present = RecordSet::default();
+        let mut old_rows = RecordSet::default();
+        let mut old_errors = RecordSet::default();
         let mut kept = RecordSet::default();
         for side in self.readable.clone() {
             let survey = match self.generation {
@@ -252,7 +251,10 @@ impl Rebuild {
                 None => self.survey(side, &rebuilt).await?,
             };
             self.note(side, &survey, retyped);
-            present.extend(survey.replaced);
+            match side {
+                Side::Rows => old_rows = survey.replaced,
+                Side::Errors => old_errors = survey.replaced,
+            }
             kept.extend(survey.kept);
         }
         if !self.options.is_dry_run {
@@ -261,7 +263,13 @@ impl Rebuild {
         for partition in self.ends.keys().copied() {
             let outcome = self.outcome.partitions.entry(partition).or_default();
             outcome.rebuilt = rebuilt.of(partition).len();
-            outcome.returning = records::summary(&(rebuilt.of(partition) - present.of(partition)));
+            outcome.returning = records::summary(
+                &(rebuilt.of(partition) - old_rows.of(partition) - old_errors.of(partition)),
+            );
+            outcome.failing =
+                records::summary(&(self.errors.of(partition) & old_rows.of(partition)));
+            outcome.more_errors = self.errors.of(partition).len().cast_signed()
+                - old_errors.of(partition).len().cast_signed();
             outcome.kept = records::summary(&kept.of(partition));
         }
         Ok(self.outcome)
@@ -399,14 +407,9 @@ impl Rebuild {
         let claims = self.name_claims(side, survey, retyped);
         let outcome = &mut self.outcome;
         outcome.losses.extend_from_slice(&survey.losses);
-        if side == Side::Errors {
-            for partition in self.ends.keys() {
-                outcome
-                    .partitions
-                    .entry(*partition)
-                    .or_default()
-                    .more_errors -= survey.replaced.of(*partition).len().cast_signed();
-            }
+        let surplus = survey.replaced_rows - survey.replaced.len();
+        if surplus > 0 {
+            outcome.notes.push(format!("{surplus} rows are removed, because they repeat the partition and offset of another row"));
         }
         if survey.is_shared {
             outcome.notes.push(format!(

@@ -33,6 +33,7 @@ use crate::files::{AT_ONCE, Files};
 use crate::format::data_file::NewFile;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Update;
+use crate::format::metrics::MetricsLimits;
 use crate::version::{LiveFile, Version};
 
 /// Attempts at one commit.
@@ -287,16 +288,12 @@ impl Table {
         version: &Version,
         of: &ManifestFile,
     ) -> Result<Vec<LiveFile>, LakeError> {
-        let has_default_metrics = version
-            .metadata
-            .properties("write.metadata.metrics.")
-            .next()
-            .is_none();
+        let describes_records = MetricsLimits::describe_records(&version.metadata);
         let manifest = Arc::<str>::from(&*of.path);
         let entries = self.files.entries(of, &version.metadata).await?;
         Ok(entries
             .into_iter()
-            .map(|entry| LiveFile::new(entry, manifest.clone(), has_default_metrics))
+            .map(|entry| LiveFile::new(entry, manifest.clone(), describes_records))
             .collect())
     }
 }

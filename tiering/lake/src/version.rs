@@ -44,8 +44,8 @@ pub struct LiveFile {
 
 impl LiveFile {
     /// Keeps only the figures that Klamm needs, because there may be very many files. With
-    /// `has_default_metrics`, no property of the table tells writers to leave out the figures of a column.
-    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, has_default_metrics: bool) -> Self {
+    /// `describes_records`, no property of the table tells writers to leave out the figures of offsets or keys.
+    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, describes_records: bool) -> Self {
         let file = &mut entry.file;
         if let Some(paths) = file.metrics.0.get(&DELETED_PATH_ID)
             && paths.lower == paths.upper
@@ -62,7 +62,7 @@ impl LiveFile {
                 .get(&id)
                 .is_some_and(|it| it.nulls.is_none() || it.nulls != it.values)
         };
-        let lacks_records = has_default_metrics
+        let lacks_records = describes_records
             && !file.metrics.0.is_empty()
             && !has_values(OFFSET_ID)
             && !has_values(KEY_ID);

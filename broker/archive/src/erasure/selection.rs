@@ -19,6 +19,8 @@ pub(super) const PARTITION_OF_OTHERS: PartitionIndex = PartitionIndex(0);
 pub struct Selection {
     keys: BTreeSet<Vec<u8>>,
     offsets: BTreeSet<(i32, i64)>,
+    /// The records that were found in the log or the archive.
+    found: BTreeSet<RecordId>,
     /// The partitions to search, each with its end when the search began. Later records are not selected.
     /// `None` stands for all records of all partitions.
     ends: Option<BTreeMap<PartitionIndex, Offset>>,
@@ -43,6 +45,7 @@ impl Selection {
                 .collect::<Option<_>>()
                 .ok_or("keys have to be in Base64")?,
             offsets: request.offsets.iter().copied().collect(),
+            found: BTreeSet::new(),
             ends: None,
         })
     }
@@ -56,8 +59,16 @@ impl Selection {
 
     /// Also selects the rows of these records, whose keys an engine may have changed or dropped.
     pub(super) fn add(&mut self, partition: PartitionIndex, offsets: &BTreeSet<Offset>) {
-        self.offsets
-            .extend(offsets.iter().map(|offset| (partition.0, offset.get())));
+        self.found
+            .extend(offsets.iter().map(|&offset| RecordId { partition, offset }));
+    }
+
+    fn has_key(&self, key: Option<&[u8]>) -> bool {
+        key.is_some_and(|key| self.keys.contains(key))
+    }
+
+    fn has_offset(&self, id: RecordId) -> bool {
+        self.offsets.contains(&(id.partition.0, id.offset.get()))
     }
 
     /// `None` if the partition is not searched.
@@ -98,7 +109,7 @@ impl Selection {
         for record in batch.facts(&inflated) {
             let record = record.ok()?;
             let offset = batch.base_offset().plus(record.offset_delta.into());
-            match self.selects(Some(RecordId { partition, offset }), record.key) {
+            match self.selects(RecordId { partition, offset }, record.key) {
                 true => erased.push(offset),
                 false => kept.push(record),
             }
@@ -116,13 +127,14 @@ impl Selection {
 }
 
 impl RowFilter for Selection {
-    fn selects(&self, record: Option<RecordId>, key: Option<&[u8]>) -> bool {
-        let has_key = key.is_some_and(|key| self.keys.contains(key));
-        let Some(RecordId { partition, offset }) = record else {
-            return has_key && self.end_of(PARTITION_OF_OTHERS).is_some();
-        };
-        (has_key || self.offsets.contains(&(partition.0, offset.get())))
-            && Some(offset) < self.end_of(partition)
+    fn selects(&self, record: RecordId, key: Option<&[u8]>) -> bool {
+        let is_named = self.has_key(key) || self.has_offset(record) || self.found.contains(&record);
+        is_named && Some(record.offset) < self.end_of(record.partition)
+    }
+
+    fn selects_other(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool {
+        self.has_key(key) && self.end_of(PARTITION_OF_OTHERS).is_some()
+            || id.is_some_and(|id| self.has_offset(id) && self.end_of(id.partition).is_some())
     }
 
     fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool {

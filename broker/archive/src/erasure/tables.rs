@@ -77,8 +77,14 @@ fn add_file(file: &FoundRows, matches: &mut BTreeMap<PartitionIndex, Matches>) {
         partitions.insert(record.partition);
     }
     if file.others > 0 {
-        matches.entry(PARTITION_OF_OTHERS).or_default().other_rows += file.others;
-        partitions.insert(PARTITION_OF_OTHERS);
+        // They belong to no partition, so they count for the first one that is searched here.
+        let first = matches
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or(PARTITION_OF_OTHERS);
+        matches.entry(first).or_default().other_rows += file.others;
+        partitions.insert(first);
     }
     for partition in partitions {
         matches.entry(partition).or_default().files += 1;

@@ -168,9 +168,13 @@ impl RowSearch {
             let input = Input::open(name, content, &mapping)?;
             let mut found = FoundRows::default();
             input.scan(filter.needs_keys(), |row| {
-                if row.record.is_some() && filter.selects(row.record, row.key) {
+                if row
+                    .record
+                    .is_some_and(|record| filter.selects(record, row.key))
+                {
                     found.records.extend(row.record);
-                } else if !row.record.is_some_and(is_real) && filter.selects(None, row.key) {
+                } else if !row.record.is_some_and(is_real) && filter.selects_other(row.id, row.key)
+                {
                     found.others += 1;
                 } else {
                     return;

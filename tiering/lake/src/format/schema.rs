@@ -21,6 +21,8 @@ pub(crate) const PARTITION_ID: i32 = 1;
 pub(crate) const OFFSET_ID: i32 = 2;
 /// The id of `kafka_timestamp`.
 pub(crate) const TIMESTAMP_ID: i32 = 3;
+/// The id of `kafka_leader_epoch`.
+pub(crate) const EPOCH_ID: i32 = 5;
 /// The id of `kafka_key`.
 pub(crate) const KEY_ID: i32 = 6;
 /// The id of `file_path` in a file of position deletes.

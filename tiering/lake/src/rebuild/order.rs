@@ -39,6 +39,8 @@ pub struct BuildOutput {
     pub(super) end: i64,
     /// The offsets of the rows in the files.
     pub(super) offsets: Vec<Range<u64>>,
+    /// Those of them that are errors.
+    pub(super) errors: Vec<Range<u64>>,
     pub(super) files: Vec<NewFile>,
 }
 
@@ -113,6 +115,7 @@ impl BuildOrder {
         end: Offset,
     ) -> Result<BuildOutput, LakeError> {
         let mut all_offsets = RoaringTreemap::new();
+        let mut errors = RoaringTreemap::new();
         let mut written = Vec::new();
         for file in built {
             let order = self.clone();
@@ -136,12 +139,16 @@ impl BuildOrder {
                         .rewritten_key(new.file.day(), generation, files.host.random());
                 files.put(&new.key, content).await?;
             }
+            if new.has_errors() {
+                errors |= &offsets;
+            }
             all_offsets |= offsets;
             written.push(new);
         }
         Ok(BuildOutput {
             end: end.get().min(self.offsets.end),
             offsets: runs(all_offsets),
+            errors: runs(errors),
             files: written,
         })
     }

@@ -37,6 +37,10 @@ impl RecordSet {
         }
     }
 
+    pub(super) fn len(&self) -> u64 {
+        self.0.values().map(RoaringTreemap::len).sum()
+    }
+
     pub(super) fn contains(&self, record: RecordId) -> bool {
         self.0
             .get(&record.partition)

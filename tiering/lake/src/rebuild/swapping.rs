@@ -12,7 +12,7 @@ use roaring::RoaringTreemap;
 use super::records::RecordSet;
 use crate::error::LakeError;
 use crate::format::data_file::DataFile;
-use crate::format::schema::DAY_ID;
+use crate::format::schema::{DAY_ID, OFFSET_ID};
 use crate::rewrite::{Input, RecordId, Rewriter};
 use crate::table::{Deletes, Replacement, Table, rewriter_for};
 use crate::version::{LiveFile, Version};
@@ -31,6 +31,8 @@ pub(super) struct Scope {
 pub(super) struct Survey {
     /// The rebuilt records that have rows.
     pub(super) replaced: RecordSet,
+    /// Number of these rows. It is higher if some records have several.
+    pub(super) replaced_rows: u64,
     /// The other records that have rows, within the days and below the ends.
     pub(super) kept: RecordSet,
     /// Whether there are such records, or rows that engines have added.
@@ -74,7 +76,9 @@ impl Scope {
         let is_concerned =
             |it: &LiveFile| self.may_have_days(it.file()) || self.rebuilt.may_be_in(it.file());
         for file in table.select(version, is_concerned).await? {
-            if file.lacks_records {
+            let is_imported =
+                table.key_of(&file).is_err() && file.file().metrics.range(OFFSET_ID).is_none();
+            if file.lacks_records || is_imported {
                 all.keeps_rows = true;
                 continue;
             }
@@ -99,6 +103,7 @@ impl Scope {
             let change = match examined.await {
                 Ok((survey, change)) => {
                     all.replaced.extend(survey.replaced);
+                    all.replaced_rows += survey.replaced_rows;
                     all.kept.extend(survey.kept);
                     all.keeps_rows |= survey.keeps_rows;
                     change
@@ -132,6 +137,7 @@ impl Scope {
                 Some(record) if self.rebuilt.contains(record) => {
                     found.survey.replaced.insert(record);
                     found.replaced.insert(row.position);
+                    found.survey.replaced_rows += 1;
                 }
                 Some(record) if self.is_below_end(record) && self.has_day(row.day) => {
                     found.survey.kept.insert(record);

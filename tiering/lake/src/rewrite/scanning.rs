@@ -13,7 +13,8 @@ use crate::error::LakeError;
 use crate::format::data_file::day_of_micros;
 use crate::format::metrics::type_of;
 use crate::format::schema::{
-    DAY_ID, DELETED_PATH_ID, DELETED_POSITION_ID, KEY_ID, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID,
+    DAY_ID, DELETED_PATH_ID, DELETED_POSITION_ID, EPOCH_ID, KEY_ID, OFFSET_ID, PARTITION_ID,
+    TIMESTAMP_ID,
 };
 use crate::format::value;
 
@@ -32,7 +33,10 @@ pub struct RecordId {
 /// A row of a file. Rows that an engine has added may lack everything but their position.
 pub(crate) struct Row<'a> {
     pub(crate) position: u64,
+    /// `None` if an engine has added the row.
     pub(crate) record: Option<RecordId>,
+    /// Its partition and offset, even if an engine has made them up because these columns are required.
+    pub(crate) id: Option<RecordId>,
     pub(crate) key: Option<&'a [u8]>,
     /// `dt`.
     pub(crate) day: Option<i32>,
@@ -70,32 +74,46 @@ impl Input {
         let constant = |id| value::number(self.constants.get(&id)?);
         let constant_partition = constant(PARTITION_ID);
         let constant_day = constant(DAY_ID);
+        let lacks_epochs = !self.has_column(EPOCH_ID);
         let mut position = 0;
-        let ids = [PARTITION_ID, OFFSET_ID, TIMESTAMP_ID, DAY_ID, KEY_ID];
-        self.in_steps(ids, |[partitions, offsets, times, days, keys], rows| {
-            let partitions = partitions.numbers(rows)?;
-            let offsets = offsets.numbers(rows)?;
-            let times = times.numbers(rows)?;
-            let days = days.numbers(rows)?;
-            let keys = if needs_keys {
-                keys.bytes(rows)?
-            } else {
-                vec![None; rows]
-            };
-            for index in 0..rows {
-                each(&Row {
-                    position,
-                    record: RecordId::of(partitions[index].or(constant_partition), offsets[index]),
-                    key: keys[index].as_ref().map(ByteArray::data),
-                    day: days[index]
-                        .or(constant_day)
-                        .and_then(|day| day.try_into().ok()),
-                    record_day: times[index].map(day_of_micros),
-                });
-                position += 1;
-            }
-            Ok(())
-        })
+        let ids = [
+            PARTITION_ID,
+            OFFSET_ID,
+            EPOCH_ID,
+            TIMESTAMP_ID,
+            DAY_ID,
+            KEY_ID,
+        ];
+        self.in_steps(
+            ids,
+            |[partitions, offsets, epochs, times, days, keys], rows| {
+                let partitions = partitions.numbers(rows)?;
+                let offsets = offsets.numbers(rows)?;
+                let epochs = epochs.numbers(rows)?;
+                let times = times.numbers(rows)?;
+                let days = days.numbers(rows)?;
+                let keys = if needs_keys {
+                    keys.bytes(rows)?
+                } else {
+                    vec![None; rows]
+                };
+                for index in 0..rows {
+                    let id = RecordId::of(partitions[index].or(constant_partition), offsets[index]);
+                    each(&Row {
+                        position,
+                        record: id.filter(|_| lacks_epochs || epochs[index].is_some()),
+                        id,
+                        key: keys[index].as_ref().map(ByteArray::data),
+                        day: days[index]
+                            .or(constant_day)
+                            .and_then(|day| day.try_into().ok()),
+                        record_day: times[index].map(day_of_micros),
+                    });
+                    position += 1;
+                }
+                Ok(())
+            },
+        )
     }
 
     /// Passes the URI and position of each deleted row to `each`. This has to be a file of position deletes.

@@ -16,8 +16,12 @@ use crate::world::{TOPIC_ID, World, check_all, commits, tend};
 struct Keys;
 
 impl RowFilter for Keys {
-    fn selects(&self, _: Option<RecordId>, key: Option<&[u8]>) -> bool {
+    fn selects(&self, _: RecordId, key: Option<&[u8]>) -> bool {
         matches!(key, Some(b"k3" | b"k19"))
+    }
+
+    fn selects_other(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
+        false
     }
 
     fn may_select(&self, _: RangeInclusive<i64>, _: RangeInclusive<i64>) -> bool {
@@ -33,8 +37,12 @@ impl RowFilter for Keys {
 pub(crate) struct Offsets(pub(crate) Vec<i64>);
 
 impl RowFilter for Offsets {
-    fn selects(&self, record: Option<RecordId>, _: Option<&[u8]>) -> bool {
-        record.is_some_and(|it| it.partition.0 == 0 && self.0.contains(&it.offset.get()))
+    fn selects(&self, record: RecordId, _: Option<&[u8]>) -> bool {
+        record.partition.0 == 0 && self.0.contains(&record.offset.get())
+    }
+
+    fn selects_other(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
+        false
     }
 
     fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool {

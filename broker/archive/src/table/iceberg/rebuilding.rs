@@ -204,6 +204,7 @@ fn report(archiver: &Archiver, topic: &str, outcome: RebuildOutcome) -> RebuildR
                 rebuilt: effect.rebuilt,
                 returning: rows(effect.returning),
                 not_in_archive: rows(effect.kept),
+                becoming_errors: rows(effect.failing),
             },
         )
     });

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use super::{ColumnMetrics, Metrics, OWN_IDS};
 use crate::format::metadata::Metadata;
-use crate::format::schema::{Field, plain_columns};
+use crate::format::schema::{Field, KEY_ID, plain_columns};
 use crate::format::value::ValueType;
 
+const PREFIX: &str = "write.metadata.metrics.";
 const DEFAULT_MODE: Mode = Mode::Bounds { length_max: 16 };
 /// Further columns have no figures by default: the manifests of a wide table would be larger than its small files.
 const DEFAULT_COLUMNS_MAX: usize = 100;
@@ -31,7 +32,7 @@ enum Mode {
 
 impl MetricsLimits {
     pub(crate) fn new(metadata: &Metadata, columns: &[Field]) -> Self {
-        let properties: BTreeMap<_, _> = metadata.properties("write.metadata.metrics.").collect();
+        let properties: BTreeMap<_, _> = metadata.properties(PREFIX).collect();
         let mode_of = |name: &str| Mode::parse(properties.get(name)?);
         let columns_max = properties
             .get("max-inferred-column-defaults")
@@ -53,6 +54,20 @@ impl MetricsLimits {
             );
         }
         Self(limits)
+    }
+
+    /// Whether all writers count the offsets and keys of their files.
+    pub(crate) fn describe_records(metadata: &Metadata) -> bool {
+        let is_own = |name| {
+            metadata
+                .columns
+                .iter()
+                .any(|column| column.id <= KEY_ID && Some(&*column.name) == name)
+        };
+        let mut without = metadata
+            .properties(PREFIX)
+            .filter(|(_, mode)| Mode::parse(mode) == Some(Mode::None));
+        !without.any(|(name, _)| name == "default" || is_own(name.strip_prefix("column.")))
     }
 
     pub(crate) fn apply(&self, metrics: &mut Metrics) {

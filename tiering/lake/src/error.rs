@@ -46,7 +46,7 @@ pub enum LakeError {
     Outside(String),
     /// A column of new files does not fit the table's column with the same id.
     #[error(
-        "a column does not fit the table: run `klamm table rebuild` to get binary keys, or undo the change \
+        "a column does not fit the table: run `klamm table rebuild` for all days to get binary keys, or undo the change \
          of the table's schema column={column} table={table} files={files}"
     )]
     Incompatible {

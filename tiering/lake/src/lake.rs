@@ -23,7 +23,7 @@ use crate::format::data_file::NewFile;
 use crate::format::metadata::ColumnChanges;
 use crate::progress::Progress;
 use crate::table::{Append, Change, Condition, Replacement, Table};
-use crate::version::{GENERATION_PROPERTY, LiveFile, Version};
+use crate::version::{GENERATION_PROPERTY, INCOMPLETE_PROPERTY, LiveFile, Version};
 
 /// With a partition, in the table of errors: the number of its last redrive, and the keys of its rows.
 const REDRIVE_PROPERTY: &str = "klamm.redrive.";
@@ -365,17 +365,18 @@ impl Lake {
                     }
                     described => described?,
                 };
-                // An earlier version of Klamm has decided redrives without checking their keys.
-                let columns = ColumnChanges {
-                    makes_keys_binary: added.iter().any(NewFile::has_binary_keys),
-                    ..ColumnChanges::default()
-                };
-                let change = Change {
+                let mut change = Change {
                     added,
-                    columns,
                     ..Change::default()
                 }
                 .setting(&property, number);
+                // An earlier version of Klamm has decided redrives without checking their keys.
+                let columns = change.added.iter().map(|new| &*new.columns);
+                if rows.metadata.schema_for(columns, &change.columns).is_err() {
+                    change.columns.makes_keys_binary = true;
+                    change =
+                        change.setting(INCOMPLETE_PROPERTY, "a redrive has made its keys binary");
+                }
                 self.rows
                     .commit(|base| is_due(base).then(|| change.clone()))
                     .await?;

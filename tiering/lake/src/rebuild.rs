@@ -345,7 +345,7 @@ impl Rebuild {
             .iter()
             .filter(|new| new.has_errors() == (side == Side::Errors));
         let columns = ColumnChanges {
-            makes_keys_binary: self.options.has_binary_keys,
+            makes_keys_binary: self.makes_keys_binary(),
             ..ColumnChanges::default()
         };
         let change = Change {
@@ -358,6 +358,11 @@ impl Rebuild {
             true => change.setting(INCOMPLETE_PROPERTY, self.unfinished()),
             false => change,
         }
+    }
+
+    /// That needs all files to be converted.
+    fn makes_keys_binary(&self) -> bool {
+        self.options.has_binary_keys && self.options.days.is_none()
     }
 
     fn unfinished(&self) -> String {
@@ -440,6 +445,7 @@ impl Rebuild {
             ends: self.ends.clone(),
             rebuilt: rebuilt.clone(),
             corrects_days: side == Side::Errors || !self.options.has_time_column,
+            makes_keys_binary: self.makes_keys_binary(),
         })
     }
 }

@@ -12,7 +12,7 @@ use crate::format::manifest::Entry;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Metadata;
 use crate::format::metrics::OWN_IDS;
-use crate::format::schema::{DELETED_PATH_ID, KEY_ID, OFFSET_ID, athena};
+use crate::format::schema::{self, DELETED_PATH_ID, KEY_ID, OFFSET_ID, athena};
 use crate::progress::{self, Progress};
 use crate::rewrite::RecordId;
 
@@ -120,6 +120,11 @@ impl Version {
     /// How far a partition is listed; `None` before its first commit.
     pub fn progress(&self, partition: PartitionIndex) -> Option<Progress> {
         self.progress.get(&partition).copied()
+    }
+
+    /// Whether `kafka_key` is binary. Spark then needs it to be binary in each file.
+    pub fn has_binary_keys(&self) -> bool {
+        schema::has_binary_keys(&self.metadata.columns)
     }
 
     /// Whether a record is below the position of its partition.

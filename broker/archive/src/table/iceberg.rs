@@ -56,9 +56,18 @@ pub struct LakeState {
     position: RefCell<Option<Position>>,
     /// The rounds up to this time have timers.
     scheduled_until: Cell<Option<Timestamp>>,
+    /// The setting for keys and the type of their column, when this leader last read the table.
+    pub(super) keys: Cell<KeyTypes>,
     pub(super) keeper: KeeperState,
     /// Number of data files in the table of rows, if this is its keeper.
     pub files: Cell<Option<u64>>,
+}
+
+/// A binary column of keys stays binary, even if the setting goes back to text.
+#[derive(Clone, Copy, Default)]
+pub(super) struct KeyTypes {
+    is_setting_text: bool,
+    pub(super) is_column_binary: bool,
 }
 
 /// A partition's progress in its table, as its leader has found or left it.
@@ -192,6 +201,7 @@ pub(super) fn is_out_of_step(archiver: &Archiver, partition: &ArchivedPartition)
         .as_ref()
         .is_some_and(|known| {
             known.epoch == driver.leader_epoch()
+                && partition.local().lake.keys.get().is_setting_text == config.table.has_text_keys
                 && known.progress.end == end(&driver)
                 && lake.is_some_and(|lake| Arc::ptr_eq(&lake, &known.lake))
         })

@@ -1,12 +1,12 @@
 //! Checks the settings of a topic's table, and converts them.
 
-use klamm_data_plane::partition::Partition;
 use klamm_lake::{Side, data_prefix};
 use klamm_metadata::{TABLE_PARTITIONS_LEVEL, TableChecks, TableSettings};
 use klamm_table::{JsonSchema, KeyFormat, Partitioning, Prefix, TableConfig, ValueFormat};
 
 use super::TableError;
 use crate::Archiver;
+use crate::local_state::ArchivedPartition;
 
 /// The value of `klamm.table.catalog`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ fn check_catalog(settings: &TableSettings, before: &TableSettings) -> Result<(),
 /// The configuration for new files, with the folders and partitions of an Iceberg table if the topic has one.
 pub(super) fn config_for_new_files(
     archiver: &Archiver,
-    partition: &Partition,
+    partition: &ArchivedPartition,
     settings: &TableSettings,
 ) -> Result<TableConfig, TableError> {
     let mut config = config(settings)?;
@@ -124,6 +124,9 @@ pub(super) fn config_for_new_files(
         };
         config.prefix = Some(prefix(Side::Rows)?);
         config.errors_prefix = Some(prefix(Side::Errors)?);
+        if partition.local().lake.keys.get().is_column_binary {
+            config.key = KeyFormat::Binary;
+        }
     }
     if archiver.shard.image().level() < TABLE_PARTITIONS_LEVEL {
         config.partitioning = None;

@@ -14,7 +14,7 @@ use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use serde::{Deserialize, Serialize};
 
 use super::metrics::Metrics;
-use super::schema::{self, DAY_ID, Field, KEY_ID, Kind, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
+use super::schema::{self, DAY_ID, Field, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use super::value;
 use crate::committer::wire::FileDescription;
 use crate::error::LakeError;
@@ -186,12 +186,6 @@ impl NewFile {
             }
         }
         collect(&self.columns, &self.file.metrics, ids);
-    }
-
-    pub(crate) fn has_binary_keys(&self) -> bool {
-        self.columns
-            .iter()
-            .any(|column| column.id == KEY_ID && column.kind == Kind::primitive("binary"))
     }
 
     /// Whether the file belongs in the table of errors.

@@ -194,6 +194,18 @@ pub(crate) fn to_json(fields: &[Field]) -> Value {
     fields.iter().map(Field::to_json).collect()
 }
 
+pub(crate) fn has_binary_keys(columns: &[Field]) -> bool {
+    columns
+        .iter()
+        .any(|column| column.id == KEY_ID && column.kind == Kind::primitive("binary"))
+}
+
+pub(crate) fn make_keys_binary(columns: &mut [Field]) {
+    if let Some(key) = columns.iter_mut().find(|column| column.id == KEY_ID) {
+        key.kind = Kind::primitive("binary");
+    }
+}
+
 /// Adds the ids of these fields, and of all within them.
 pub(crate) fn collect_ids(fields: &[Field], ids: &mut BTreeSet<i32>) {
     for field in fields {

@@ -12,7 +12,7 @@ use roaring::RoaringTreemap;
 use super::records::RecordSet;
 use crate::error::LakeError;
 use crate::format::data_file::DataFile;
-use crate::format::schema::{DAY_ID, OFFSET_ID};
+use crate::format::schema::{self, DAY_ID, OFFSET_ID};
 use crate::rewrite::{Input, RecordId, Rewriter};
 use crate::table::{Deletes, Replacement, Table, rewriter_for};
 use crate::version::{LiveFile, Version};
@@ -24,6 +24,7 @@ pub(super) struct Scope {
     pub(super) rebuilt: Arc<RecordSet>,
     /// Whether `dt` is the day of `kafka_timestamp`, so that it can be corrected without the record.
     pub(super) corrects_days: bool,
+    pub(super) makes_keys_binary: bool,
 }
 
 /// The contents of a table's old files.
@@ -52,6 +53,8 @@ struct FileSurvey {
     days: Vec<Option<i32>>,
     /// Whether one of the rows that stay has another value, or none in the file itself.
     needs_days: bool,
+    /// Whether its keys have to become binary.
+    needs_keys: bool,
 }
 
 enum FileChange {
@@ -73,6 +76,11 @@ impl Scope {
             is_shared: version.is_shared(),
             ..Survey::default()
         };
+        let mut columns = version.metadata.columns.clone();
+        if self.makes_keys_binary {
+            schema::make_keys_binary(&mut columns);
+        }
+        let has_binary_keys = schema::has_binary_keys(&columns);
         let is_concerned =
             |it: &LiveFile| self.may_have_days(it.file()) || self.rebuilt.may_be_in(it.file());
         for file in table.select(version, is_concerned).await? {
@@ -84,12 +92,13 @@ impl Scope {
             }
             let scope = self.clone();
             let rewrites = replacement.is_some();
-            let rewriter = can_change_days(version, deletes, &file)
-                .then(|| rewriter_for(version))
-                .transpose()?;
+            let rewriter = rewriter_for(&columns)?;
+            let can_change_days = can_change_days(version, deletes, &file);
             let listed = version.clone();
             let examined = table.with_input(version, deletes, &file, move |input| {
                 let mut found = scope.survey(&input, &listed)?;
+                found.needs_days &= can_change_days;
+                found.needs_keys = has_binary_keys && input.has_text_keys();
                 let survey = std::mem::take(&mut found.survey);
                 Ok((
                     survey,
@@ -184,15 +193,15 @@ impl Scope {
 }
 
 impl FileSurvey {
-    fn change(self, mut input: Input, rewriter: Option<Rewriter>) -> Result<FileChange, LakeError> {
+    fn change(self, mut input: Input, rewriter: Rewriter) -> Result<FileChange, LakeError> {
         input.dropped |= &self.replaced;
-        match rewriter.filter(|rewriter| self.needs_days && rewriter.accepts(&input)) {
-            Some(rewriter) => {
-                input.new_days = Some(self.days);
-                rewriter.convert(input).map(FileChange::Replace)
-            }
-            None if self.replaced.is_empty() => Ok(FileChange::None),
-            None => input.rest().map(FileChange::Replace),
+        if (self.needs_days || self.needs_keys) && rewriter.accepts(&input) {
+            input.new_days = self.needs_days.then_some(self.days);
+            return rewriter.convert(input).map(FileChange::Replace);
+        }
+        match self.replaced.is_empty() {
+            true => Ok(FileChange::None),
+            false => input.rest().map(FileChange::Replace),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klamm_table::{PartitionValue, PlanNote};
 use klamm_tiering::ObjectKey;
+use parquet::basic::ConvertedType;
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::reader::{FileReader, SerializedFileReader};
@@ -13,6 +14,7 @@ use roaring::RoaringTreemap;
 use super::tree::{Leaves, NameMapping};
 use super::{COPIED_BYTES_MIN, Rewriter};
 use crate::error::LakeError;
+use crate::format::schema::KEY_ID;
 
 /// A Parquet file in memory.
 pub(crate) struct Input {
@@ -63,6 +65,14 @@ impl Input {
 
     pub(crate) fn has_column(&self, id: i32) -> bool {
         self.leaves.by_id.contains_key(&id)
+    }
+
+    pub(crate) fn has_text_keys(&self) -> bool {
+        let stored = self.reader.metadata().file_metadata().schema_descr();
+        self.leaves
+            .by_id
+            .get(&KEY_ID)
+            .is_some_and(|index| stored.column(*index).converted_type() == ConvertedType::UTF8)
     }
 
     /// Number of rows, including the dropped ones.

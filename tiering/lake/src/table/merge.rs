@@ -29,7 +29,7 @@ impl Table {
         let mut outcome = MergeOutcome::default();
         for bin in bins {
             let first = self.key_of(&bin[0])?;
-            let mut rewriter = rewriter_for(version)?;
+            let mut rewriter = rewriter_for(&version.metadata.columns)?;
             let mut sources = Vec::new();
             for files in row_groups(bin) {
                 let mut accepted = Vec::new();

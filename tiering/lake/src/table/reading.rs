@@ -12,6 +12,7 @@ use crate::error::LakeError;
 use crate::files::Files;
 use crate::format::data_file::{Content, DataFile};
 use crate::format::deletion_vector;
+use crate::format::schema::Field;
 use crate::rewrite::{Input, NameMapping, RecordId, Rewriter};
 use crate::version::{LiveFile, Version};
 
@@ -53,7 +54,7 @@ impl Table {
         if deletes.have_equality_for(file) {
             return Err(LakeError::Unsupported("equality deletes".to_owned()));
         }
-        let rewriter = rewriter_for(version)?;
+        let rewriter = rewriter_for(&version.metadata.columns)?;
         self.with_input(version, &deletes, file, |input| rewriter.convert(input))
             .await
     }
@@ -149,10 +150,9 @@ impl Table {
     }
 }
 
-/// Starts a file with the columns of a version.
-pub(crate) fn rewriter_for(version: &Version) -> Result<Rewriter, LakeError> {
-    Rewriter::new(&version.metadata.columns)
-        .map_err(|error| LakeError::Unsupported(format!("this schema ({error})")))
+/// Starts a file with the columns of a table.
+pub(crate) fn rewriter_for(columns: &[Field]) -> Result<Rewriter, LakeError> {
+    Rewriter::new(columns).map_err(|error| LakeError::Unsupported(format!("this schema ({error})")))
 }
 
 async fn open(files: Files, key: ObjectKey, mapping: NameMapping) -> Result<Input, LakeError> {

@@ -18,7 +18,7 @@ use klamm_partition::{Outcome, PartitionDriver};
 use klamm_table::Audit;
 use klamm_tiering::ObjectName;
 
-use super::Position;
+use super::{KeyTypes, Position};
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
@@ -40,6 +40,7 @@ pub(in crate::table) async fn synchronize(
         .driver()
         .archive()
         .unwrap_or(ArchiveState::beginning_at(table_end));
+    partition.local().lake.position.take();
     let lake = archiver.lake_of(archive, partition)?;
     let step = Synchronization {
         archiver,
@@ -51,10 +52,15 @@ pub(in crate::table) async fn synchronize(
     };
     location::confirm(archiver, archive).await?;
     let (lake, index) = (step.lake.clone(), partition.id().partition);
-    let listed = archive
+    let is_setting_text = partition.config().table.has_text_keys;
+    let version = archive
         .run(async move { lake.rows.current().await })
-        .await?
-        .progress(index);
+        .await?;
+    partition.local().lake.keys.set(KeyTypes {
+        is_setting_text,
+        is_column_binary: version.has_binary_keys(),
+    });
+    let listed = version.progress(index);
     let number = state.table_plan_number();
     if let Some(part) = state.table_plan()
         && let Some(name) = ObjectName::new(table_end, part.end, part.epoch, number)

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Metadata, items};
 use crate::error::LakeError;
-use crate::format::schema::{self, DAY_ID, Field, KEY_ID, Kind};
+use crate::format::schema::{self, DAY_ID, Field, Kind};
 
 /// The ids of all columns that Klamm has ever added, such as `1-12,1000-1003`. Those that the table lacks were
 /// dropped on purpose. Earlier schemas would show that too, but engines remove them.
@@ -16,7 +16,7 @@ const MAPPING_PROPERTY: &str = "schema.name-mapping.default";
 /// Changes of a schema that new files do not cause by themselves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnChanges {
-    /// Whether `kafka_key` becomes binary. Parquet stores text in the same way, so all files stay readable.
+    /// Whether `kafka_key` becomes binary. The files with keys of text have to be converted, too.
     pub(crate) makes_keys_binary: bool,
     pub(crate) name_claims: Vec<NameClaim>,
 }
@@ -69,10 +69,8 @@ impl Metadata {
         let dropped = &all_ids - &current;
 
         let mut columns = self.columns.clone();
-        if changes.makes_keys_binary
-            && let Some(key) = columns.iter_mut().find(|column| column.id == KEY_ID)
-        {
-            key.kind = Kind::primitive("binary");
+        if changes.makes_keys_binary {
+            schema::make_keys_binary(&mut columns);
         }
         for file in files {
             schema::admit(&mut columns, file, &dropped)?;

@@ -51,6 +51,8 @@ pub struct RowSearch {
     filter: Arc<dyn RowFilter>,
     /// The files that were read, or need not be.
     searched: BTreeSet<ObjectKey>,
+    /// The files that this erasure has taken out of their table.
+    replaced: BTreeSet<ObjectKey>,
     /// The files with selected rows.
     pub found: BTreeMap<ObjectKey, FoundRows>,
     /// Sentences about places that may have selected rows, and could not be searched or erased.
@@ -88,6 +90,7 @@ impl RowSearch {
             filter,
             searched: BTreeSet::new(),
             found: BTreeMap::new(),
+            replaced: BTreeSet::new(),
             remains: BTreeSet::new(),
         }
     }
@@ -163,7 +166,9 @@ impl RowSearch {
         for files in concerned.chunks(FILES_IN_COMMIT) {
             let mut replacement = Replacement::new(table, version, &deletes);
             for file in files {
-                let positions = self.found[&table.key_of(file)?].positions.clone();
+                let key = table.key_of(file)?;
+                let positions = self.found[&key].positions.clone();
+                self.replaced.insert(key);
                 let rest = table.with_input(version, &deletes, file, move |mut input| {
                     input.dropped |= positions;
                     input.rest()

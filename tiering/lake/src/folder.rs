@@ -9,6 +9,7 @@
 //!   metadata/version-hint.text                                      the current one, if there is no catalogue
 //! schemas/iceberg/<topic id>/<rows or errors>                       the catalogue that has the table
 //! schemas/iceberg/<topic id>/<rows or errors>.committed             a recent version in that catalogue
+//! schemas/iceberg/<topic id>/<rows or errors>.described             the files of engines that an erasure may delete
 //! ```
 //! A file with rows of several days is in `data/mixed`. A plan with further partition fields has numbered folders
 //! within each day.
@@ -17,7 +18,7 @@
 
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_table::TableFileName;
-use klamm_tiering::ObjectKey;
+use klamm_tiering::{Crc64Nvme, ObjectKey};
 use serde::{Deserialize, Serialize};
 
 use crate::error::LakeError;
@@ -170,6 +171,11 @@ impl Folder {
         ObjectKey::new(&format!("{}.committed", self.home_key())).expect("it is short")
     }
 
+    /// The key of the hashes of other engines' files that manifests have described.
+    pub(crate) fn described_key(&self) -> ObjectKey {
+        ObjectKey::new(&format!("{}.described", self.home_key())).expect("it is short")
+    }
+
     /// The start of the keys of all metadata files and manifests.
     pub(crate) fn metadata_prefix(&self) -> String {
         format!("{}metadata/", self.root)
@@ -208,6 +214,13 @@ impl Folder {
 pub(crate) fn version_of(uri: &str) -> Option<u64> {
     let name = uri.rsplit('/').next()?.strip_suffix(METADATA_ENDING)?;
     name.split_once('-')?.0.parse().ok()
+}
+
+/// The checksum of a key, which takes a twentieth of its space.
+pub(crate) type KeyHash = u64;
+
+pub(crate) fn hash(key: &ObjectKey) -> KeyHash {
+    Crc64Nvme::of(key.as_str().as_bytes()).0
 }
 
 /// A random number as a UUID of version 4.

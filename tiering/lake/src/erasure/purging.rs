@@ -10,7 +10,7 @@ use klamm_tiering::{ObjectKey, StoreError};
 use super::RowSearch;
 use crate::error::LakeError;
 use crate::files::Files;
-use crate::folder::{FileOrigin, Side};
+use crate::folder::{FileOrigin, KeyHash, Side, hash, version_of};
 use crate::format::manifest;
 use crate::lake::Lake;
 use crate::table::{Change, Table};
@@ -18,24 +18,40 @@ use crate::version::Version;
 
 type Keys = BTreeSet<ObjectKey>;
 
-/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own are
-/// deleted no later than their files.
+/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own need not be
+/// read: their names show when they can be deleted.
 struct Descriptions(BTreeMap<ObjectKey, Vec<ObjectKey>>);
 
 impl RowSearch {
     pub(super) async fn purge(&mut self, lake: &Lake, erased: Keys) -> Result<(), LakeError> {
         let mut kept = Keys::new();
+        let mut described = BTreeSet::new();
         for table in Side::ALL.map(|side| lake.table(side)) {
             kept.extend(self.purge_manifests(table, &erased).await?);
+            described.extend(read_described(&table.files).await?);
         }
-        lake.rows
-            .files
-            .delete_all(erased.difference(&kept).cloned().collect())
-            .await?;
         let reason = "a tag, a branch or a delete file of the table, or gc.enabled=false, keeps";
         self.remains
             .extend(kept.iter().map(|key| format!("{reason} {key}")));
-        Ok(())
+
+        // If an engine commits a file that is gone, nobody can read the table any more.
+        let is_own = |key: &ObjectKey| {
+            Side::ALL
+                .iter()
+                .any(|side| lake.table(*side).files.folder.origin(key).is_some())
+        };
+        let is_final = |key: &&ObjectKey| {
+            is_own(key) || self.replaced.contains(key) || described.contains(&hash(key))
+        };
+        let (due, unknown): (Vec<_>, Vec<_>) = erased.difference(&kept).partition(is_final);
+        let reason = "an engine's file is not in the table, and may belong to a running job: erase again when that has \
+            ended, or else delete the file";
+        self.remains
+            .extend(unknown.iter().map(|key| format!("{reason} key={key}")));
+        lake.rows
+            .files
+            .delete_all(due.into_iter().cloned().collect())
+            .await
     }
 
     /// Returns the files that should be deleted, but that the table still uses.
@@ -57,28 +73,26 @@ impl RowSearch {
                     listed.extend([object.key])
                 })
                 .await?;
-            let descriptions = Descriptions::read(files, &listed, &*table.current().await?).await?;
+            let version = table.current().await?;
+            let descriptions = Descriptions::read(files, &listed, &version).await?;
             let missing = descriptions
                 .missing(files, |key| {
                     listed.contains(key) || self.searched.contains(key)
                 })
                 .await?;
-            if has_history && missing.is_empty() {
+            // An engine may have deleted a file that only unused manifests of Klamm describe.
+            if has_history && missing.is_empty() && !version.is_shared() {
                 return Ok(Keys::new());
             }
 
             let version = table.current().await?;
             let mut used = Keys::new();
             table.visit_used(&version, |key| used.extend([key])).await?;
-            let mut due = Keys::new();
-            if !has_history {
-                due.extend(
-                    listed
-                        .difference(&used)
-                        .filter(|key| is_obsolete(files, &version, key))
-                        .cloned(),
-                );
-            }
+            let mut due: Keys = listed
+                .difference(&used)
+                .filter(|key| is_obsolete(files, &version, key))
+                .cloned()
+                .collect();
             // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
             // still wants to use it fails, because it began with an earlier version.
             let gone = &(erased | &missing) - &used;
@@ -88,6 +102,20 @@ impl RowSearch {
                 continue;
             }
             due.extend(&tainted - &used);
+            // With this property, the summaries of snapshots have partition values.
+            if !has_history
+                && version
+                    .metadata
+                    .property("write.summary.partition-limit")
+                    .is_some()
+            {
+                let is_earlier = |key: &&ObjectKey| {
+                    version_of(key.as_str())
+                        .is_some_and(|number| Some(number) < version_of(version.location()))
+                };
+                due.extend(listed.iter().filter(is_earlier).cloned());
+            }
+            descriptions.remember(files).await?;
             files
                 .delete_all(Vec::from_iter(&descriptions.of_any(&due) - &used))
                 .await?;
@@ -95,6 +123,16 @@ impl RowSearch {
             return Ok(&(erased | &tainted) & &used);
         }
     }
+}
+
+/// The files of engines that manifests have described. Their keys are not stored, because they may have partition values.
+async fn read_described(files: &Files) -> Result<BTreeSet<KeyHash>, StoreError> {
+    let note = files
+        .get_if_any(&files.folder.described_key())
+        .await?
+        .unwrap_or_default();
+    let (hashes, _) = note.as_chunks();
+    Ok(hashes.iter().copied().map(KeyHash::from_be_bytes).collect())
 }
 
 /// Whether an unused file of the metadata may have values, and no commit needs it.
@@ -167,6 +205,26 @@ impl Descriptions {
             }
         });
         Ok(checked.await?.into_iter().flatten().collect())
+    }
+
+    /// Notes the described files of engines, so that later erasures know them although their manifests are gone.
+    async fn remember(&self, files: &Files) -> Result<(), LakeError> {
+        let known = read_described(files).await?;
+        let foreign = self
+            .0
+            .values()
+            .flatten()
+            .filter(|key| files.folder.origin(key).is_none());
+        let all = &known | &foreign.map(hash).collect();
+        if all != known {
+            files
+                .overwrite(
+                    &files.folder.described_key(),
+                    all.into_iter().flat_map(KeyHash::to_be_bytes).collect(),
+                )
+                .await?;
+        }
+        Ok(())
     }
 
     /// Those that describe one of these files.

@@ -70,13 +70,21 @@ impl RowSearch {
     /// Notes the changes by engines that hide rows from a search. Returns whether the table has the needed columns.
     fn check_table(&mut self, table: &Table, version: &Version) -> bool {
         let name = version.name();
-        if let Some(path) = version.metadata.property("write.data.path").filter(|path| {
-            !table
-                .files
-                .folder
-                .contains(&format!("{}/file", path.trim_end_matches('/')))
-        }) {
-            self.remains.insert(format!("engines write the files of {name} to {path}, where only the current ones were searched"));
+        let folder = &table.files.folder;
+        for (property, path) in version
+            .metadata
+            .properties("write.")
+            .filter(|(property, _)| property.ends_with(".path"))
+        {
+            let searched = if property == "metadata.path" {
+                folder.metadata_prefix()
+            } else {
+                folder.root.clone()
+            };
+            let key = folder.key_of(&format!("{}/file", path.trim_end_matches('/')));
+            if !key.is_ok_and(|key| key.as_str().starts_with(&searched)) {
+                self.remains.insert(format!("engines write files of {name} to {path}, where earlier ones may have the values"));
+            }
         }
         let mut needed = [PARTITION_ID, OFFSET_ID]
             .into_iter()

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_model::Timestamp;
-use klamm_tiering::{Crc64Nvme, ObjectKey, layout};
+use klamm_tiering::{ObjectKey, layout};
 
 use super::KeeperSettings;
 use crate::error::LakeError;
-use crate::folder::{FileOrigin, version_of};
+use crate::folder::{FileOrigin, KeyHash, hash, version_of};
 use crate::lake::Lake;
 use crate::version::Version;
 
@@ -25,15 +25,12 @@ const IDLE_INTERVAL_MS: i64 = 24 * 60 * 60 * 1000;
 /// Files that are deleted after one search.
 const DELETED_MAX: usize = 100_000;
 
-/// The checksum of a key, which takes a twentieth of its memory. If two keys have the same, an unused file
-/// stays, or is deleted without the delay.
-type KeyHash = u64;
-
 #[derive(Default)]
 pub(super) struct Sweeper {
     /// The time of the last search, and the metadata files that it has seen.
     last: Option<(Timestamp, [String; 2])>,
-    /// When each unused file was first found.
+    /// When each unused file was first found. If two keys have the same hash, an unused file stays, or is deleted
+    /// without the delay.
     unused: BTreeMap<KeyHash, Timestamp>,
 }
 
@@ -159,10 +156,6 @@ impl Versions {
         };
         Some((origin, is_final))
     }
-}
-
-fn hash(key: &ObjectKey) -> KeyHash {
-    Crc64Nvme::of(key.as_str().as_bytes()).0
 }
 
 fn millis(duration: Duration) -> i64 {

@@ -200,3 +200,21 @@ async fn a_slow_store_and_a_busy_committer_do_not_starve_an_erasure() {
     tokio::join!(write(1), write(2), erasure);
     check_all(&committer, 0, (0..40).filter(|offset| *offset != 3)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_file_that_an_engine_may_still_commit_is_named_and_not_deleted() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    let own = world.keys(".parquet").await.pop_first().unwrap();
+    let foreign = ObjectKey::new(&own.as_str().replace("/p0-", "/engine-")).unwrap();
+    let content = world.get_range(&own, 0..u64::MAX).await.unwrap();
+    world
+        .put_if_absent(&foreign, Arc::new(content))
+        .await
+        .unwrap();
+    let mut search = search(&world, Some(&lake), Keys).await;
+    search.erase().await.unwrap();
+    assert!(search.remains.first().unwrap().ends_with(foreign.as_str()));
+    assert!(world.head(&foreign).await.is_ok());
+}

@@ -4,6 +4,7 @@ archive lacks, and brings back no erased record."""
 import datetime
 import json
 
+import pyarrow.parquet
 from confluent_kafka import TopicPartition
 
 from bed import lake, records, release
@@ -21,6 +22,7 @@ def check(world):
     wrong_days(world, store, cluster)
     deleted_rows(world, store, cluster, lake.in_glue(glue, store))
     wrong_types(world, store, cluster)
+    inserted_rows(cluster, lake.in_glue(glue, store))
     return "days, deletions, types and a stopped table"
 
 
@@ -34,6 +36,10 @@ def rebuild(cluster, topic, *options):
 
 def days_ago(number):
     return records.BEGINNING - number % 30 * DAY_MS
+
+
+def day_of(number):
+    return datetime.datetime.fromtimestamp(days_ago(number) / 1000, datetime.UTC).date()
 
 
 def wrong_days(world, store, cluster):
@@ -52,6 +58,8 @@ def wrong_days(world, store, cluster):
     for deletion in admin.delete_records([TopicPartition("late", 0, 100)]).values():
         deletion.result()
     assert "add --yes" in cluster.try_klamm("table", "rebuild", "late").stderr
+    assert rebuild(cluster, "late", "--from", day_of(20), "--to", day_of(20), "--yes") == (7, 0, 3)
+    assert duckdb.one(f"SELECT count(*) FROM {{table}} WHERE dt = '{day_of(20)}'") == (10,)
     assert rebuild(cluster, "late", "--yes") == (200, 0, 100)
     assert duckdb.one(WRONG_DAYS) == (300, 0)
 
@@ -65,9 +73,8 @@ def deleted_rows(world, store, cluster, catalog):
     cluster.klamm("erase", "orders", "--key", records.key(70), "--yes")
     cluster.klamm("archive", "verify", "orders")
 
-    day = datetime.datetime.fromtimestamp(days_ago(10) / 1000, datetime.UTC).date()
     assert rebuild(cluster, "orders", "--dry-run") == (299, 59, 0)
-    assert rebuild(cluster, "orders", "--from", day, "--to", day, "--yes") == (9, 1, 0)
+    assert rebuild(cluster, "orders", "--from", day_of(10), "--to", day_of(10), "--yes") == (9, 1, 0)
     table = catalog.load_table("lake.orders")
     lake.assert_same(lake.numbers(table, 3), [*range(60), 100, *range(120, 300)], "pyiceberg")
     assert len(table.inspect.entries()) > 0
@@ -107,3 +114,31 @@ def wrong_types(world, store, cluster):
     found = duckdb.rows("SELECT kafka_key, code, year(dt) FROM {table} ORDER BY kafka_offset")
     assert found == [(b"a", "1", 2001), (b"\xff", "A2", 2002), (b"c", "A3", 2003)], found
     assert duckdb.one("SELECT count(*) FROM {table}", errors=True) == (0,)
+
+
+def inserted_rows(cluster, catalog):
+    """The row has the partition and offset of a record, because these columns are required."""
+    settings = {"klamm_table_key_format": "text", "klamm_table_partition_by": "bucket(2, kafka_offset)"}
+    cluster.create("shared", klamm_table_catalog="glue:lake", **settings, **lake.ICEBERG)
+    records.produce(cluster, "shared", range(10))
+    cluster.wait_for_rows("shared", 10)
+    table = catalog.load_table("lake.shared")
+    assert len(table.spec().fields) == 2
+    row = {"kafka_partition": 0, "kafka_offset": 0, "kafka_key": "inserted"}
+    table.append(pyarrow.Table.from_pylist([row], table.schema().as_arrow()))
+
+    cluster.klamm("config", "set", "topic", "shared", "klamm.table.key.format=binary", "klamm.table.partition.by=")
+    assert rebuild(cluster, "shared", "--yes") == (10, 0, 0)
+    cluster.klamm("erase", "shared", "--key", records.key(0), "--yes")
+    table = catalog.load_table("lake.shared")
+    assert table.scan(row_filter="kafka_offset = 0").to_arrow()["kafka_key"].to_pylist() == [b"inserted"]
+    assert len(table.spec().fields) == 1
+    for task in table.scan().plan_files():
+        with table.io.new_input(task.file.file_path).open() as file:
+            assert pyarrow.parquet.read_schema(file).field("kafka_key").type == pyarrow.binary()
+
+    schema = json.dumps({"type": "object", "properties": {"text": {"type": "boolean"}}})
+    strict = ["format=json-schema", "mismatch=error", f"schema={schema}"]
+    cluster.klamm("config", "set", "topic", "shared", *(f"klamm.table.value.{setting}" for setting in strict))
+    told = json.loads(cluster.klamm("table", "rebuild", "shared", "--dry-run", "--output", "json"))
+    assert told["becoming_errors"]["count"] == 9, told

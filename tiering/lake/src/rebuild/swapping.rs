@@ -141,6 +141,7 @@ impl Scope {
         let stores_days = input.has_column(DAY_ID);
         input.scan(false, |row| {
             let mut day = row.day;
+            let right_day = row.record_day.filter(|_| self.corrects_days).or(day);
             match row.record {
                 _ if input.dropped.contains(row.position) => {}
                 Some(record) if self.rebuilt.contains(record) => {
@@ -148,10 +149,13 @@ impl Scope {
                     found.replaced.insert(row.position);
                     found.survey.replaced_rows += 1;
                 }
-                Some(record) if self.is_below_end(record) && self.has_day(row.day) => {
+                Some(record)
+                    if self.is_below_end(record)
+                        && (self.has_day(day) || self.has_day(right_day)) =>
+                {
                     found.survey.kept.insert(record);
                     found.survey.keeps_rows = true;
-                    day = row.record_day.filter(|_| self.corrects_days).or(day);
+                    day = right_day;
                     found.needs_days |= day != row.day || !stores_days;
                 }
                 other => {
@@ -180,15 +184,23 @@ impl Scope {
         self.has_day(file.day())
     }
 
+    /// Whether a row of a file may have one of the days, or get one.
     fn may_have_days(&self, file: &DataFile) -> bool {
-        match (&self.days, file.day(), file.metrics.range(DAY_ID)) {
-            (Some(days), Some(day), _) => days.contains(&day),
-            (Some(days), None, Some(bounds)) => {
-                *bounds.start() <= i64::from(*days.end())
-                    && i64::from(*days.start()) <= *bounds.end()
-            }
-            _ => true,
-        }
+        let Some(days) = &self.days else {
+            return true;
+        };
+        let overlaps = |bounds: RangeInclusive<i32>| {
+            bounds.start() <= days.end() && days.start() <= bounds.end()
+        };
+        let of_column = file
+            .metrics
+            .range(DAY_ID)
+            .map(|bounds| *bounds.start() as i32..=*bounds.end() as i32);
+        file.day()
+            .map(|day| day..=day)
+            .or(of_column)
+            .is_none_or(overlaps)
+            || self.corrects_days && file.record_days().is_some_and(overlaps)
     }
 }
 

@@ -11,42 +11,74 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klamm_model::{Offset, PartitionIndex};
+
 use super::{Change, Table};
 use crate::error::LakeError;
 use crate::format::data_file::{DataFile, FileDetails, NewFile};
 use crate::format::manifest::Status;
 use crate::format::manifest_list::SnapshotNumbers;
 use crate::format::metadata::Metadata;
+use crate::format::schema::OFFSET_ID;
 use crate::format::snapshot::Snapshot;
-use crate::version::{INCOMPLETE_PROPERTY, Version};
+use crate::version::{INCOMPLETE_PROPERTY, LiveFile, Version};
 
 /// The id and the sequence number of the last snapshot that Klamm has added.
 const LAST_PROPERTY: &str = "klamm.last-snapshot";
 
-/// Notes a new snapshot in the properties of its commit.
-pub(super) fn note(snapshot: SnapshotNumbers, properties: &mut BTreeMap<String, String>) {
-    properties.insert(
+/// The partition and offset of a row that Klamm has appended last; empty if it may have removed that itself.
+const NEWEST_ROW_PROPERTY: &str = "klamm.newest-row";
+
+/// How the current snapshot relates to Klamm's last one.
+#[derive(PartialEq, Eq)]
+enum Descent {
+    Certain,
+    /// An engine has expired the snapshots between them.
+    Unknown,
+    RolledBack {
+        last_id: i64,
+    },
+}
+
+/// The properties that note a new snapshot.
+pub(super) fn notes(snapshot: SnapshotNumbers, change: &Change) -> BTreeMap<String, String> {
+    let last_row = |new: &NewFile| {
+        Some(format!(
+            "{} {}",
+            new.file.partition()?.0,
+            new.file.metrics.range(OFFSET_ID)?.end()
+        ))
+    };
+    let newest_row = match &change.removal {
+        None => change.added.iter().rev().find_map(last_row),
+        Some(removal) => (!removal.keeps_rows).then(String::new),
+    };
+    let mut notes = BTreeMap::from([(
         LAST_PROPERTY.to_owned(),
         format!("{} {}", snapshot.id, snapshot.sequence),
-    );
+    )]);
+    notes.extend(newest_row.map(|row| (NEWEST_ROW_PROPERTY.to_owned(), row)));
+    notes
 }
 
 impl Table {
     /// The current version, after a rollback has been made up for.
     pub(crate) async fn repaired(&self) -> Result<Arc<Version>, LakeError> {
         let version = self.current().await?;
-        if abandoned_snapshot(&version.metadata).is_none() {
+        if descent(&version.metadata) == Descent::Certain {
             return Ok(version);
         }
         self.commit(|_| None).await?;
         self.current().await
     }
 
-    /// The change that has to precede all others; `None` unless the table was rolled back.
+    /// The change that has to precede all others; `None` if the table was certainly not rolled back.
     pub(super) async fn repair_of(&self, base: &Version) -> Result<Option<Change>, LakeError> {
         let metadata = &base.metadata;
-        let Some(last_id) = abandoned_snapshot(metadata) else {
-            return Ok(None);
+        let last_id = match descent(metadata) {
+            Descent::Certain => return Ok(None),
+            Descent::Unknown => return self.check_newest_row(base).await.map(Some),
+            Descent::RolledBack { last_id } => last_id,
         };
         let mut abandoned = ancestors(metadata, metadata.snapshot_by_id(last_id));
         let mut current = ancestors(metadata, metadata.snapshot());
@@ -99,6 +131,26 @@ impl Table {
         ))
     }
 
+    /// Any rollback that loses rows loses the newest one. Even an empty change is committed, so that this is checked once.
+    async fn check_newest_row(&self, base: &Version) -> Result<Change, LakeError> {
+        let Some([partition, offset]) = numbers(&base.metadata, NEWEST_ROW_PROPERTY) else {
+            return Ok(Change::default());
+        };
+        let may_have_it = |it: &LiveFile| {
+            !it.lacks_records
+                && it
+                    .file()
+                    .may_have(PartitionIndex(partition as i32), Offset::new(offset.max(0)))
+        };
+        Ok(match self.select(base, may_have_it).await?.is_empty() {
+            true => Change::default().setting(
+                INCOMPLETE_PROPERTY,
+                "an engine has deleted its newest rows or rolled it back",
+            ),
+            false => Change::default(),
+        })
+    }
+
     /// The files that Klamm has appended in these snapshots.
     async fn appended(
         &self,
@@ -148,18 +200,30 @@ fn is_own(snapshot: &Snapshot, operation: &str) -> bool {
     snapshot.is_own() && snapshot.summary()["operation"] == operation
 }
 
-/// The id of Klamm's last snapshot, if that is certainly no ancestor of the current one.
-fn abandoned_snapshot(metadata: &Metadata) -> Option<i64> {
-    let (id, sequence) = metadata.property(LAST_PROPERTY)?.split_once(' ')?;
-    let id: i64 = id.parse().ok()?;
-    let sequence: i64 = sequence.parse().ok()?;
+/// Reads a property with two numbers.
+fn numbers(metadata: &Metadata, property: &str) -> Option<[i64; 2]> {
+    let (first, second) = metadata.property(property)?.split_once(' ')?;
+    Some([first.parse().ok()?, second.parse().ok()?])
+}
+
+fn descent(metadata: &Metadata) -> Descent {
+    let Some([last_id, sequence]) = numbers(metadata, LAST_PROPERTY) else {
+        return Descent::Certain;
+    };
     let line = ancestors_while(metadata, metadata.snapshot(), |it| it.sequence > sequence);
-    let is_abandoned = line.last().is_none_or(|oldest| {
-        oldest.id != id
-            && (oldest.sequence <= sequence
-                || oldest.parent_id.is_none() && metadata.snapshot_by_id(id).is_some())
-    });
-    is_abandoned.then_some(id)
+    match line.last() {
+        Some(oldest) if oldest.id == last_id || oldest.parent_id == Some(last_id) => {
+            Descent::Certain
+        }
+        // pyiceberg removes the id of a parent that has expired.
+        Some(oldest)
+            if oldest.sequence > sequence
+                && (oldest.parent_id.is_some() || metadata.snapshot_by_id(last_id).is_none()) =>
+        {
+            Descent::Unknown
+        }
+        _ => Descent::RolledBack { last_id },
+    }
 }
 
 /// A snapshot and those before it, as far as they have not expired.

@@ -120,10 +120,10 @@ pub(super) async fn write(
 
     let default_spec_id = own_spec(&change.added, &mut specs)
         .filter(|id| metadata.property(SPEC_PROPERTY).unwrap_or("0") != id.to_string());
-    let mut properties = change.properties;
+    let mut properties = rollback::notes(numbers, &change);
+    properties.extend(change.properties);
     properties.extend(default_spec_id.map(|id| (SPEC_PROPERTY.to_owned(), id.to_string())));
     properties.extend(next.properties);
-    rollback::note(numbers, &mut properties);
     if base.is_shared() {
         properties.insert(SHARED_PROPERTY.to_owned(), true.to_string());
     }

@@ -87,18 +87,34 @@ async fn later_rows_return_once_after_a_rollback_and_after_it_is_undone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_whose_later_snapshots_have_expired_is_reported() {
-    let world = World::new(0);
-    let lake = world.broker();
-    world.fill(&lake, 0, 2).await;
-    let early = snapshot_id(&lake).await;
-    world.fill(&lake, 0, 2).await;
-    change(&world, &lake, |json| keep_only(json, early)).await;
-    world.fill(&lake, 0, 1).await;
-    let report = tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
-    assert!(
-        matches!(report.damage, Some(LakeError::Incomplete(_))),
-        "{report:?}"
-    );
+    let is_reported = async |rolls_back: bool, commits_again: bool| {
+        let world = World::new(0);
+        let lake = world.broker();
+        world.fill(&lake, 0, 2).await;
+        let early = snapshot_id(&lake).await;
+        world.fill(&lake, 0, 2).await;
+        let kept = if rolls_back {
+            early
+        } else {
+            snapshot_id(&lake).await
+        };
+        let edit = |json: &mut Value| {
+            keep_only(json, kept);
+            if commits_again {
+                json["snapshots"][0]["snapshot-id"] = 1.into();
+                json["snapshots"][0]["sequence-number"] = 99.into();
+                json["current-snapshot-id"] = 1.into();
+                json["last-sequence-number"] = 99.into();
+            }
+        };
+        change(&world, &lake, edit).await;
+        world.fill(&lake, 0, 1).await;
+        let report = tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
+        matches!(report.damage, Some(LakeError::Incomplete(_)))
+    };
+    assert!(is_reported(true, false).await);
+    assert!(is_reported(true, true).await);
+    assert!(!is_reported(false, true).await);
 }
 
 #[tokio::test(start_paused = true)]

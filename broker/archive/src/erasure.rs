@@ -149,12 +149,12 @@ async fn run(
     {
         return Err(ErasureError::NotArchived);
     }
-    let concerned = replicas
-        .iter()
-        .filter_map(|it| Some((it, *found.get(&it.id().partition.0)?)));
     let mut report = Erasure::default();
     if request.step == ErasureStep::Roll {
-        for (replica, _) in concerned {
+        for replica in replicas
+            .iter()
+            .filter(|it| found.contains_key(&it.id().partition.0))
+        {
             records::roll(&archiver, replica).await?;
         }
         return Ok(to_json(&report));
@@ -166,7 +166,7 @@ async fn run(
             &archiver,
             &archive,
             &led,
-            selection,
+            selection.clone(),
             &request.step,
             &mut report,
         )
@@ -178,21 +178,50 @@ async fn run(
     }
     if request.step == ErasureStep::Check {
         forget_cached(&archiver, &replicas);
-        let is_stored = |(it, last): &(&Rc<ArchivedPartition>, i64)| {
-            it.driver().log().stored_from().get() <= *last
-        };
-        let deadline = archiver.shard.clock.now() + FOLLOWING_TIME;
-        while concerned.clone().any(|it| is_stored(&it)) && archiver.shard.clock.now() < deadline {
-            tokio::time::sleep(PAUSE).await;
-        }
-        for (replica, _) in concerned.filter(is_stored) {
-            let (id, broker) = (replica.id(), archiver.shard.node_id.0);
-            report.remains.push(format!(
-                "a segment of {id} on broker {broker} has them until the local retention deletes it"
+        report
+            .remains
+            .extend(check_disks(&archiver, &replicas, &found, selection).await?);
+    }
+    Ok(to_json(&report))
+}
+
+/// Describes the replicas that still have selected records. `found` has the last erased offset of each partition.
+async fn check_disks(
+    archiver: &Rc<Archiver>,
+    replicas: &[Rc<ArchivedPartition>],
+    found: &BTreeMap<i32, i64>,
+    selection: Selection,
+) -> Result<Vec<String>, ErasureError> {
+    let is_stored = |replica: &Rc<ArchivedPartition>| {
+        found
+            .get(&replica.id().partition.0)
+            .is_some_and(|last| replica.driver().log().stored_from().get() <= *last)
+    };
+    let deadline = archiver.shard.clock.now() + FOLLOWING_TIME;
+    while replicas.iter().any(is_stored) && archiver.shard.clock.now() < deadline {
+        tokio::time::sleep(PAUSE).await;
+    }
+    let selection = Arc::new(selection);
+    let broker = archiver.shard.node_id.0;
+    let mut remains = Vec::new();
+    for replica in replicas {
+        // A repeated erasure no longer knows the offsets.
+        let archive = archiver
+            .await_opened()
+            .await
+            .ok_or(ErasureError::NoArchive)?;
+        if is_stored(replica)
+            || RecordSearch::new(archiver, &archive, replica, selection.clone())
+                .has_deleted()
+                .await?
+        {
+            remains.push(format!(
+                "a segment of {} on broker {broker} has them until the local retention deletes it",
+                replica.id()
             ));
         }
     }
-    Ok(to_json(&report))
+    Ok(remains)
 }
 
 /// Finds the records of partitions that are led here, and erases them if that is the step.

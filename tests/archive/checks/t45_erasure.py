@@ -1,6 +1,8 @@
 """Erased records are gone from every file of three brokers and their archive, and all other records stay."""
 
-from bed import lake, records, traces
+from confluent_kafka import TopicPartition
+
+from bed import lake, records, release, traces
 from bed.store import BUCKET
 from runner.programs import eventually
 
@@ -42,9 +44,22 @@ def check(world):
     eventually("the topic is restored", lambda: recovered.try_klamm("undelete", "folders").returncode == 0)
     has_the_others(world, recovered, store, "folders")
     assert not files_with_erased(world)
+    of_deleted_records(world)
     of_deleted_topic(world)
     reports_versions(world)
     return f"{len(ERASED)} records are gone from two topics, also after a recovery"
+
+
+def of_deleted_records(world):
+    """Their segment stays, because it has later records, too."""
+    cluster = world.cluster(world.shared_directory("shortened"))
+    cluster.create("short")
+    records.produce(cluster, "short", range(100, 200), value=value)
+    admin = release.client(cluster)
+    for deletion in admin.delete_records([TopicPartition("short", 0, 50)]).values():
+        deletion.result()
+    cluster.klamm("erase", "short", "--key", KEY, "--yes")
+    eventually("no file has the record", lambda: not files_with_erased(world), 20)
 
 
 def of_deleted_topic(world):

@@ -3,6 +3,7 @@
 //! Segments on the disks are not rewritten, because they are the log of Raft. They are archived and deleted.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -73,6 +74,7 @@ impl<'a> RecordSearch<'a> {
 
     /// Reads the log, and then the archive, to which its records move.
     pub(super) async fn search(&mut self) -> Result<(), ErasureError> {
+        self.search_deleted().await?;
         let (start, end) = {
             let driver = self.partition.driver();
             // The archive has the same records as the log, unless it is compacted.
@@ -90,24 +92,54 @@ impl<'a> RecordSearch<'a> {
                 driver.committed_offset(),
             )
         };
-        if start < end
-            && self
-                .selection
-                .concerns(self.partition.id().partition, start, end)
-        {
-            let (log, mut finder) = (
-                self.archive.export(self.partition, start..end).await?,
-                self.finder(),
-            );
-            let read = self.archive.run_blocking(move || {
-                log.run(|batch| drop(finder.filter(batch, false)))
-                    .map(|_| finder)
-            });
-            self.note(read.await?);
-        }
+        self.search_log(start..end).await?;
         if let Some(reviser) = Reviser::begin(self.archiver, self.archive, self.partition).await? {
             self.search_objects(&reviser).await?;
         }
+        Ok(())
+    }
+
+    /// Reads the oldest segment if it has records below the log start offset, which the archive may lack.
+    async fn search_deleted(&mut self) -> Result<(), ErasureError> {
+        let stored_from = self.partition.driver().log().stored_from();
+        let log_start = self.partition.driver().log_start_offset();
+        let committed = self.partition.driver().committed_offset();
+        let end = self
+            .partition
+            .driver()
+            .log()
+            .closed_segment_end(stored_from, committed)
+            .unwrap_or(committed);
+        if stored_from < log_start {
+            self.search_log(stored_from..end).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a segment has a selected record below the log start offset. This also works on a follower.
+    pub(super) async fn has_deleted(mut self) -> Result<bool, ErasureError> {
+        self.search_deleted().await?;
+        Ok(self
+            .offsets
+            .first()
+            .is_some_and(|first| *first < self.partition.driver().log_start_offset()))
+    }
+
+    async fn search_log(&mut self, offsets: Range<Offset>) -> Result<(), ErasureError> {
+        if offsets.is_empty()
+            || !self
+                .selection
+                .concerns(self.partition.id().partition, offsets.start, offsets.end)
+        {
+            return Ok(());
+        }
+        let log = self.archive.export(self.partition, offsets).await?;
+        let mut finder = self.finder();
+        let read = self.archive.run_blocking(move || {
+            log.run(|batch| drop(finder.filter(batch, false)))
+                .map(|_| finder)
+        });
+        self.note(read.await?);
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use crate::format::manifest::Entry;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Metadata;
 use crate::format::metrics::OWN_IDS;
-use crate::format::schema::{self, DELETED_PATH_ID, KEY_ID, OFFSET_ID, athena};
+use crate::format::schema::{self, KEY_ID, OFFSET_ID, athena};
 use crate::progress::{self, Progress};
 use crate::rewrite::RecordId;
 
@@ -47,15 +47,7 @@ impl LiveFile {
     /// `describes_records`, no property of the table tells writers to leave out the figures of offsets or keys.
     pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, describes_records: bool) -> Self {
         let file = &mut entry.file;
-        if let Some(paths) = file.metrics.0.get(&DELETED_PATH_ID)
-            && paths.lower == paths.upper
-            && file.details.referenced_file.is_none()
-        {
-            file.details.referenced_file = paths
-                .lower
-                .clone()
-                .and_then(|path| String::from_utf8(path).ok());
-        }
+        file.details.referenced_file = file.only_target();
         let has_values = |id| {
             file.metrics
                 .0

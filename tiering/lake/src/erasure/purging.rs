@@ -13,14 +13,18 @@ use crate::files::Files;
 use crate::folder::{FileOrigin, KeyHash, Side, hash, version_of};
 use crate::format::manifest;
 use crate::lake::Lake;
-use crate::table::{Change, Table};
+use crate::table::Table;
 use crate::version::Version;
 
 type Keys = BTreeSet<ObjectKey>;
 
 /// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own need not be
 /// read: their names show when they can be deleted.
-struct Descriptions(BTreeMap<ObjectKey, Vec<ObjectKey>>);
+struct Descriptions {
+    files: BTreeMap<ObjectKey, Vec<ObjectKey>>,
+    /// The delete files among them, each with its data file if it has only one.
+    deletes: BTreeMap<ObjectKey, Option<ObjectKey>>,
+}
 
 impl RowSearch {
     pub(super) async fn purge(&mut self, lake: &Lake, erased: Keys) -> Result<(), LakeError> {
@@ -59,13 +63,16 @@ impl RowSearch {
         let files = &table.files;
         // The commit comes before the listing, so that no manifest is added that describes an erased file.
         let mut has_history = erased.is_empty();
+        let mut committed = Keys::new();
         loop {
             if !has_history {
-                let change = Change {
-                    ends_history: true,
-                    ..Change::default()
-                };
-                table.commit(|_| Some(change.clone())).await?;
+                let version = table.current().await?;
+                if version.is_shared() {
+                    table
+                        .visit_used(&version, |key| committed.extend([key]))
+                        .await?;
+                }
+                table.end_history().await?;
             }
             let mut listed = Keys::new();
             files
@@ -96,12 +103,22 @@ impl RowSearch {
             // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
             // still wants to use it fails, because it began with an earlier version.
             let gone = &(erased | &missing) - &used;
-            let tainted = descriptions.of_any(&gone);
+            // Delete files have the partition values of their data in their entries, and often in their keys.
+            let is_spent = |key: &ObjectKey, target: &Option<ObjectKey>| {
+                committed.contains(key) || target.as_ref().is_some_and(|it| gone.contains(it))
+            };
+            let spent = descriptions
+                .deletes
+                .iter()
+                .filter(|(key, target)| !used.contains(key) && is_spent(key, target));
+            let spent: Keys = spent.map(|(key, _)| key.clone()).collect();
+            let tainted = descriptions.of_any(&(&gone | &spent));
             if has_history && !tainted.is_disjoint(&used) {
                 has_history = false;
                 continue;
             }
             due.extend(&tainted - &used);
+            due.extend(spent);
             // With this property, the summaries of snapshots have partition values.
             if !has_history
                 && version
@@ -164,24 +181,38 @@ impl Descriptions {
             }
         }
         let read = files.for_all(keys, |files, key| async move {
-            let uris = match files
+            let mentions = match files
                 .get_if_any(&key)
                 .await?
                 .filter(|content| !content.is_empty())
             {
-                Some(content) => {
-                    manifest::described_files(&content).map_err(LakeError::damaged(&key))?
-                }
+                Some(content) => manifest::mentions(&content).map_err(LakeError::damaged(&key))?,
                 None => Vec::new(),
             };
-            Ok((
-                key,
-                uris.iter()
-                    .flat_map(|uri| files.folder.key_of(uri))
-                    .collect(),
-            ))
+            Ok((key, mentions))
         });
-        Ok(Self(read.await?.into_iter().collect()))
+        let mut all = Self {
+            files: BTreeMap::new(),
+            deletes: BTreeMap::new(),
+        };
+        for (manifest, mentions) in read.await? {
+            let described = all.files.entry(manifest).or_default();
+            for mention in mentions {
+                let Ok(key) = files.folder.key_of(&mention.uri) else {
+                    continue;
+                };
+                if mention.has_deletes {
+                    all.deletes.insert(
+                        key.clone(),
+                        mention
+                            .target
+                            .and_then(|uri| files.folder.key_of(&uri).ok()),
+                    );
+                }
+                described.push(key);
+            }
+        }
+        Ok(all)
     }
 
     /// The described files that do not exist.
@@ -191,9 +222,10 @@ impl Descriptions {
         is_known: impl Fn(&ObjectKey) -> bool,
     ) -> Result<Keys, LakeError> {
         let unknown: Keys = self
-            .0
+            .files
             .values()
             .flatten()
+            .chain(self.deletes.values().flatten())
             .filter(|key| !is_known(key))
             .cloned()
             .collect();
@@ -211,7 +243,7 @@ impl Descriptions {
     async fn remember(&self, files: &Files) -> Result<(), LakeError> {
         let known = read_described(files).await?;
         let foreign = self
-            .0
+            .files
             .values()
             .flatten()
             .filter(|key| files.folder.origin(key).is_none());
@@ -230,7 +262,7 @@ impl Descriptions {
     /// Those that describe one of these files.
     fn of_any(&self, keys: &Keys) -> Keys {
         let matching = self
-            .0
+            .files
             .iter()
             .filter(|(_, described)| described.iter().any(|key| keys.contains(key)));
         matching.map(|(key, _)| key.clone()).collect()

@@ -43,6 +43,19 @@ impl RowSearch {
         version: &Version,
     ) -> Result<Vec<LiveFile>, LakeError> {
         let has_columns = self.check_table(table, version);
+        let is_searched = |id: &i64| {
+            [PARTITION_ID, OFFSET_ID, KEY_ID]
+                .map(i64::from)
+                .contains(id)
+        };
+        if !table
+            .deletes(version)
+            .await?
+            .all()
+            .all(|it| it.file().details.equality_ids.iter().all(is_searched))
+        {
+            self.remains.insert(format!("{} has equality deletes, which may have the values: have an engine rewrite its files and expire its snapshots", version.name()));
+        }
         let mut live = table
             .select(version, |file| !(has_columns && file.lacks_records))
             .await?;

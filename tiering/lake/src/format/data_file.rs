@@ -14,7 +14,7 @@ use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use serde::{Deserialize, Serialize};
 
 use super::metrics::Metrics;
-use super::schema::{self, DAY_ID, Field, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
+use super::schema::{self, DAY_ID, DELETED_PATH_ID, Field, OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use super::value;
 use crate::committer::wire::FileDescription;
 use crate::error::LakeError;
@@ -96,6 +96,18 @@ impl DataFile {
                 .metrics
                 .range(OFFSET_ID)
                 .is_none_or(|offsets| *offsets.end() >= from.get())
+    }
+
+    /// The URI of the data file to which these deletes apply; `None` if there may be several.
+    pub(crate) fn only_target(&self) -> Option<String> {
+        self.details.referenced_file.clone().or_else(|| {
+            let paths = self
+                .metrics
+                .0
+                .get(&DELETED_PATH_ID)
+                .filter(|paths| paths.lower == paths.upper)?;
+            String::from_utf8(paths.lower.clone()?).ok()
+        })
     }
 
     /// The day under which all rows are filed, counted from 1970.

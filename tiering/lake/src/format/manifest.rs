@@ -61,11 +61,33 @@ pub(crate) fn read(
     })
 }
 
-/// The URIs of all files in a manifest, or of all manifests in a list.
-pub(crate) fn described_files(content: &[u8]) -> Result<Vec<String>, FormatError> {
+/// A file in a manifest, or a manifest in a list.
+pub(crate) struct Mention {
+    pub(crate) uri: String,
+    pub(crate) has_deletes: bool,
+    /// The URI of the only data file to which these deletes apply, if that is known.
+    pub(crate) target: Option<String>,
+}
+
+/// Reads a manifest or a manifest list without knowing its table.
+pub(crate) fn mentions(content: &[u8]) -> Result<Vec<Mention>, FormatError> {
+    let no_fields = PartitionSpec {
+        id: 0,
+        fields: Vec::new(),
+    };
     avro::read(content, |entry| {
-        let uri = entry.field(2).field(100).text().or(entry.field(500).text());
-        Ok(uri.unwrap_or_default().to_owned())
+        Ok(match read_file(entry.field(2), &no_fields) {
+            Some(file) => Mention {
+                has_deletes: file.content != Content::Data,
+                target: file.only_target(),
+                uri: file.path,
+            },
+            None => Mention {
+                uri: entry.field(500).text().unwrap_or_default().to_owned(),
+                has_deletes: false,
+                target: None,
+            },
+        })
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Table;
+use super::{Change, Table};
 use crate::error::LakeError;
 use crate::format::data_file::{Content, DataFile};
 use crate::version::{LiveFile, Version};
@@ -54,6 +54,10 @@ impl Deletes {
             })
     }
 
+    pub(crate) fn all(&self) -> impl Iterator<Item = &LiveFile> {
+        self.of_file.values().flatten().chain(&self.others)
+    }
+
     pub(crate) fn ids_of(&self, data: &[LiveFile]) -> BTreeSet<EntryId> {
         data.iter()
             .flat_map(|file| self.of(file))
@@ -79,6 +83,40 @@ fn are_apart(one: &DataFile, other: &DataFile) -> bool {
 }
 
 impl Table {
+    /// The delete files of a version that apply to none of its data files.
+    pub(super) async fn dangling_deletes(
+        &self,
+        version: &Version,
+    ) -> Result<Vec<LiveFile>, LakeError> {
+        let deletes = self.deletes(version).await?;
+        if deletes.all().next().is_none() {
+            return Ok(Vec::new());
+        }
+        let applying = deletes.ids_of(&self.select(version, |_| true).await?);
+        Ok(deletes
+            .all()
+            .filter(|it| !applying.contains(&EntryId::of(it.file())))
+            .cloned()
+            .collect())
+    }
+
+    /// Removes all earlier snapshots, and all entries that no query needs.
+    pub(crate) async fn end_history(&self) -> Result<(), LakeError> {
+        let change = Change {
+            ends_history: true,
+            ..Change::default()
+        };
+        // The commit that removes a file still has an entry for it.
+        if !self
+            .dangling_deletes(&*self.current().await?)
+            .await?
+            .is_empty()
+        {
+            self.commit(|_| Some(change.clone())).await?;
+        }
+        self.commit(|_| Some(change.clone())).await.map(drop)
+    }
+
     /// The delete files of a version.
     ///
     /// # Errors

@@ -28,7 +28,7 @@ pub(crate) struct Change {
     pub(crate) removal: Option<Removal>,
     pub(crate) properties: BTreeMap<String, String>,
     /// Whether all earlier snapshots are removed, except those of tags and other branches. The manifests then
-    /// lose the entries of removed files, too.
+    /// lose the entries of removed files, too, and delete files that apply to nothing. Not with a removal.
     pub(crate) ends_history: bool,
 }
 
@@ -149,6 +149,9 @@ async fn removed_files(
     base: &Version,
     change: &Change,
 ) -> Result<Option<Vec<LiveFile>>, LakeError> {
+    if change.ends_history {
+        return table.dangling_deletes(base).await.map(Some);
+    }
     let Some(removal) = &change.removal else {
         return Ok(Some(Vec::new()));
     };
@@ -191,7 +194,8 @@ fn summary(
     manifests: &[ManifestFile],
 ) -> Value {
     let operation = match &change.removal {
-        None => "append",
+        None if removed.is_empty() => "append",
+        None => "replace",
         Some(removal) if removal.keeps_rows => "replace",
         Some(_) => "overwrite",
     };

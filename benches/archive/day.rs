@@ -66,6 +66,7 @@ impl Day {
             topic: topic.clone(),
             topic_id: TOPIC_ID,
             catalog: Catalog::Store,
+            has_partition_fields: false,
             committer: None,
             host: clock.clone(),
         });

@@ -44,6 +44,8 @@ pub struct LakeConfig {
     pub topic_id: TopicId,
     /// The catalogue of both tables.
     pub catalog: Catalog,
+    /// Whether `klamm.table.partition.by` is set.
+    pub has_partition_fields: bool,
     /// The clock and the random numbers.
     pub host: Arc<dyn Host>,
     /// `None` if this broker always commits by itself.
@@ -76,6 +78,7 @@ impl Lake {
                 catalog.clone(),
                 side.table_name(&config.topic),
                 committer.clone(),
+                side == Side::Rows && config.has_partition_fields,
             )
         };
         Self {

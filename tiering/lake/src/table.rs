@@ -54,6 +54,8 @@ pub struct Table {
     catalog: Arc<Catalog>,
     /// The usual name.
     name: String,
+    /// Whether its first files will bring further partition fields, if the table is new.
+    expects_partition_fields: bool,
     /// The version that was read or committed last. It saves reading the same files again.
     known: Mutex<Option<Arc<Version>>>,
     /// The metadata files that this broker's commits have replaced, the oldest first.
@@ -71,6 +73,7 @@ impl Table {
         catalog: Arc<Catalog>,
         name: String,
         committer: Committer,
+        expects_partition_fields: bool,
     ) -> Self {
         Self {
             commits: SharedLock::new(LockName::Commits(files.folder.side), committer.clone()),
@@ -78,6 +81,7 @@ impl Table {
             files,
             catalog,
             name,
+            expects_partition_fields,
             known: Mutex::default(),
             superseded: Mutex::default(),
             round: Round::default(),

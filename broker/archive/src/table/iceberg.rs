@@ -141,6 +141,7 @@ impl Archiver {
             topic: topic.clone(),
             topic_id,
             catalog: self.catalog(settings)?,
+            has_partition_fields: !settings.partition_by.is_empty(),
             host: Arc::new(Machine(self.shard.clock)),
             committer: Some(Arc::new(PeerLink::start(self.shard.clone(), topic_id))),
         }));

@@ -97,6 +97,15 @@ impl Metadata {
         Self::parse(json).expect("a new table is valid")
     }
 
+    /// Lets a new table begin without partition fields. DuckDB cannot write to it if two specs have `dt`.
+    #[must_use]
+    pub(crate) fn unpartitioned(mut self) -> Self {
+        self.json["partition-specs"][0]["fields"] = json!([]);
+        self.json["last-partition-id"] = 999.into();
+        self.specs[0].fields.clear();
+        self
+    }
+
     /// Lets a new table continue the sequence numbers of an earlier one, with further properties.
     #[must_use]
     pub(crate) fn continuing(

@@ -275,12 +275,16 @@ impl Table {
     fn empty_metadata(&self) -> Metadata {
         let files = &self.files;
         let own = (TOPIC_PROPERTY, &*files.folder.topic_id.to_string());
-        Metadata::new(
+        let metadata = Metadata::new(
             &uuid(files.host.random()),
             &files.folder.location(),
             own,
             files.host.now(),
-        )
+        );
+        match self.expects_partition_fields {
+            true => metadata.unpartitioned(),
+            false => metadata,
+        }
     }
 
     async fn resolve(&self) -> Result<Result<Listing, String>, LakeError> {

@@ -76,6 +76,7 @@ impl World {
             topic: topic(),
             topic_id: TOPIC_ID,
             catalog: Catalog::Store,
+            has_partition_fields: false,
             host: self.clone(),
             committer: committer.map(|lake| Arc::new(Link(lake.clone())) as _),
         })

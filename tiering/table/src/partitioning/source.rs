@@ -14,7 +14,7 @@ pub(super) type FieldValues = Vec<Option<Vec<u8>>>;
 
 /// A [`Partitioning`] for the columns of one plan. It leaves out the columns that the table does not have yet.
 pub(super) struct PartitionSource {
-    time: Option<ColumnPath>,
+    time: Vec<ColumnPath>,
     fields: Vec<FieldSource>,
 }
 
@@ -34,7 +34,7 @@ impl Partitioning {
     /// Checks that the settings name suitable ones among these columns.
     pub(crate) fn check(&self, columns: &[Column]) -> Result<(), InvalidPartitioning> {
         if let Some(name) = &self.time_column
-            && ColumnPath::find(columns, name, &has_days).is_none()
+            && ColumnPath::find(columns, name, &has_days).is_empty()
         {
             return Err(InvalidPartitioning::Time(name.clone()));
         }
@@ -53,7 +53,9 @@ impl PartitionSource {
     pub(super) fn new(partitioning: &Partitioning, columns: &[Column]) -> Self {
         let time = partitioning.time_column.as_ref();
         Self {
-            time: time.and_then(|name| ColumnPath::find(columns, name, &has_days)),
+            time: time
+                .map(|name| ColumnPath::find(columns, name, &has_days))
+                .unwrap_or_default(),
             fields: partitioning
                 .fields
                 .iter()
@@ -66,8 +68,8 @@ impl PartitionSource {
     pub(super) fn day(&self, row: &[Value]) -> Option<i32> {
         let of_column = self
             .time
-            .as_ref()
-            .and_then(|column| day_of(column.value(row)));
+            .iter()
+            .find_map(|column| day_of(column.value(row)));
         of_column.or_else(|| record_day(row))
     }
 
@@ -113,7 +115,7 @@ impl FieldSource {
             _ => false,
         };
         Some(Self {
-            column: ColumnPath::find(columns, &field.column, &is_suitable)?,
+            column: ColumnPath::find(columns, &field.column, &is_suitable).pop()?,
             buckets: field.buckets,
         })
     }
@@ -139,35 +141,40 @@ impl FieldSource {
 }
 
 impl ColumnPath {
-    /// A field whose type has changed has several columns. The name of any of them stands for the newest.
+    /// The suitable columns of a field, the newest last. It has several if its type has changed.
     fn find(
         columns: &[Column],
         path: &str,
         is_suitable: &dyn Fn(&ColumnKind) -> bool,
-    ) -> Option<Self> {
+    ) -> Vec<Self> {
         let (name, within) = path.split_once('.').unwrap_or((path, ""));
-        let named = columns.iter().find(|column| column.name == name)?;
+        let Some(named) = columns.iter().find(|column| column.name == name) else {
+            return Vec::new();
+        };
         let is_of_field = |column: &Column| {
             column.id == named.id
                 || named.source != Source::Unknown && column.source == named.source
         };
-        let mut of_field = columns
+        let mut all = Vec::new();
+        for (index, column) in columns
             .iter()
             .enumerate()
-            .rev()
-            .filter(|(_, column)| is_of_field(column));
-        of_field.find_map(|(index, column)| {
+            .filter(|(_, column)| is_of_field(column))
+        {
             let mut found = match &column.kind {
-                ColumnKind::Struct(fields) => Self::find(fields, within, is_suitable)?,
-                kind if within.is_empty() && is_suitable(kind) => Self {
+                ColumnKind::Struct(fields) => Self::find(fields, within, is_suitable),
+                kind if within.is_empty() && is_suitable(kind) => vec![Self {
                     indexes: Vec::new(),
                     id: column.id,
-                },
-                _ => return None,
+                }],
+                _ => continue,
             };
-            found.indexes.insert(0, index);
-            Some(found)
-        })
+            found
+                .iter_mut()
+                .for_each(|path| path.indexes.insert(0, index));
+            all.extend(found);
+        }
+        all
     }
 
     fn value<'a>(&self, row: &'a [Value]) -> &'a Value {
@@ -200,4 +207,22 @@ fn day_of(value: &Value) -> Option<i32> {
         Value::BigInt(micros) => micros.div_euclid(DAY_MICROS).try_into().ok(),
         _ => None,
     }
+}
+
+#[test]
+fn the_day_comes_from_whichever_column_of_its_field_has_a_value() {
+    let column = |id, name, kind| Column {
+        source: Source::Field("at".to_owned()),
+        ..Column::new(id, name, kind)
+    };
+    let columns = [
+        column(1, "at", ColumnKind::Date),
+        column(2, "at_2", ColumnKind::Timestamp),
+    ];
+    let source = PartitionSource::new(&Partitioning::parse("at", "").unwrap(), &columns);
+    assert_eq!(source.day(&[Value::Int(5), Value::Null]), Some(5));
+    assert_eq!(
+        source.day(&[Value::Null, Value::BigInt(DAY_MICROS)]),
+        Some(1)
+    );
 }

@@ -205,16 +205,16 @@ async fn check_disks(
     let broker = archiver.shard.node_id.0;
     let mut remains = Vec::new();
     for replica in replicas {
-        // A repeated erasure no longer knows the offsets.
         let archive = archiver
             .await_opened()
             .await
             .ok_or(ErasureError::NoArchive)?;
-        if is_stored(replica)
-            || RecordSearch::new(archiver, &archive, replica, selection.clone())
-                .has_deleted()
-                .await?
-        {
+        // A repeated erasure no longer knows the offsets.
+        let end = found
+            .get(&replica.id().partition.0)
+            .and_then(|last| Offset::checked(last.saturating_add(1)));
+        let search = RecordSearch::new(archiver, &archive, replica, selection.clone());
+        if search.is_stored_below(end.unwrap_or(Offset::ZERO)).await? {
             remains.push(format!(
                 "a segment of {} on broker {broker} has them until the local retention deletes it",
                 replica.id()

@@ -128,12 +128,16 @@ impl RowSearch {
     }
 
     /// Deletes the manifests that describe files which no longer exist. Nobody can tell whose values their bounds are.
+    /// Also deletes the files that a tag has kept from an earlier erasure.
     ///
     /// # Errors
     /// The store or the catalogue fails.
     pub async fn erase_traces(&mut self) -> Result<(), LakeError> {
         match self.lake.clone() {
-            Some(lake) => self.purge(&lake, BTreeSet::new()).await,
+            Some(lake) => {
+                let _rewrites = lake.lock_rewrites().await;
+                self.purge(&lake, BTreeSet::new()).await
+            }
             None => Ok(()),
         }
     }

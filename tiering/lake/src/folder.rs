@@ -10,6 +10,7 @@
 //! schemas/iceberg/<topic id>/<rows or errors>                       the catalogue that has the table
 //! schemas/iceberg/<topic id>/<rows or errors>.committed             a recent version in that catalogue
 //! schemas/iceberg/<topic id>/<rows or errors>.described             the files of engines that an erasure may delete
+//! schemas/iceberg/<topic id>/rows.pending                           the files that an erasure still has to delete
 //! ```
 //! A file with rows of several days is in `data/mixed`. A plan with further partition fields has numbered folders
 //! within each day.
@@ -174,6 +175,11 @@ impl Folder {
     /// The key of the hashes of other engines' files that manifests have described.
     pub(crate) fn described_key(&self) -> ObjectKey {
         ObjectKey::new(&format!("{}.described", self.home_key())).expect("it is short")
+    }
+
+    /// The key of the list of files that an erasure still has to delete.
+    pub(crate) fn pending_key(&self) -> ObjectKey {
+        ObjectKey::new(&format!("{}.pending", self.home_key())).expect("it is short")
     }
 
     /// The start of the keys of all metadata files and manifests.

@@ -116,13 +116,20 @@ impl<'a> RecordSearch<'a> {
         Ok(())
     }
 
-    /// Whether a segment has a selected record below the log start offset. This also works on a follower.
-    pub(super) async fn has_deleted(mut self) -> Result<bool, ErasureError> {
-        self.search_deleted().await?;
+    /// Whether a segment has a selected record below the log start offset, or below `end`. This also works on a follower.
+    pub(super) async fn is_stored_below(mut self, end: Offset) -> Result<bool, ErasureError> {
+        let stored_from = self.partition.driver().log().stored_from();
+        let committed = self.partition.driver().committed_offset();
+        match stored_from < end {
+            // A follower that is behind cannot search them.
+            true if committed < end => return Ok(true),
+            true => self.search_log(stored_from..committed).await?,
+            false => self.search_deleted().await?,
+        }
         Ok(self
             .offsets
             .first()
-            .is_some_and(|first| *first < self.partition.driver().log_start_offset()))
+            .is_some_and(|first| *first < end.max(self.partition.driver().log_start_offset())))
     }
 
     async fn search_log(&mut self, offsets: Range<Offset>) -> Result<(), ErasureError> {

@@ -27,7 +27,14 @@ struct Descriptions {
 }
 
 impl RowSearch {
-    pub(super) async fn purge(&mut self, lake: &Lake, erased: Keys) -> Result<(), LakeError> {
+    pub(super) async fn purge(&mut self, lake: &Lake, mut erased: Keys) -> Result<(), LakeError> {
+        // A later search may not find these files: their keys may be masked, or they are outside the table's folder.
+        let files = &lake.rows.files;
+        let earlier = read_pending(files).await?;
+        erased.extend(earlier.iter().cloned());
+        let pending = &earlier | &self.replaced;
+        write_pending(files, &earlier, &pending).await?;
+
         let mut kept = Keys::new();
         let mut described = BTreeSet::new();
         for table in Side::ALL.map(|side| lake.table(side)) {
@@ -45,17 +52,15 @@ impl RowSearch {
                 .any(|side| lake.table(*side).files.folder.origin(key).is_some())
         };
         let is_final = |key: &&ObjectKey| {
-            is_own(key) || self.replaced.contains(key) || described.contains(&hash(key))
+            is_own(key) || pending.contains(key) || described.contains(&hash(key))
         };
         let (due, unknown): (Vec<_>, Vec<_>) = erased.difference(&kept).partition(is_final);
         let reason = "an engine's file is not in the table, and may belong to a running job: erase again when that has \
             ended, or else delete the file";
         self.remains
             .extend(unknown.iter().map(|key| format!("{reason} key={key}")));
-        lake.rows
-            .files
-            .delete_all(due.into_iter().cloned().collect())
-            .await
+        files.delete_all(due.into_iter().cloned().collect()).await?;
+        Ok(write_pending(files, &pending, &(&erased & &kept)).await?)
     }
 
     /// Returns the files that should be deleted, but that the table still uses.
@@ -140,6 +145,26 @@ impl RowSearch {
             return Ok(&(erased | &tainted) & &used);
         }
     }
+}
+
+/// The files with erased rows that an earlier erasure could not delete.
+async fn read_pending(files: &Files) -> Result<Keys, StoreError> {
+    let note = files
+        .get_if_any(&files.folder.pending_key())
+        .await?
+        .unwrap_or_default();
+    let keys: Vec<String> = serde_json::from_slice(&note).unwrap_or_default();
+    Ok(keys.iter().flat_map(|key| ObjectKey::new(key)).collect())
+}
+
+async fn write_pending(files: &Files, before: &Keys, pending: &Keys) -> Result<(), StoreError> {
+    if pending == before {
+        return Ok(());
+    }
+    let note = serde_json::Value::from_iter(pending.iter().map(ObjectKey::as_str));
+    files
+        .overwrite(&files.folder.pending_key(), note.to_string().into())
+        .await
 }
 
 /// The files of engines that manifests have described. Their keys are not stored, because they may have partition values.

@@ -10,6 +10,7 @@ use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
 
+use crate::engines::{change, snapshot_id};
 use crate::world::{TOPIC_ID, World, check_all, commits, tend};
 
 /// The keys of the offsets 3 and 19, which is an error.
@@ -217,4 +218,28 @@ async fn a_file_that_an_engine_may_still_commit_is_named_and_not_deleted() {
     search.erase().await.unwrap();
     assert!(search.remains.first().unwrap().ends_with(foreign.as_str()));
     assert!(world.head(&foreign).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_that_a_tag_has_kept_is_deleted_although_no_later_search_finds_it() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    let file = world.keys(".parquet").await.pop_first().unwrap();
+    let id = snapshot_id(&lake).await;
+    change(&world, &lake, |json| {
+        json["refs"]["audit"]["snapshot-id"] = id
+    })
+    .await;
+    let mut first = search(&world, Some(&lake), Keys).await;
+    first.erase().await.unwrap();
+    assert!(first.remains.first().unwrap().ends_with(file.as_str()));
+
+    change(&world, &lake, |json| json["refs"] = serde_json::json!({})).await;
+    search(&world, Some(&lake), Offsets(Vec::new()))
+        .await
+        .erase_traces()
+        .await
+        .unwrap();
+    assert!(world.head(&file).await.is_err());
 }

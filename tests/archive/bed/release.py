@@ -209,7 +209,8 @@ def fill_mirror(cluster, source):
 
 def fill_lake(cluster):
     """Creates a compacted topic with an Iceberg table, whose records are only in the archive, and erases a key."""
-    cluster.create("iceberg", cleanup_policy="compact", min_cleanable_dirty_ratio=0.01, **ICEBERG)
+    table = ICEBERG | {"klamm_table_partition_by": "bucket(2, kafka_key)"}
+    cluster.create("iceberg", cleanup_policy="compact", min_cleanable_dirty_ratio=0.01, **table)
     records.produce(cluster, "iceberg", range(3000))
     cluster.wait_until_caught_up("iceberg")
     cluster.klamm("erase", "iceberg", "--key", records.key(5), "--yes")

@@ -214,7 +214,7 @@ async fn check_disks(
             .get(&replica.id().partition.0)
             .and_then(|last| Offset::checked(last.saturating_add(1)));
         let search = RecordSearch::new(archiver, &archive, replica, selection.clone());
-        if search.is_stored_below(end.unwrap_or(Offset::ZERO)).await? {
+        if search.finds_any_below(end.unwrap_or(Offset::ZERO)).await? {
             remains.push(format!(
                 "a segment of {} on broker {broker} has them until the local retention deletes it",
                 replica.id()

@@ -117,7 +117,7 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// Whether a segment has a selected record below the log start offset, or below `end`. This also works on a follower.
-    pub(super) async fn is_stored_below(mut self, end: Offset) -> Result<bool, ErasureError> {
+    pub(super) async fn finds_any_below(mut self, end: Offset) -> Result<bool, ErasureError> {
         let stored_from = self.partition.driver().log().stored_from();
         let committed = self.partition.driver().committed_offset();
         match stored_from < end {

@@ -172,9 +172,9 @@ impl Folder {
         ObjectKey::new(&format!("{}.committed", self.home_key())).expect("it is short")
     }
 
-    /// The key of the hashes of other engines' files that manifests have described.
-    pub(crate) fn described_key(&self) -> ObjectKey {
-        ObjectKey::new(&format!("{}.described", self.home_key())).expect("it is short")
+    /// The key of the hashes of other engines' files that the table has had.
+    pub(crate) fn foreign_files_key(&self) -> ObjectKey {
+        ObjectKey::new(&format!("{}.foreign", self.home_key())).expect("it is short")
     }
 
     /// The key of the list of files that an erasure still has to delete.

@@ -4,6 +4,7 @@
 
 mod append;
 mod deletes;
+mod foreign_files;
 mod manifests;
 mod merge;
 mod reading;

@@ -10,7 +10,7 @@ use klamm_tiering::{ObjectKey, StoreError};
 use super::RowSearch;
 use crate::error::LakeError;
 use crate::files::Files;
-use crate::folder::{FileOrigin, KeyHash, Side, hash, version_of};
+use crate::folder::{FileOrigin, Side, hash, version_of};
 use crate::format::manifest;
 use crate::lake::Lake;
 use crate::table::Table;
@@ -24,6 +24,8 @@ struct Descriptions {
     files: BTreeMap<ObjectKey, Vec<ObjectKey>>,
     /// The delete files among them, each with its data file if it has only one.
     deletes: BTreeMap<ObjectKey, Option<ObjectKey>>,
+    /// Those among them that have certainly been in the table.
+    committed: Keys,
 }
 
 impl RowSearch {
@@ -36,35 +38,32 @@ impl RowSearch {
         write_pending(files, &earlier, &pending).await?;
 
         let mut kept = Keys::new();
-        let mut described = BTreeSet::new();
+
         for table in Side::ALL.map(|side| lake.table(side)) {
-            kept.extend(self.purge_manifests(table, &erased).await?);
-            described.extend(read_described(&table.files).await?);
+            kept.extend(self.purge_manifests(lake, table, &erased, &pending).await?);
         }
         let reason = "a tag, a branch or a delete file of the table, or gc.enabled=false, keeps";
         self.remains
             .extend(kept.iter().map(|key| format!("{reason} {key}")));
 
-        // If an engine commits a file that is gone, nobody can read the table any more.
-        let is_own = |key: &ObjectKey| {
-            Side::ALL
-                .iter()
-                .any(|side| lake.table(*side).files.folder.origin(key).is_some())
-        };
-        let is_final = |key: &&ObjectKey| {
-            is_own(key) || pending.contains(key) || described.contains(&hash(key))
-        };
-        let (due, unknown): (Vec<_>, Vec<_>) = erased.difference(&kept).partition(is_final);
+        let unused = &erased - &kept;
+        let unknown = uncommitted(lake, &unused - &pending).await?;
         let reason = "an engine's file is not in the table, and may belong to a running job: erase again when that has \
             ended, or else delete the file";
         self.remains
             .extend(unknown.iter().map(|key| format!("{reason} key={key}")));
-        files.delete_all(due.into_iter().cloned().collect()).await?;
+        files.delete_all(Vec::from_iter(&unused - &unknown)).await?;
         Ok(write_pending(files, &pending, &(&erased & &kept)).await?)
     }
 
     /// Returns the files that should be deleted, but that the table still uses.
-    async fn purge_manifests(&self, table: &Table, erased: &Keys) -> Result<Keys, LakeError> {
+    async fn purge_manifests(
+        &self,
+        lake: &Lake,
+        table: &Table,
+        erased: &Keys,
+        pending: &Keys,
+    ) -> Result<Keys, LakeError> {
         let files = &table.files;
         // The commit comes before the listing, so that no manifest is added that describes an erased file.
         let mut has_history = erased.is_empty();
@@ -77,6 +76,7 @@ impl RowSearch {
                         .visit_used(&version, |key| committed.extend([key]))
                         .await?;
                 }
+                table.note_foreign_files(&committed).await?;
                 table.end_history().await?;
             }
             let mut listed = Keys::new();
@@ -107,7 +107,9 @@ impl RowSearch {
                 .collect();
             // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
             // still wants to use it fails, because it began with an earlier version.
-            let gone = &(erased | &missing) - &used;
+            table.note_foreign_files(&descriptions.committed).await?;
+            let deletable = erased - &uncommitted(lake, erased - pending).await?;
+            let gone = &(&deletable | &missing) - &used;
             // Delete files have the partition values of their data in their entries, and often in their keys.
             let is_spent = |key: &ObjectKey, target: &Option<ObjectKey>| {
                 committed.contains(key) || target.as_ref().is_some_and(|it| gone.contains(it))
@@ -137,7 +139,6 @@ impl RowSearch {
                 };
                 due.extend(listed.iter().filter(is_earlier).cloned());
             }
-            descriptions.remember(files).await?;
             files
                 .delete_all(Vec::from_iter(&descriptions.of_any(&due) - &used))
                 .await?;
@@ -145,6 +146,17 @@ impl RowSearch {
             return Ok(&(erased | &tainted) & &used);
         }
     }
+}
+
+/// Those of the files that an engine has written, and may still commit.
+async fn uncommitted(lake: &Lake, mut keys: Keys) -> Result<Keys, StoreError> {
+    for table in Side::ALL.map(|side| lake.table(side)) {
+        let committed = table.foreign_files().await?;
+        keys.retain(|key| {
+            table.files.folder.origin(key).is_none() && !committed.contains(&hash(key))
+        });
+    }
+    Ok(keys)
 }
 
 /// The files with erased rows that an earlier erasure could not delete.
@@ -165,16 +177,6 @@ async fn write_pending(files: &Files, before: &Keys, pending: &Keys) -> Result<(
     files
         .overwrite(&files.folder.pending_key(), note.to_string().into())
         .await
-}
-
-/// The files of engines that manifests have described. Their keys are not stored, because they may have partition values.
-async fn read_described(files: &Files) -> Result<BTreeSet<KeyHash>, StoreError> {
-    let note = files
-        .get_if_any(&files.folder.described_key())
-        .await?
-        .unwrap_or_default();
-    let (hashes, _) = note.as_chunks();
-    Ok(hashes.iter().copied().map(KeyHash::from_be_bytes).collect())
 }
 
 /// Whether an unused file of the metadata may have values, and no commit needs it.
@@ -219,6 +221,7 @@ impl Descriptions {
         let mut all = Self {
             files: BTreeMap::new(),
             deletes: BTreeMap::new(),
+            committed: Keys::new(),
         };
         for (manifest, mentions) in read.await? {
             let described = all.files.entry(manifest).or_default();
@@ -233,6 +236,9 @@ impl Descriptions {
                             .target
                             .and_then(|uri| files.folder.key_of(&uri).ok()),
                     );
+                }
+                if mention.is_committed {
+                    all.committed.insert(key.clone());
                 }
                 described.push(key);
             }
@@ -262,26 +268,6 @@ impl Descriptions {
             }
         });
         Ok(checked.await?.into_iter().flatten().collect())
-    }
-
-    /// Notes the described files of engines, so that later erasures know them although their manifests are gone.
-    async fn remember(&self, files: &Files) -> Result<(), LakeError> {
-        let known = read_described(files).await?;
-        let foreign = self
-            .files
-            .values()
-            .flatten()
-            .filter(|key| files.folder.origin(key).is_none());
-        let all = &known | &foreign.map(hash).collect();
-        if all != known {
-            files
-                .overwrite(
-                    &files.folder.described_key(),
-                    all.into_iter().flat_map(KeyHash::to_be_bytes).collect(),
-                )
-                .await?;
-        }
-        Ok(())
     }
 
     /// Those that describe one of these files.

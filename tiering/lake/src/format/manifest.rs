@@ -64,6 +64,8 @@ pub(crate) fn read(
 /// A file in a manifest, or a manifest in a list.
 pub(crate) struct Mention {
     pub(crate) uri: String,
+    /// Whether an earlier commit has added it. The manifest's own commit may still be running.
+    pub(crate) is_committed: bool,
     pub(crate) has_deletes: bool,
     /// The URI of the only data file to which these deletes apply, if that is known.
     pub(crate) target: Option<String>,
@@ -78,11 +80,13 @@ pub(crate) fn mentions(content: &[u8]) -> Result<Vec<Mention>, FormatError> {
     avro::read(content, |entry| {
         Ok(match read_file(entry.field(2), &no_fields) {
             Some(file) => Mention {
+                is_committed: entry.field(0).number() != Some(Status::Added as i64),
                 has_deletes: file.content != Content::Data,
                 target: file.only_target(),
                 uri: file.path,
             },
             None => Mention {
+                is_committed: false,
                 uri: entry.field(500).text().unwrap_or_default().to_owned(),
                 has_deletes: false,
                 target: None,

@@ -65,6 +65,8 @@ pub(super) async fn write(
     let Some(removed) = removed_files(table, base, &change).await? else {
         return Ok(None);
     };
+    let removed_keys = removed.iter().flat_map(|file| table.key_of(file)).collect();
+    table.note_foreign_files(&removed_keys).await?;
     let next = metadata.schema_for(
         change.added.iter().map(|file| &file.columns[..]),
         &change.columns,

@@ -138,6 +138,11 @@ impl Versions {
             .folder
             .origin(key)
             .filter(|_| !layout::is_lost(key))?;
+        // After a rollback, an unused file may have the only copy of its rows.
+        let has_rows = matches!(origin, FileOrigin::Plan(..) | FileOrigin::Rewritten { .. });
+        if has_rows && version.incompleteness().is_some() {
+            return None;
+        }
         let is_final = match origin {
             FileOrigin::Plan(partition, plan) => {
                 let [decided, errors] = [&self.decided, &self.errors]

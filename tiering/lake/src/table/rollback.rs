@@ -94,7 +94,15 @@ impl Table {
         };
         let Some(first) = abandoned.iter().position(is_first) else {
             let reason = "it was rolled back, and the later snapshots have expired";
-            return Ok(Some(Change::default().setting(INCOMPLETE_PROPERTY, reason)));
+            let added = match abandoned.first() {
+                Some(last) => self.later_files(base, last).await?,
+                None => Vec::new(),
+            };
+            let change = Change {
+                added,
+                ..Change::default()
+            };
+            return Ok(Some(change.setting(INCOMPLETE_PROPERTY, reason)));
         };
         abandoned.truncate(first + 1);
         let common = current
@@ -116,8 +124,15 @@ impl Table {
             files = added.len(),
             "the table was rolled back: listing the later rows again"
         );
+        // If Iceberg's Java library 1.9 expired these snapshots, it would delete the files that they have added.
+        let expired = abandoned
+            .iter()
+            .filter(|it| is_own(it, "append"))
+            .map(|it| it.id)
+            .collect();
         let change = Change {
             added,
+            expired,
             ..Change::default()
         };
         Ok(Some(
@@ -165,19 +180,63 @@ impl Table {
                 let mut entries = self.files.entries(&manifest, metadata).await?;
                 entries.retain(|entry| entry.status == Status::Added);
                 for entry in entries {
-                    appended.push(NewFile {
-                        key: self.files.folder.key_of(&entry.file.path)?,
-                        file: DataFile {
-                            details: FileDetails::default(),
-                            ..entry.file
-                        },
-                        columns: [].into(),
-                        sequence: None,
-                    });
+                    appended.push(self.to_list_again(entry.file)?);
                 }
             }
         }
         Ok(appended)
+    }
+
+    /// The files of an abandoned snapshot that have only later records than `base`. A merged file may have earlier ones, too.
+    async fn later_files(
+        &self,
+        base: &Version,
+        abandoned: &Snapshot,
+    ) -> Result<Vec<NewFile>, LakeError> {
+        // The key is `None` for files with several partitions.
+        let mut last_offsets = BTreeMap::new();
+        for live in self.select(base, |it| !it.lacks_records).await? {
+            let last = live
+                .file()
+                .metrics
+                .range(OFFSET_ID)
+                .map_or(i64::MAX, |it| *it.end());
+            let highest = last_offsets.entry(live.file().partition()).or_insert(last);
+            *highest = last.max(*highest);
+        }
+        let is_later = |file: &DataFile| {
+            let Some(offsets) = file.metrics.range(OFFSET_ID) else {
+                return false;
+            };
+            let last = last_offsets
+                .get(&file.partition())
+                .max(last_offsets.get(&None));
+            file.partition().is_some() && Some(offsets.start()) > last
+        };
+        let mut manifests = self.files.manifests(abandoned).await?;
+        manifests.retain(|manifest| !manifest.has_deletes);
+        let mut later = Vec::new();
+        for manifest in manifests {
+            for entry in self.files.entries(&manifest, &base.metadata).await? {
+                if is_later(&entry.file) {
+                    // Klamm cannot list a file outside the archive.
+                    later.extend(self.to_list_again(entry.file));
+                }
+            }
+        }
+        Ok(later)
+    }
+
+    fn to_list_again(&self, file: DataFile) -> Result<NewFile, LakeError> {
+        Ok(NewFile {
+            key: self.files.folder.key_of(&file.path)?,
+            file: DataFile {
+                details: FileDetails::default(),
+                ..file
+            },
+            columns: [].into(),
+            sequence: None,
+        })
     }
 }
 

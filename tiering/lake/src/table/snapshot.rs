@@ -30,6 +30,8 @@ pub(crate) struct Change {
     /// Whether all earlier snapshots are removed, except those of tags and other branches. The manifests then
     /// lose the entries of removed files, too, and delete files that apply to nothing. Not with a removal.
     pub(crate) ends_history: bool,
+    /// Snapshots that are removed whatever their age is, unless a tag or another branch has them.
+    pub(crate) expired: BTreeSet<i64>,
 }
 
 /// The files that the added ones replace.
@@ -131,7 +133,7 @@ pub(super) async fn write(
     }
     let expired = match change.ends_history {
         true => metadata.all_removable(),
-        false => metadata.expired(now),
+        false => &metadata.expired(now) | &metadata.removable(change.expired),
     };
     let update = Update {
         schema: next.json,

@@ -75,14 +75,50 @@ async fn later_rows_return_once_after_a_rollback_and_after_it_is_undone() {
     check_all(&lake, 0, 0..65).await;
 
     change(&world, &lake, |json| json["current-snapshot-id"] = late).await;
-    assert_eq!(
-        tend(&mut Keeper::default(), &lake, 1 << 20)
-            .await
-            .unwrap()
-            .damage,
-        None
-    );
+    tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
     check_all(&lake, 0, 0..65).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_abandoned_snapshot_stays_that_has_added_a_file_which_is_listed_again() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    let early = snapshot_id(&lake).await;
+    world.fill(&lake, 0, 1).await;
+    let abandoned = snapshot_id(&lake).await;
+    change(&world, &lake, |json| json["current-snapshot-id"] = early).await;
+    let report = tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
+    assert_eq!(report.damage, None);
+    check_all(&lake, 0, 0..10).await;
+    let snapshots = metadata(&lake.rows).await["snapshots"].take();
+    assert!(
+        snapshots
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|it| it["snapshot-id"] != abandoned)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_rows_return_although_the_snapshots_between_have_expired() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    let early = snapshot_id(&lake).await;
+    world.fill(&lake, 0, 3).await;
+    world.fill(&lake, 1, 1).await;
+    let last = snapshot_id(&lake).await;
+    let edit = |json: &mut Value| {
+        let snapshots = json["snapshots"].as_array_mut().unwrap();
+        snapshots.retain(|it| [&early, &last].contains(&&it["snapshot-id"]));
+        json["current-snapshot-id"] = early;
+    };
+    change(&world, &lake, edit).await;
+    world.fill(&lake, 0, 1).await;
+    check_all(&lake, 0, 0..30).await;
+    check_all(&lake, 1, 0..5).await;
 }
 
 #[tokio::test(start_paused = true)]

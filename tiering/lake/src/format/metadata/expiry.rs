@@ -37,7 +37,7 @@ impl Metadata {
     }
 
     /// Those of the snapshots that no tag or other branch has.
-    fn removable(&self, mut ids: BTreeSet<i64>) -> BTreeSet<i64> {
+    pub(crate) fn removable(&self, mut ids: BTreeSet<i64>) -> BTreeSet<i64> {
         if !self.allows_deleting() {
             return BTreeSet::new();
         }

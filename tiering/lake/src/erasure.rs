@@ -53,6 +53,8 @@ pub struct RowSearch {
     searched: BTreeSet<ObjectKey>,
     /// The files that this erasure has taken out of their table.
     replaced: BTreeSet<ObjectKey>,
+    /// Records that only unused files show to be selected, because an engine has changed their keys.
+    masked: Arc<BTreeSet<RecordId>>,
     /// The files with selected rows.
     pub found: BTreeMap<ObjectKey, FoundRows>,
     /// Sentences about places that may have selected rows, and could not be searched or erased.
@@ -91,6 +93,7 @@ impl RowSearch {
             searched: BTreeSet::new(),
             found: BTreeMap::new(),
             replaced: BTreeSet::new(),
+            masked: Arc::default(),
             remains: BTreeSet::new(),
         }
     }
@@ -107,6 +110,7 @@ impl RowSearch {
         let _rewrites = lake.lock_rewrites().await;
         // A rebuild that has lost the lock may have read the records while the archive had them.
         lake.fence_rewrites().await?;
+        self.select_masked(&lake.rows).await?;
         for _ in 0..ROUNDS_MAX {
             // A redrive moves records from the errors to the rows.
             let errors = lake.errors.repaired().await?;

@@ -1,5 +1,6 @@
 //! Finds the files with selected rows. A file is read only if its name, its manifest and its footer allow such a row.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klamm_table::TableFileName;
@@ -78,6 +79,32 @@ impl RowSearch {
                 .is_ok_and(|key| self.found.contains_key(&key))
         });
         Ok(live)
+    }
+
+    /// Lets the next search find the live rows of records that were found only in unused files. The archive cannot tell
+    /// their keys after an erasure that has failed.
+    pub(super) async fn select_masked(&mut self, table: &Table) -> Result<(), LakeError> {
+        let version = table.current().await?;
+        if !version.is_shared() || !self.filter.needs_keys() {
+            return Ok(());
+        }
+        let mut live = BTreeSet::new();
+        for file in self.search_live_files(table, &version).await? {
+            live.extend(&self.found[&table.key_of(&file)?].records);
+        }
+        let all: BTreeSet<_> = self
+            .found
+            .values()
+            .flat_map(|rows| &rows.records)
+            .copied()
+            .collect();
+        self.masked = Arc::new(&all - &live);
+        if !self.masked.is_empty() {
+            // The file of a plan has the keys of its records.
+            self.searched
+                .retain(|key| TableFileName::of(key, self.topic_id).is_some());
+        }
+        Ok(())
     }
 
     /// Notes the changes by engines that hide rows from a search. Returns whether the table has the needed columns.
@@ -176,6 +203,7 @@ impl RowSearch {
     ) -> Result<(Input, FoundRows), LakeError> {
         let content = self.store.get_range(key, 0..BYTES_MAX).await?;
         let filter = self.filter.clone();
+        let masked = self.masked.clone();
         // The file of a plan has only records, even if the table has not listed them yet.
         let version = version.filter(|_| TableFileName::of(key, self.topic_id).is_none());
         let name = key.clone();
@@ -189,10 +217,9 @@ impl RowSearch {
             let input = Input::open(name, content, &mapping)?;
             let mut found = FoundRows::default();
             input.scan(filter.needs_keys(), |row| {
-                if row
-                    .record
-                    .is_some_and(|record| filter.selects(record, row.key))
-                {
+                if row.record.is_some_and(|record| {
+                    filter.selects(record, row.key) || masked.contains(&record)
+                }) {
                     found.records.extend(row.record);
                 } else if !row.record.is_some_and(is_real) && filter.selects_other(row.id, row.key)
                 {

@@ -274,7 +274,7 @@ const PACKAGES_WITHOUT_TOOLS: &str =
 
 /// The guarantees of the archive, in short versions that take seconds. The simulations run with the
 /// other tests.
-const ARCHIVE: &str = "python3 tests/archive --jobs 3 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T26 T30 T31 T32 T33 T40 T42 T44 T45 T46 T47 T50 T53";
+const ARCHIVE: &str = "python3 tests/archive --jobs 3 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T26 T30 T31 T32 T33 T40 T42 T44 T45 T46 T47 T50 T53 T55";
 
 const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
 

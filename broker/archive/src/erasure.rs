@@ -161,7 +161,10 @@ async fn run(
     }
     let led: Vec<_> = led_partitions(&archiver, &request.topic).collect();
     if !led.is_empty() {
-        let archive = archiver.opened().ok_or(ErasureError::NoArchive)?;
+        let archive = archiver
+            .await_opened()
+            .await
+            .ok_or(ErasureError::NoArchive)?;
         let results = search(
             &archiver,
             &archive,

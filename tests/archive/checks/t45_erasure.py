@@ -55,6 +55,7 @@ def of_deleted_records(world):
     cluster = world.cluster(world.shared_directory("shortened"))
     cluster.create("short")
     records.produce(cluster, "short", range(100, 200), value=value)
+    cluster.wait_until_archived("short", 100)
     admin = release.client(cluster)
     for deletion in admin.delete_records([TopicPartition("short", 0, 50)]).values():
         deletion.result()

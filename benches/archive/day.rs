@@ -13,7 +13,7 @@ use klamm_lake::{
 };
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
-use klamm_table::{Partitioning, Prefix, TableBuilder, TableConfig, TablePlan, TableSchema};
+use klamm_table::{PartitionScheme, Prefix, TableBuilder, TableConfig, TablePlan, TableSchema};
 use klamm_tiering::{DirStore, ObjectName, ObjectStore, list_keys};
 use tokio::sync::Semaphore;
 
@@ -127,7 +127,7 @@ impl Day {
         let prefix = Prefix::of_rows(&data_prefix(&self.topic, TOPIC_ID, Side::Rows))?;
         let config = TableConfig {
             prefix: Some(prefix),
-            partitioning: Some(Partitioning::default()),
+            partitioning: Some(PartitionScheme::default()),
             ..TableConfig::default()
         };
         let (topic, schema, aborted) = (self.topic.clone(), TableSchema::default(), Vec::new());

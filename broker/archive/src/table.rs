@@ -120,7 +120,7 @@ pub enum TableError {
     Prefix(#[from] InvalidPrefix),
     /// `klamm.table.partition.time` or `klamm.table.partition.by` is invalid.
     #[error(transparent)]
-    Partitioning(#[from] InvalidPartitioning),
+    PartitionScheme(#[from] InvalidPartitioning),
     /// A file with the rows of an earlier retry is damaged, so it is unknown which errors are left.
     #[error("an error file cannot be read key={0}")]
     Errors(ObjectKey),

@@ -13,7 +13,7 @@ use crate::file::TableFile;
 use crate::files::Files;
 use crate::format::Payload;
 use crate::lineage::Origin;
-use crate::partitioning::Partitioning;
+use crate::partitioning::PartitionScheme;
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 use crate::schema::TableSchema;
@@ -67,7 +67,7 @@ pub struct SchemaChanged(pub TableSchema);
 impl TableBuilder {
     /// Starts the files of `plan`.
     pub fn new(plan: TablePlan, config: TableConfig) -> Self {
-        let files = |key, more, partitioning: &Option<Partitioning>, place| {
+        let files = |key, more, partitioning: &Option<PartitionScheme>, place| {
             let columns = [lineage::columns(key), more].concat();
             Files::new(columns, partitioning.as_ref(), place, &plan, &config)
         };
@@ -76,7 +76,7 @@ impl TableBuilder {
         let by_day = config
             .partitioning
             .as_ref()
-            .map(|_| Partitioning::default());
+            .map(|_| PartitionScheme::default());
         let (rows, errors) = (payload.columns(), fault::columns());
         Self {
             rows: files(

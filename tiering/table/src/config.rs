@@ -6,7 +6,7 @@ use klamm_schema::{Edition, JsonSchema, RowRules};
 
 use crate::format::Payload;
 use crate::lineage;
-use crate::partitioning::{InvalidPartitioning, Partitioning};
+use crate::partitioning::{InvalidPartitioning, PartitionScheme};
 use crate::prefix::Prefix;
 use crate::schema::TableSchema;
 
@@ -48,7 +48,7 @@ pub struct TableConfig {
     /// The folders for errors, in the same way.
     pub errors_prefix: Option<Prefix>,
     /// The partitions of an Iceberg table. They take the place of the folders below the roots of the prefixes.
-    pub partitioning: Option<Partitioning>,
+    pub partitioning: Option<PartitionScheme>,
     /// The Zstandard level, from 1 to 22.
     pub compression_level: i32,
     /// Number of bytes of records to hold before they are encoded. This is the size of a row group,

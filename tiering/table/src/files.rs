@@ -7,7 +7,7 @@ use crate::config::TableConfig;
 use crate::file::TableFile;
 use crate::folder_files::FolderFiles;
 use crate::layout::RowsLocation;
-use crate::partitioning::{PartitionFiles, Partitioning};
+use crate::partitioning::{PartitionFiles, PartitionScheme};
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 
@@ -21,7 +21,7 @@ impl Files {
     /// Starts without any files. Without a partitioning, the prefix decides which rows share one.
     pub(crate) fn new(
         columns: Vec<Column>,
-        partitioning: Option<&Partitioning>,
+        partitioning: Option<&PartitionScheme>,
         place: RowsLocation,
         plan: &TablePlan,
         config: &TableConfig,

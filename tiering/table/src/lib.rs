@@ -79,7 +79,7 @@ pub use klamm_schema::{
     Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, RowRules, SchemaId,
 };
 pub use layout::{TableFileName, day_of, hour_of};
-pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionValue, Partitioning};
+pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionScheme, PartitionValue};
 pub use plan::{AbortedProducer, TablePlan};
 pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};

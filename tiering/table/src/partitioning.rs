@@ -22,7 +22,7 @@ const BUCKETS_MAX: u32 = 64;
 
 /// The settings `klamm.table.partition.time` and `klamm.table.partition.by`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Partitioning {
+pub struct PartitionScheme {
     /// The column whose day is `dt`; `None` for the time of the record.
     time_column: Option<String>,
     fields: Vec<PartitionField>,
@@ -56,7 +56,7 @@ pub enum InvalidPartitioning {
     Column(String),
 }
 
-impl Partitioning {
+impl PartitionScheme {
     /// Parses both settings, such as `created_at` and `tenant, bucket(16, kafka_key)`. Each may be empty.
     ///
     /// # Errors
@@ -133,7 +133,7 @@ impl PartitionValue {
         }
     }
 
-    /// The partition of a file; `None` if it was not written with a [`Partitioning`].
+    /// The partition of a file; `None` if it was not written with a [`PartitionScheme`].
     pub fn of_footer(footer: &FileMetaData) -> Option<Vec<Self>> {
         let note = footer
             .key_value_metadata()?

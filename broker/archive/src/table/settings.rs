@@ -2,7 +2,7 @@
 
 use klamm_lake::{Side, data_prefix};
 use klamm_metadata::{TABLE_PARTITIONS_LEVEL, TableChecks, TableSettings};
-use klamm_table::{JsonSchema, KeyFormat, Partitioning, Prefix, TableConfig, ValueFormat};
+use klamm_table::{JsonSchema, KeyFormat, PartitionScheme, Prefix, TableConfig, ValueFormat};
 
 use super::TableError;
 use crate::Archiver;
@@ -150,7 +150,7 @@ pub(super) fn config(settings: &TableSettings) -> Result<TableConfig, TableError
     };
     let prefix = given(&settings.prefix);
     let errors_prefix = given(&settings.error_prefix);
-    let partitioning = Partitioning::parse(&settings.partition_time, &settings.partition_by)?;
+    let partitioning = PartitionScheme::parse(&settings.partition_time, &settings.partition_by)?;
     Ok(TableConfig {
         partitioning: settings.is_iceberg.then_some(partitioning),
         value,

@@ -14,7 +14,7 @@ use klamm_lake::{
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_table::{
-    Partitioning, Prefix, TableBuilder, TableConfig, TableFile, TablePlan, TableSchema,
+    PartitionScheme, Prefix, TableBuilder, TableConfig, TableFile, TablePlan, TableSchema,
 };
 use klamm_tiering::{
     Completion, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectName, ObjectStore,
@@ -107,7 +107,7 @@ impl World {
         let config = TableConfig {
             prefix: prefix(Side::Rows),
             errors_prefix: prefix(Side::Errors),
-            partitioning: in_lake.then(Partitioning::default),
+            partitioning: in_lake.then(PartitionScheme::default),
             ..TableConfig::default()
         };
         let (at, schema, aborted) = (self.now(), TableSchema::default(), Vec::new());

@@ -20,7 +20,7 @@ use klamm_schema::{Column, Value};
 use parquet::file::properties::WriterPropertiesPtr;
 
 use super::source::{FieldValues, PartitionSource, day_column};
-use super::{PartitionValue, Partitioning};
+use super::{PartitionScheme, PartitionValue};
 use crate::config::TableConfig;
 use crate::file::{FileWriter, TableFile, properties};
 use crate::layout::{self, RowsLocation};
@@ -66,7 +66,7 @@ struct Row {
 impl PartitionFiles {
     pub(crate) fn new(
         mut columns: Vec<Column>,
-        partitioning: &Partitioning,
+        partitioning: &PartitionScheme,
         place: RowsLocation,
         plan: &TablePlan,
         config: &TableConfig,

@@ -2,7 +2,7 @@
 
 use klamm_schema::{Column, ColumnKind, Source, Value};
 
-use super::{DAY_ID, InvalidPartitioning, PartitionField, PartitionValue, Partitioning};
+use super::{DAY_ID, InvalidPartitioning, PartitionField, PartitionScheme, PartitionValue};
 use crate::lineage::TIMESTAMP_COLUMN;
 
 const DAY_MICROS: i64 = 24 * 60 * 60 * 1_000_000;
@@ -12,7 +12,7 @@ const VALUE_BYTES_MAX: usize = 256;
 /// The values of a row in the partition fields besides `dt`, serialized as in [`PartitionValue`].
 pub(super) type FieldValues = Vec<Option<Vec<u8>>>;
 
-/// A [`Partitioning`] for the columns of one plan. It leaves out the columns that the table does not have yet.
+/// A [`PartitionScheme`] for the columns of one plan. It leaves out the columns that the table does not have yet.
 pub(super) struct PartitionSource {
     time: Vec<ColumnPath>,
     fields: Vec<FieldSource>,
@@ -30,7 +30,7 @@ struct ColumnPath {
     id: i32,
 }
 
-impl Partitioning {
+impl PartitionScheme {
     /// Checks that the settings name suitable ones among these columns.
     pub(crate) fn check(&self, columns: &[Column]) -> Result<(), InvalidPartitioning> {
         if let Some(name) = &self.time_column
@@ -50,7 +50,7 @@ impl Partitioning {
 }
 
 impl PartitionSource {
-    pub(super) fn new(partitioning: &Partitioning, columns: &[Column]) -> Self {
+    pub(super) fn new(partitioning: &PartitionScheme, columns: &[Column]) -> Self {
         let time = partitioning.time_column.as_ref();
         Self {
             time: time
@@ -219,7 +219,7 @@ fn the_day_comes_from_whichever_column_of_its_field_has_a_value() {
         column(1, "at", ColumnKind::Date),
         column(2, "at_2", ColumnKind::Timestamp),
     ];
-    let source = PartitionSource::new(&Partitioning::parse("at", "").unwrap(), &columns);
+    let source = PartitionSource::new(&PartitionScheme::parse("at", "").unwrap(), &columns);
     assert_eq!(source.day(&[Value::Int(5), Value::Null]), Some(5));
     assert_eq!(
         source.day(&[Value::Null, Value::BigInt(DAY_MICROS)]),

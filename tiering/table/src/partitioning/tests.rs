@@ -28,7 +28,7 @@ struct FileSummary {
 fn config(time: &str, by: &str) -> TableConfig {
     TableConfig {
         value: ValueFormat::JsonSchema(Some(JsonSchema::parse(SCHEMA).unwrap())),
-        partitioning: Some(Partitioning::parse(time, by).unwrap()),
+        partitioning: Some(PartitionScheme::parse(time, by).unwrap()),
         ..TableConfig::default()
     }
 }
@@ -159,7 +159,7 @@ fn wrong_settings_are_refused() {
         "hour(a)",
         "a,b,c,d,e",
     ] {
-        assert!(Partitioning::parse("", by).is_err(), "{by}");
+        assert!(PartitionScheme::parse("", by).is_err(), "{by}");
     }
     let fits = |time, by| config(time, by).check_partitioning(None).is_ok();
     assert!(fits("at", "device.site, bucket(4, kafka_key)"));

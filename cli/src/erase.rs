@@ -56,13 +56,13 @@ const EXAMPLES: &str = "Examples:\n  \
 type Row = PartitionResult<FoundRecords>;
 
 const COLUMNS: &[TypedColumn<Row>] = &[
-    ("PARTITION", |it| cell(it.partition)),
-    ("RECORDS", |it| cell(it.result.records)),
-    ("IN OBJECTS", |it| cell(it.result.objects)),
-    ("ROWS", |it| cell(it.result.rows)),
-    ("IN FILES", |it| cell(it.result.files)),
-    ("FIRST OFFSET", |it| cell(it.result.first_offset)),
-    ("LAST OFFSET", |it| cell(it.result.last_offset)),
+    ("PARTITION", |row| cell(row.partition)),
+    ("RECORDS", |row| cell(row.result.records)),
+    ("IN OBJECTS", |row| cell(row.result.objects)),
+    ("ROWS", |row| cell(row.result.rows)),
+    ("IN FILES", |row| cell(row.result.files)),
+    ("FIRST OFFSET", |row| cell(row.result.first_offset)),
+    ("LAST OFFSET", |row| cell(row.result.last_offset)),
 ];
 
 fn base64(text: &str) -> Result<String, String> {
@@ -172,7 +172,7 @@ impl Erase {
         if let Some((partition, _)) = request
             .offsets
             .iter()
-            .find(|it| step == ErasureStep::Find && !searched.contains(&it.0))
+            .find(|partition| step == ErasureStep::Find && !searched.contains(&partition.0))
         {
             return Err(CliError::Usage(format!(
                 "{} has no partition {partition}: are the columns swapped?",

@@ -97,9 +97,9 @@ enum Engine {
 }
 
 const COLUMNS: &[TypedColumn<PartitionResult<Redrive>>] = &[
-    ("PARTITION", |it| cell(it.partition)),
-    ("ARE ROWS NOW", |it| cell(it.result.redriven)),
-    ("STILL ERRORS", |it| cell(it.result.left)),
+    ("PARTITION", |row| cell(row.partition)),
+    ("ARE ROWS NOW", |row| cell(row.result.redriven)),
+    ("STILL ERRORS", |row| cell(row.result.left)),
 ];
 
 /// Retries the records on each broker, which handles the partitions that it leads.

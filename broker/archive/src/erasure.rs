@@ -141,11 +141,11 @@ async fn run(
         .shard
         .partitions()
         .into_iter()
-        .filter(|it| it.id().topic.as_str() == request.topic);
-    let replicas: Vec<_> = replicas.map(|it| archiver.partition(&it)).collect();
+        .filter(|driver| driver.id().topic.as_str() == request.topic);
+    let replicas: Vec<_> = replicas.map(|driver| archiver.partition(&driver)).collect();
     if replicas
         .iter()
-        .any(|it| !it.driver().log().config().keeps_until_archived)
+        .any(|replica| !replica.driver().log().config().keeps_until_archived)
     {
         return Err(ErasureError::NotArchived);
     }
@@ -153,7 +153,7 @@ async fn run(
     if request.step == ErasureStep::Roll {
         for replica in replicas
             .iter()
-            .filter(|it| found.contains_key(&it.id().partition.0))
+            .filter(|replica| found.contains_key(&replica.id().partition.0))
         {
             records::roll(&archiver, replica).await?;
         }

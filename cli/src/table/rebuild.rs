@@ -35,16 +35,16 @@ pub(super) struct Rebuild {
 }
 
 const COLUMNS: &[TypedColumn<PartitionResult<RebuiltRows>>] = &[
-    ("PARTITION", |it| cell(it.partition)),
-    ("REBUILT", |it| cell(it.result.rebuilt)),
-    ("DELETED OR MISSING, RETURN", |it| {
-        cell(described(&it.result.returning))
+    ("PARTITION", |row| cell(row.partition)),
+    ("REBUILT", |row| cell(row.result.rebuilt)),
+    ("DELETED OR MISSING, RETURN", |row| {
+        cell(described(&row.result.returning))
     }),
-    ("NOT IN THE ARCHIVE, STAY", |it| {
-        cell(described(&it.result.not_in_archive))
+    ("NOT IN THE ARCHIVE, STAY", |row| {
+        cell(described(&row.result.not_in_archive))
     }),
-    ("BECOME ERRORS", |it| {
-        cell(described(&it.result.becoming_errors))
+    ("BECOME ERRORS", |row| {
+        cell(described(&row.result.becoming_errors))
     }),
 ];
 

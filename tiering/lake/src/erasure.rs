@@ -31,7 +31,7 @@ pub trait RowFilter: Send + Sync {
     /// Whether the row of a record is selected. `key` is `None` for all rows unless [`needs_keys`](Self::needs_keys).
     fn selects(&self, record: RecordId, key: Option<&[u8]>) -> bool;
 
-    /// The same for a row that an engine has added. It may have the partition and offset of an unrelated record.
+    /// Whether a row that an engine has added is selected. It may have the partition and offset of an unrelated record.
     fn selects_other(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool;
 
     /// Whether a record with a partition and an offset in these ranges may be selected.
@@ -65,9 +65,9 @@ pub struct RowSearch {
 #[derive(Clone, Debug, Default)]
 pub struct FoundRows {
     positions: RoaringTreemap,
-    /// Those that come from records.
+    /// The records from which the rows come.
     pub records: Vec<RecordId>,
-    /// Number of those that engines have added.
+    /// Number of rows that engines have added.
     pub others: u64,
 }
 

@@ -164,7 +164,11 @@ impl TableMemory {
         match table.merge(version, &deletes, &bins).await {
             Ok(outcome) => {
                 report.merged_files += outcome.merged.len() as u64;
-                report.merged_bytes += outcome.merged.iter().map(|it| it.file().bytes).sum::<u64>();
+                report.merged_bytes += outcome
+                    .merged
+                    .iter()
+                    .map(|live| live.file().bytes)
+                    .sum::<u64>();
                 self.left_out.extend(
                     outcome
                         .unfit
@@ -185,7 +189,7 @@ impl TableMemory {
                 self.left_out.extend(
                     concerned
                         .iter()
-                        .map(|it| (it.file().path.clone(), Some(error.clone()))),
+                        .map(|live| (live.file().path.clone(), Some(error.clone()))),
                 );
                 report.damage = Some(error);
             }
@@ -226,7 +230,7 @@ impl TableMemory {
         let mut manifests: Vec<_> = version
             .manifests
             .iter()
-            .filter(|it| !it.has_deletes)
+            .filter(|manifest| !manifest.has_deletes)
             .collect();
         manifests.sort_by_key(|manifest| -manifest.sequence);
         let mut count = 0;

@@ -138,7 +138,7 @@ impl Lake {
         let listed = files.list(&prefix, |object| {
             let name = TableFileName::of(&object.key, files.folder.topic_id);
             keys.extend(
-                name.filter(|it| (it.partition, it.plan) == (partition, plan))
+                name.filter(|name| (name.partition, name.plan) == (partition, plan))
                     .map(|_| object.key),
             );
         });
@@ -355,7 +355,7 @@ impl Lake {
             let is_due = |rows: &Version| {
                 rows.metadata
                     .property(&property)
-                    .map_or(0, |it| parse_redrive(it).0)
+                    .map_or(0, |text| parse_redrive(text).0)
                     < number
             };
             if is_due(&rows) {

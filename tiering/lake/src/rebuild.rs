@@ -69,7 +69,7 @@ pub struct RebuildOutcome {
 pub struct PartitionOutcome {
     /// Records that were read again.
     pub rebuilt: u64,
-    /// Those of them that neither table had.
+    /// The rebuilt records that neither table had.
     pub returning: OffsetSummary,
     /// Rows that stay, because the archive no longer has their records.
     pub kept: OffsetSummary,
@@ -102,7 +102,7 @@ pub struct Rebuild {
     /// The records whose rows have one of the days now.
     filed: RecordSet,
     rebuilt: RecordSet,
-    /// Those of them that are errors now.
+    /// The rebuilt records that are errors now.
     errors: RecordSet,
     files: Vec<NewFile>,
     /// The ids of the columns and structs that have values in these files.

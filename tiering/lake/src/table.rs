@@ -182,7 +182,7 @@ impl Table {
         // A REST catalogue may answer with a later version.
         if metadata
             .snapshot()
-            .is_some_and(|it| it.id == update.snapshot["snapshot-id"])
+            .is_some_and(|snapshot| snapshot.id == update.snapshot["snapshot-id"])
         {
             let mut pointer = base.pointer.clone();
             pointer.location = location;

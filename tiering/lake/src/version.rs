@@ -52,7 +52,7 @@ impl LiveFile {
             file.metrics
                 .0
                 .get(&id)
-                .is_some_and(|it| it.nulls.is_none() || it.nulls != it.values)
+                .is_some_and(|column| column.nulls.is_none() || column.nulls != column.values)
         };
         let lacks_records = describes_records
             && !file.metrics.0.is_empty()
@@ -132,7 +132,11 @@ impl Version {
     /// Whether another engine has changed the table's files, and so may have deleted or added rows.
     pub fn is_shared(&self) -> bool {
         self.metadata.property(SHARED_PROPERTY).is_some()
-            || self.metadata.snapshots().iter().any(|it| !it.is_own())
+            || self
+                .metadata
+                .snapshots()
+                .iter()
+                .any(|snapshot| !snapshot.is_own())
     }
 
     /// Why the table needs a rebuild, if it does.

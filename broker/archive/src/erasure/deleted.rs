@@ -109,7 +109,7 @@ pub(super) async fn take_step(
         .map(|(partition, _)| PartitionIndex(*partition));
     let mut matches: BTreeMap<_, _> = named
         .chain([PARTITION_OF_OTHERS])
-        .map(|it| (it, Matches::default()))
+        .map(|partition| (partition, Matches::default()))
         .collect();
     let search = RowSearch::new(archive.store.clone(), id, &roots, lake, Arc::new(selection));
     match tables::take_step(&archive, search, &request.step, &mut matches, &mut report).await {

@@ -254,9 +254,9 @@ impl<'a> RecordSearch<'a> {
         let deadline = clock.now() + PATIENCE;
         loop {
             let state = partition.driver().archive();
-            let has_rows =
-                !table::is_wanted(partition) || state.is_some_and(|it| it.table_end() >= table_end);
-            match has_rows && state.is_some_and(|it| it.end() >= end) {
+            let has_rows = !table::is_wanted(partition)
+                || state.is_some_and(|state| state.table_end() >= table_end);
+            match has_rows && state.is_some_and(|state| state.end() >= end) {
                 _ if !partition.driver().is_leader() => return Err(RevisionError::NotLeader.into()),
                 true => return Ok(()),
                 false if clock.now() >= deadline => {

@@ -78,7 +78,7 @@ pub async fn definition(
     let served = iceberg::served_tables(archiver);
     let (ddl, latest) = match served
         .into_iter()
-        .find(|it| it.topic == name && it.side == side)
+        .find(|table| table.topic == name && table.side == side)
     {
         Some(served) => {
             let in_glue = match CatalogName::of(&config.table) {

@@ -74,7 +74,7 @@ impl Glue {
         let location = table.as_ref().and_then(location_of).map(str::to_owned);
         let is_here = location
             .as_ref()
-            .is_some_and(|it| files.folder.contains(it));
+            .is_some_and(|location| files.folder.contains(location));
         Ok(match (table, location) {
             // Other engines may not keep the parameter with the topic's id.
             (Some(token), Some(location)) if is_here => Lookup::Own((
@@ -289,8 +289,8 @@ fn keep_comments(table: &Value, input: &mut Value) {
         let namesake = known
             .into_iter()
             .flatten()
-            .find(|it| it["Name"] == column["Name"]);
-        if let Some(comment) = namesake.and_then(|it| it.get("Comment")) {
+            .find(|stored| stored["Name"] == column["Name"]);
+        if let Some(comment) = namesake.and_then(|stored| stored.get("Comment")) {
             column["Comment"] = comment.clone();
         }
     }

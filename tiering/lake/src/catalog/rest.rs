@@ -127,7 +127,7 @@ impl Rest {
             .settings
             .warehouse
             .as_ref()
-            .map(|it| format!("?warehouse={}", encoded(it)));
+            .map(|name| format!("?warehouse={}", encoded(name)));
         let reply = self
             .call(
                 format!("{uri}/v1/config{}", query.unwrap_or_default()),

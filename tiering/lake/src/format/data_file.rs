@@ -113,8 +113,9 @@ impl DataFile {
     /// The day under which all rows are filed, counted from 1970.
     pub(crate) fn day(&self) -> Option<i32> {
         let mut values = self.partition_values.iter();
-        let day =
-            values.find(|it| it.source_id == DAY_ID && it.transform == PartitionValue::IDENTITY)?;
+        let day = values.find(|field| {
+            field.source_id == DAY_ID && field.transform == PartitionValue::IDENTITY
+        })?;
         value::number(day.value.as_ref()?)?.try_into().ok()
     }
 

@@ -102,12 +102,16 @@ impl ManifestFile {
             has_deletes: header.has_deletes,
             sequence: snapshot.sequence,
             sequence_min: live
-                .map(|it| it.sequence)
+                .map(|entry| entry.sequence)
                 .min()
                 .unwrap_or(snapshot.sequence),
             snapshot_id: snapshot.id,
             files: statuses.map(|status| with(status).count() as i64),
-            rows: statuses.map(|status| with(status).map(|it| it.file.rows.cast_signed()).sum()),
+            rows: statuses.map(|status| {
+                with(status)
+                    .map(|entry| entry.file.rows.cast_signed())
+                    .sum()
+            }),
             partitions: Some(header.spec.fields.iter().enumerate().map(range).collect()),
             first_row_id: None,
         }
@@ -135,7 +139,7 @@ impl ManifestFile {
             has_nan: range.field(518).number().map(|has| has != 0),
             bounds: [510, 511].map(|id| range.field(id).bytes().map(<[u8]>::to_vec)),
         };
-        let partitions = Some(manifest.field(507)).filter(|it| **it != Datum::Null);
+        let partitions = Some(manifest.field(507)).filter(|datum| **datum != Datum::Null);
         Some(Self {
             path: manifest.field(500).text()?.to_owned(),
             bytes: number(501)?,
@@ -147,7 +151,7 @@ impl ManifestFile {
             files: [number(504)?, number(505)?, number(506)?],
             rows: [number(512)?, number(513)?, number(514)?],
             first_row_id: number(520),
-            partitions: partitions.map(|it| it.items().iter().map(range).collect()),
+            partitions: partitions.map(|ranges| ranges.items().iter().map(range).collect()),
         })
     }
 

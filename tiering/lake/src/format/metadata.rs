@@ -131,7 +131,7 @@ impl Metadata {
         let has_shape = |name, is: fn(&Value) -> bool| json[name].is_null() || is(&json[name]);
         if !["properties", "refs"]
             .iter()
-            .all(|it| has_shape(*it, Value::is_object))
+            .all(|part| has_shape(*part, Value::is_object))
         {
             return Err(unsupported("malformed metadata"));
         }
@@ -142,7 +142,7 @@ impl Metadata {
         let history = fields.remove("snapshot-log").unwrap_or_default();
         let snapshots: Option<_> = items(&snapshots)
             .iter()
-            .map(|it| Snapshot::parse(it).map(Arc::new))
+            .map(|snapshot| Snapshot::parse(snapshot).map(Arc::new))
             .collect();
         let mut metadata = Self {
             snapshots: snapshots.ok_or_else(|| unsupported("a malformed snapshot"))?,
@@ -190,8 +190,12 @@ impl Metadata {
     pub(crate) fn to_text(&self) -> String {
         let others = self.json.to_string();
         let others = others.strip_suffix('}').expect("the metadata is an object");
-        let snapshots: Vec<_> = self.snapshots.iter().map(|it| it.text.as_str()).collect();
-        let history: Vec<_> = self.history.iter().map(|it| &*it.text).collect();
+        let snapshots: Vec<_> = self
+            .snapshots
+            .iter()
+            .map(|snapshot| snapshot.text.as_str())
+            .collect();
+        let history: Vec<_> = self.history.iter().map(|entry| &*entry.text).collect();
         format!(
             r#"{others},"snapshot-log":[{}],"snapshots":[{}]}}"#,
             history.join(","),

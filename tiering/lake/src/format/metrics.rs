@@ -109,7 +109,7 @@ fn bounds_of(chunks: &[&ColumnChunkMetaData], kind: ValueType) -> Option<RangeIn
         // The deprecated ones compare bytes as if they had a sign.
         let statistics = chunk
             .statistics()
-            .filter(|it| !it.is_min_max_deprecated())?;
+            .filter(|statistics| !statistics.is_min_max_deprecated())?;
         for stored in [statistics.min_bytes_opt()?, statistics.max_bytes_opt()?] {
             extremes.push(match (kind, chunk.column_type()) {
                 (ValueType::Decimal { .. }, PhysicalType::INT32 | PhysicalType::INT64) => {

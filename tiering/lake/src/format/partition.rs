@@ -198,7 +198,7 @@ pub(super) fn size_of_named_type(name: &str) -> Option<usize> {
         ["decimal", precision, _] => precision
             .parse()
             .ok()
-            .filter(|it| (1..=38).contains(it))
+            .filter(|precision| (1..=38).contains(precision))
             .map(decimal_size),
         _ => None,
     }

@@ -78,7 +78,7 @@ impl Field {
     fn parse(field: &Value) -> Option<Self> {
         let mut other = field.as_object()?.clone();
         let [id, name, required, kind] =
-            ["id", "name", "required", "type"].map(|it| other.remove(it));
+            ["id", "name", "required", "type"].map(|member| other.remove(member));
         Some(Self {
             id: id?.as_i64()?.try_into().ok()?,
             name: name?.as_str()?.to_owned(),
@@ -262,7 +262,7 @@ pub(crate) fn admit(
         added.is_required = false;
         while table
             .iter()
-            .any(|it| it.name.eq_ignore_ascii_case(&added.name))
+            .any(|field| field.name.eq_ignore_ascii_case(&added.name))
         {
             added.name.push('_');
         }

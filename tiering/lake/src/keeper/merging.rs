@@ -61,7 +61,7 @@ impl Policy {
                 && partitions
                     .values()
                     .flatten()
-                    .map(|it| it.file().rows)
+                    .map(|live| live.file().rows)
                     .sum::<u64>()
                     < DAY_ROWS_MIN;
             sparse_days += usize::from(is_sparse);
@@ -280,11 +280,11 @@ mod tests {
                 {
                     most = most.max(small.len());
                     for merged in &bin {
-                        small.swap_remove(small.iter().position(|it| it == merged).unwrap());
+                        small.swap_remove(small.iter().position(|live| live == merged).unwrap());
                     }
-                    let merged = file(10, bin.iter().map(|it| it.file().bytes).sum(), 9);
+                    let merged = file(10, bin.iter().map(|live| live.file().bytes).sum(), 9);
                     rewritten += merged.file().bytes;
-                    small.extend(Some(merged).filter(|it| POLICY.is_small(it)));
+                    small.extend(Some(merged).filter(|live| POLICY.is_small(live)));
                 }
             }
             assert!(most < 250, "{most}");

@@ -146,7 +146,7 @@ impl Versions {
         let is_final = match origin {
             FileOrigin::Plan(partition, plan) => {
                 let [decided, errors] = [&self.decided, &self.errors]
-                    .map(|it| it.progress(partition).map(|it| it.plan));
+                    .map(|version| version.progress(partition).map(|listed| listed.plan));
                 let plan = Some(plan);
                 plan < decided || plan == decided && (!is_of_errors || plan <= errors)
             }

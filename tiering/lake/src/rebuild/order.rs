@@ -39,7 +39,7 @@ pub struct BuildOutput {
     pub(super) end: i64,
     /// The offsets of the rows in the files.
     pub(super) offsets: Vec<Range<u64>>,
-    /// Those of them that are errors.
+    /// The offsets of the records that are errors.
     pub(super) errors: Vec<Range<u64>>,
     pub(super) files: Vec<NewFile>,
 }

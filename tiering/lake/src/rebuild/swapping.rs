@@ -81,8 +81,9 @@ impl Scope {
             schema::make_keys_binary(&mut columns);
         }
         let has_binary_keys = schema::has_binary_keys(&columns);
-        let is_concerned =
-            |it: &LiveFile| self.may_have_days(it.file()) || self.rebuilt.may_be_in(it.file());
+        let is_concerned = |live: &LiveFile| {
+            self.may_have_days(live.file()) || self.rebuilt.may_be_in(live.file())
+        };
         for file in table.select(version, is_concerned).await? {
             let is_imported =
                 table.key_of(&file).is_err() && file.file().metrics.range(OFFSET_ID).is_none();

@@ -100,7 +100,7 @@ impl<'a> Source<'a> {
             let mut is_kept = true;
             for at in 0..count {
                 let [level, repetition] =
-                    [&definitions, &repetitions].map(|it| it.get(at).copied().unwrap_or(0));
+                    [&definitions, &repetitions].map(|levels| levels.get(at).copied().unwrap_or(0));
                 if repetition == 0 {
                     is_kept = !piece.input.dropped.contains(row);
                     row += 1;

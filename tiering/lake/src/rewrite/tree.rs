@@ -136,7 +136,7 @@ fn entry_of<'a>(mapping: &'a Value, name: &str) -> &'a Value {
     let has_name = |entry: &&Value| {
         entry["names"]
             .as_array()
-            .is_some_and(|names| names.iter().any(|it| it == name))
+            .is_some_and(|names| names.iter().any(|mapped| mapped == name))
     };
     mapping
         .as_array()

@@ -172,13 +172,13 @@ impl Values {
             (Self::Int(values), INT64) => Self::Long(convert(values, i64::from)),
             (Self::Float(values), DOUBLE) => Self::Double(convert(values, f64::from)),
             (Self::Int(values), FIXED) => {
-                Self::Fixed(convert(values, |it| extend(&it.to_be_bytes())))
+                Self::Fixed(convert(values, |number| extend(&number.to_be_bytes())))
             }
             (Self::Long(values), FIXED) => {
-                Self::Fixed(convert(values, |it| extend(&it.to_be_bytes())))
+                Self::Fixed(convert(values, |number| extend(&number.to_be_bytes())))
             }
             (Self::Fixed(values), FIXED) if values.iter().any(|value| value.len() < length) => {
-                Self::Fixed(convert(values, |it| extend(it.data())))
+                Self::Fixed(convert(values, |bytes| extend(bytes.data())))
             }
             (same, _) => same,
         };

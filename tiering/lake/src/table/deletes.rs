@@ -10,7 +10,7 @@ use crate::version::{LiveFile, Version};
 /// The delete files of one version.
 #[derive(Default)]
 pub struct Deletes {
-    /// Those that apply to a single data file, by its URI.
+    /// The delete files that apply to a single data file, by its URI.
     of_file: BTreeMap<String, Vec<LiveFile>>,
     others: Vec<LiveFile>,
 }
@@ -32,14 +32,14 @@ impl EntryId {
 }
 
 impl Deletes {
-    /// Those that apply to this data file and to no other. They leave the table with it.
+    /// The delete files that apply to this data file and to no other. They leave the table with it.
     pub(crate) fn only_of(&self, data: &LiveFile) -> &[LiveFile] {
         self.of_file
             .get(&data.file().path)
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Those that may apply to a data file.
+    /// The delete files that may apply to a data file.
     pub(crate) fn of<'a>(&'a self, data: &'a LiveFile) -> impl Iterator<Item = &'a LiveFile> {
         let others = self
             .others
@@ -95,7 +95,7 @@ impl Table {
         let applying = deletes.ids_of(&self.select(version, |_| true).await?);
         Ok(deletes
             .all()
-            .filter(|it| !applying.contains(&EntryId::of(it.file())))
+            .filter(|live| !applying.contains(&EntryId::of(live.file())))
             .cloned()
             .collect())
     }

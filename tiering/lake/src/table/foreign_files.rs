@@ -40,7 +40,7 @@ impl Table {
         }
         let note = known
             .union(&foreign)
-            .flat_map(|it| it.to_be_bytes())
+            .flat_map(|hash| hash.to_be_bytes())
             .collect();
         self.files
             .overwrite(&folder.foreign_files_key(), note)

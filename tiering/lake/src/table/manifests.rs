@@ -78,7 +78,7 @@ impl<'a> ManifestWriter<'a> {
         let joined = self.to_join(previous.clone());
         let (changed, unchanged): (Vec<_>, Vec<_>) = previous
             .cloned()
-            .partition(|it| joined.contains(&*it.path) || is_changed(it));
+            .partition(|manifest| joined.contains(&*manifest.path) || is_changed(manifest));
         self.manifests.extend(unchanged);
         for some in changed.chunks(SMALL_MANIFESTS_MAX) {
             let read = self.files.for_all(some.to_vec(), |files, manifest| {
@@ -104,7 +104,9 @@ impl<'a> ManifestWriter<'a> {
     /// The URIs of the small manifests of which there are too many.
     fn to_join<'m>(&self, manifests: impl Iterator<Item = &'m ManifestFile>) -> BTreeSet<&'m str> {
         let mut small: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for manifest in manifests.filter(|it| it.live_files() < MANIFEST_FILES as i64 / 2) {
+        for manifest in
+            manifests.filter(|manifest| manifest.live_files() < MANIFEST_FILES as i64 / 2)
+        {
             small
                 .entry(ManifestKind::of(manifest))
                 .or_default()

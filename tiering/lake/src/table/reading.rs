@@ -92,14 +92,14 @@ impl Table {
 
         let mut deleted: DeletedRows = files
             .iter()
-            .map(|it| (it.file().path.clone().into_bytes(), RoaringTreemap::new()))
+            .map(|live| (live.file().path.clone().into_bytes(), RoaringTreemap::new()))
             .collect();
         let mut applying = BTreeMap::new();
         for file in files {
             applying.extend(
                 deletes
                     .of(file)
-                    .map(|it| (EntryId::of(it.file()), it.file())),
+                    .map(|live| (EntryId::of(live.file()), live.file())),
             );
         }
         applying.retain(|_, file| file.content == Content::PositionDeletes);

@@ -186,7 +186,7 @@ impl Table {
         let base_sequence = files.metadata(base).await?.sequence();
         let is_own = metadata
             .snapshot()
-            .is_some_and(|it| it.is_own() && it.sequence > base_sequence);
+            .is_some_and(|snapshot| snapshot.is_own() && snapshot.sequence > base_sequence);
         Ok(if is_own && newest.len() == 1 {
             first.clone()
         } else {

@@ -104,7 +104,7 @@ fn partition_of(new: &DataFile, old: &[LiveFile]) -> Vec<PartitionValue> {
     let day = new.metrics.only_value(DAY_ID);
     let is_shared = old
         .iter()
-        .all(|it| it.file().partition_values == first.partition_values);
+        .all(|live| live.file().partition_values == first.partition_values);
     let depends_on_day = first
         .partition_values
         .iter()

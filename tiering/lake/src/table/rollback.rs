@@ -84,7 +84,7 @@ impl Table {
         let mut current = ancestors(metadata, metadata.snapshot());
         let current_ids: BTreeSet<_> = current
             .iter()
-            .flat_map(|it| [Some(it.id), it.parent_id])
+            .flat_map(|snapshot| [Some(snapshot.id), snapshot.parent_id])
             .flatten()
             .collect();
         let is_first = |snapshot: &&Snapshot| {
@@ -107,7 +107,7 @@ impl Table {
         abandoned.truncate(first + 1);
         let common = current
             .iter()
-            .position(|it| Some(it.id) == abandoned[first].parent_id);
+            .position(|snapshot| Some(snapshot.id) == abandoned[first].parent_id);
         current.truncate(common.unwrap_or(current.len()));
 
         // If a rollback is undone, both lines of snapshots have added the same files.
@@ -127,8 +127,8 @@ impl Table {
         // If Iceberg's Java library 1.9 expired these snapshots, it would delete the files that they have added.
         let expired = abandoned
             .iter()
-            .filter(|it| is_own(it, "append"))
-            .map(|it| it.id)
+            .filter(|snapshot| is_own(snapshot, "append"))
+            .map(|snapshot| snapshot.id)
             .collect();
         let change = Change {
             added,
@@ -136,7 +136,10 @@ impl Table {
             ..Change::default()
         };
         Ok(Some(
-            match abandoned.iter().any(|it| is_own(it, "overwrite")) {
+            match abandoned
+                .iter()
+                .any(|snapshot| is_own(snapshot, "overwrite"))
+            {
                 true => change.setting(
                     INCOMPLETE_PROPERTY,
                     "a rollback has undone a redrive, rebuild, recovery or erasure",
@@ -151,9 +154,9 @@ impl Table {
         let Some([partition, offset]) = numbers(&base.metadata, NEWEST_ROW_PROPERTY) else {
             return Ok(Change::default());
         };
-        let may_have_it = |it: &LiveFile| {
-            !it.lacks_records
-                && it
+        let may_have_it = |live: &LiveFile| {
+            !live.lacks_records
+                && live
                     .file()
                     .may_have(PartitionIndex(partition as i32), Offset::new(offset.max(0)))
         };
@@ -173,7 +176,10 @@ impl Table {
         snapshots: &[&Snapshot],
     ) -> Result<Vec<NewFile>, LakeError> {
         let mut appended = Vec::new();
-        for snapshot in snapshots.iter().filter(|it| is_own(it, "append")) {
+        for snapshot in snapshots
+            .iter()
+            .filter(|snapshot| is_own(snapshot, "append"))
+        {
             let mut manifests = self.files.manifests(snapshot).await?;
             manifests.retain(|manifest| manifest.snapshot_id == snapshot.id);
             for manifest in manifests {
@@ -195,12 +201,12 @@ impl Table {
     ) -> Result<Vec<NewFile>, LakeError> {
         // The key is `None` for files with several partitions.
         let mut last_offsets = BTreeMap::new();
-        for live in self.select(base, |it| !it.lacks_records).await? {
+        for live in self.select(base, |live| !live.lacks_records).await? {
             let last = live
                 .file()
                 .metrics
                 .range(OFFSET_ID)
-                .map_or(i64::MAX, |it| *it.end());
+                .map_or(i64::MAX, |offsets| *offsets.end());
             let highest = last_offsets.entry(live.file().partition()).or_insert(last);
             *highest = last.max(*highest);
         }
@@ -244,8 +250,8 @@ impl Version {
     /// Whether its snapshot is that of an earlier version, or may have come from it.
     pub(crate) fn descends_from(&self, earlier: &Self) -> bool {
         earlier.metadata.snapshot().is_none_or(|ancestor| {
-            let line = ancestors_while(&self.metadata, self.metadata.snapshot(), |it| {
-                it.sequence > ancestor.sequence
+            let line = ancestors_while(&self.metadata, self.metadata.snapshot(), |snapshot| {
+                snapshot.sequence > ancestor.sequence
             });
             // If the ancestor has expired, nothing speaks against it.
             line.last().is_some_and(|oldest| {
@@ -269,7 +275,9 @@ fn descent(metadata: &Metadata) -> Descent {
     let Some([last_id, sequence]) = numbers(metadata, LAST_PROPERTY) else {
         return Descent::Certain;
     };
-    let line = ancestors_while(metadata, metadata.snapshot(), |it| it.sequence > sequence);
+    let line = ancestors_while(metadata, metadata.snapshot(), |snapshot| {
+        snapshot.sequence > sequence
+    });
     match line.last() {
         Some(oldest) if oldest.id == last_id || oldest.parent_id == Some(last_id) => {
             Descent::Certain
@@ -290,7 +298,7 @@ fn ancestors<'a>(metadata: &'a Metadata, newest: Option<&'a Snapshot>) -> Vec<&'
     ancestors_while(metadata, newest, |_| true)
 }
 
-/// The same, up to the first one for which `continues` is false.
+/// A snapshot and its ancestors, up to the first one for which `continues` is false.
 fn ancestors_while<'a>(
     metadata: &'a Metadata,
     newest: Option<&'a Snapshot>,

@@ -182,7 +182,7 @@ fn assign_row_ids(manifests: &mut [ManifestFile], first: i64) -> i64 {
     let mut next = first;
     for manifest in manifests
         .iter_mut()
-        .filter(|it| !it.has_deletes && it.first_row_id.is_none())
+        .filter(|manifest| !manifest.has_deletes && manifest.first_row_id.is_none())
     {
         manifest.first_row_id = Some(next);
         next += manifest.live_rows();
@@ -247,7 +247,7 @@ fn summary(
     continue_total(
         "total-files-size",
         added.iter().map(|file| file.bytes).sum(),
-        removed.iter().map(|it| it.file().bytes).sum(),
+        removed.iter().map(|live| live.file().bytes).sum(),
     );
     continue_total(
         "total-position-deletes",

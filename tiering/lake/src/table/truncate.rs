@@ -37,10 +37,10 @@ impl Table {
         let mut checked = BTreeSet::new();
         loop {
             let version = self.current().await?;
-            let is_due = |it: &LiveFile| {
-                !it.lacks_records
-                    && it.file().may_have(partition, end)
-                    && !checked.contains(&it.file().path)
+            let is_due = |live: &LiveFile| {
+                !live.lacks_records
+                    && live.file().may_have(partition, end)
+                    && !checked.contains(&live.file().path)
             };
             let due = self.select(&version, is_due).await?;
             if due.is_empty() || !is_unmoved(&version) {
@@ -82,7 +82,7 @@ fn split(
     input.scan(false, |row| {
         match row
             .record
-            .is_some_and(|it| it.partition == partition && offsets.contains(&it.offset))
+            .is_some_and(|record| record.partition == partition && offsets.contains(&record.offset))
         {
             true => without_lost.insert(row.position),
             false => without_kept.insert(row.position),

@@ -65,8 +65,8 @@ pub async fn answer(archiver: &Rc<Archiver>, group: GroupId, query: Bytes) -> An
     let answered = async {
         let archive = archiver.opened()?;
         // This broker may not know yet that the table was switched on, or in which catalogue it is.
-        let partition =
-            leaders::led_here(&archiver.shard, group).filter(|it| it.config().table.is_iceberg)?;
+        let partition = leaders::led_here(&archiver.shard, group)
+            .filter(|driver| driver.config().table.is_iceberg)?;
         let lake = archiver
             .lake_of(&archive, &archiver.partition(&partition))
             .ok()?;

@@ -29,8 +29,8 @@ pub struct ServedTable {
 /// such as `a.b` and `a_b`, none gets it: a query must never find the rows of another topic.
 pub fn served_tables(archiver: &Archiver) -> Vec<ServedTable> {
     let (image, config) = (archiver.shard.image(), archiver.shard.config());
-    let topics = image.topics().filter(|it| {
-        topic_config(&config, &image, it.name.as_str())
+    let topics = image.topics().filter(|topic| {
+        topic_config(&config, &image, topic.name.as_str())
             .table
             .is_iceberg
     });

@@ -176,8 +176,9 @@ impl Synchronization<'_> {
     async fn close_plan(&self, listed: Option<Progress>) -> Result<bool, TableError> {
         let (plan_number, end) = (self.state.table_plan_number(), self.state.table_end());
         // Plans without a commit, such as those that found new columns, need not be closed.
-        let is_closed = |it: &Progress| {
-            it.end == end && (it.plan == plan_number || self.state.table_plan().is_none())
+        let is_closed = |progress: &Progress| {
+            progress.end == end
+                && (progress.plan == plan_number || self.state.table_plan().is_none())
         };
         let progress = listed
             .filter(is_closed)

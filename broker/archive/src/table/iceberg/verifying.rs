@@ -54,7 +54,7 @@ pub(crate) async fn read(
 ) -> Result<BTreeMap<PartitionIndex, ListedRows>, LakeError> {
     let mut found: BTreeMap<_, _> = partitions
         .into_iter()
-        .map(|it| (it, ListedRows::default()))
+        .map(|partition| (partition, ListedRows::default()))
         .collect();
     // A redrive moves records in this direction.
     for side in [Side::Errors, Side::Rows] {
@@ -65,8 +65,11 @@ pub(crate) async fn read(
                 .damages
                 .extend(version.incompleteness().map(|reason| reason.to_string()));
         }
-        let files = table.select(&version, |it| {
-            !it.lacks_records && found.keys().any(|of| it.file().may_have(*of, Offset::ZERO))
+        let files = table.select(&version, |live| {
+            !live.lacks_records
+                && found
+                    .keys()
+                    .any(|of| live.file().may_have(*of, Offset::ZERO))
         });
         let deletes = table.deletes(&version).await?;
         for file in files.await? {

@@ -58,7 +58,7 @@ impl PartitionErrors<'_> {
         let (lake, index) = (self.lake.clone(), self.partition.id().partition);
         let found = self.archive.run(async move {
             let version = lake.errors.current().await?;
-            let is_own = |it: &LiveFile| it.file().may_have(index, Offset::ZERO);
+            let is_own = |live: &LiveFile| live.file().may_have(index, Offset::ZERO);
             let files = lake.errors.select(&version, is_own).await;
             files.map(|files| (version, files))
         });

@@ -36,7 +36,7 @@ impl Metadata {
         self.removable(self.snapshots.iter().map(|snapshot| snapshot.id).collect())
     }
 
-    /// Those of the snapshots that no tag or other branch has.
+    /// The snapshots among these that no tag or other branch has.
     pub(crate) fn removable(&self, mut ids: BTreeSet<i64>) -> BTreeSet<i64> {
         if !self.allows_deleting() {
             return BTreeSet::new();

@@ -23,7 +23,7 @@ pub(super) struct Rebuild {
     /// The last day [default: the last of the table]
     #[arg(long, value_name = "DAY")]
     to: Option<String>,
-    /// Give up files or a whole table that cannot be read; only the records in the archive return
+    /// Give up rows that cannot be read, or that a rollback has removed; only the records in the archive return
     #[arg(long)]
     accept_loss: bool,
     /// Only show what would change
@@ -74,9 +74,7 @@ impl Rebuild {
             return Ok(());
         }
         if !preview.losses.is_empty() && !self.accept_loss {
-            return Err(nothing_rebuilt(
-                "restore what cannot be read, or add --accept-loss",
-            ));
+            return Err(nothing_rebuilt("restore these rows, or add --accept-loss"));
         }
         if !self.yes {
             self.confirm()?;

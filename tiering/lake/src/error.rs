@@ -75,7 +75,7 @@ pub enum LakeError {
     /// The table continues, but some earlier records may be missing from it, or be in it twice.
     #[error("the table may lack rows: run `klamm table rebuild` reason={0:?}")]
     Incomplete(String),
-    /// A rebuild would give up rows that cannot be read.
+    /// A rebuild would give up rows that cannot be read, or that a rollback has removed.
     #[error("the rebuild needs --accept-loss: {0}")]
     LossNotAccepted(String),
     /// A rebuild cannot tell which rows are those of its records.

@@ -6,7 +6,9 @@
 //!
 //! Only rows whose records were read are removed, so a rebuild loses nothing that the archive lacks.
 
+mod losses;
 mod order;
+mod outcome;
 mod records;
 mod swapping;
 
@@ -18,6 +20,7 @@ use klamm_model::{Offset, PartitionIndex};
 use klamm_table::FieldColumns;
 
 pub use self::order::{BuildOrder, BuildOutput};
+pub use self::outcome::{OffsetSummary, PartitionOutcome, RebuildOutcome};
 use self::records::RecordSet;
 use self::swapping::{Scope, Survey};
 use crate::committer::LockGuard;
@@ -45,47 +48,12 @@ pub struct RebuildOptions {
     pub days: Option<RangeInclusive<i32>>,
     /// Whether nothing is written.
     pub is_dry_run: bool,
-    /// Whether files and tables that cannot be read are given up.
+    /// Whether the [losses](RebuildOutcome::losses) are accepted.
     pub accepts_loss: bool,
     /// Whether `dt` comes from a field of the value.
     pub has_time_column: bool,
     /// Whether `klamm.table.key.format` is `binary`.
     pub has_binary_keys: bool,
-}
-
-/// The effect of a rebuild.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RebuildOutcome {
-    /// Its effect on the rows and errors of each partition.
-    pub partitions: BTreeMap<PartitionIndex, PartitionOutcome>,
-    /// Sentences about the files and tables that cannot be read, and are given up.
-    pub losses: Vec<String>,
-    /// Sentences about other effects.
-    pub notes: Vec<String>,
-}
-
-/// The effect of a rebuild on one partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PartitionOutcome {
-    /// Records that were read again.
-    pub rebuilt: u64,
-    /// The rebuilt records that neither table had.
-    pub returning: OffsetSummary,
-    /// Rows that stay, because the archive no longer has their records.
-    pub kept: OffsetSummary,
-    /// Rows that become errors with the current settings.
-    pub failing: OffsetSummary,
-    /// The change in the number of errors.
-    pub more_errors: i64,
-}
-
-/// Describes some offsets of a partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OffsetSummary {
-    /// Their number.
-    pub count: u64,
-    /// The lowest and the highest.
-    pub range: Option<RangeInclusive<u64>>,
 }
 
 /// A rebuild in progress. Dropping it leaves the tables as they were.
@@ -242,6 +210,7 @@ impl Rebuild {
     /// The catalogue or the store fails, a loss is not accepted, or the tables have changed in another way than by new rows.
     pub async fn finish(mut self, retyped: &[FieldColumns]) -> Result<RebuildOutcome, LakeError> {
         let rebuilt = Arc::new(std::mem::take(&mut self.rebuilt));
+        self.check_missing_rows(&rebuilt).await?;
         let mut old_rows = RecordSet::default();
         let mut old_errors = RecordSet::default();
         let mut kept = RecordSet::default();
@@ -427,15 +396,6 @@ impl Rebuild {
                 true => format!("{name} has changed its type: the new column takes this name, unless it is a partition field"),
                 false => format!("{name} has changed its type: its columns keep their names, and rebuilt rows use the one that fits"),
             });
-        }
-    }
-
-    fn check_losses(&self) -> Result<(), LakeError> {
-        match self.outcome.losses.first() {
-            Some(loss) if !self.options.accepts_loss => {
-                Err(LakeError::LossNotAccepted(loss.clone()))
-            }
-            _ => Ok(()),
         }
     }
 

@@ -137,3 +137,46 @@ async fn missing_files_are_given_up_only_on_request() {
         assert_eq!(trouble(&lake).await, None);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn rolled_back_rows_that_the_archive_lacks_are_given_up_only_on_request() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    let early = snapshot_id(&lake).await;
+    let at = world.fill(&lake, 0, 2).await;
+    change(&world, &lake, |json| keep_only(json, early)).await;
+    let archive_start = 14;
+    let run = async |options| {
+        prepare(&world, at, archive_start, options)
+            .await?
+            .finish(&[])
+            .await
+    };
+
+    let Err(LakeError::LossNotAccepted(loss)) = run(RebuildOptions::default()).await else {
+        panic!("the rebuild has not refused");
+    };
+    assert!(
+        loss.contains("up to 4 rows of partition 0, with offsets 10 to 13"),
+        "{loss}"
+    );
+    assert!(matches!(
+        trouble(&lake).await,
+        Some(LakeError::Incomplete(_))
+    ));
+
+    let dry_run = RebuildOptions {
+        is_dry_run: true,
+        ..RebuildOptions::default()
+    };
+    assert_eq!(run(dry_run).await.unwrap().losses, [loss]);
+
+    let accepting = RebuildOptions {
+        accepts_loss: true,
+        ..RebuildOptions::default()
+    };
+    run(accepting).await.unwrap();
+    check_all(&lake, 0, (0..10).chain(archive_start..20)).await;
+    assert_eq!(trouble(&lake).await, None);
+}

@@ -4,6 +4,7 @@
 //! leave copies. Those of an Iceberg table are replaced by a commit and then deleted. All others are
 //! replaced under their own keys.
 
+mod file_search;
 mod purging;
 mod searching;
 
@@ -15,6 +16,7 @@ use klamm_model::TopicId;
 use klamm_tiering::{ObjectKey, ObjectStore, layout};
 use roaring::RoaringTreemap;
 
+use self::file_search::FileSearch;
 use crate::error::LakeError;
 use crate::lake::Lake;
 use crate::rewrite::RecordId;
@@ -154,7 +156,7 @@ impl RowSearch {
         for key in Vec::from_iter(self.found.keys().filter(|key| is_wanted(key)).cloned()) {
             // Read the tag first: if a redrive changes the file after that, replacing it fails.
             let tag = self.store.head(&key).await?.tag;
-            let (mut input, rows) = self.read(&key, self.rows_version().await?).await?;
+            let (mut input, rows) = self.file_search().await?.read(&key).await?;
             input.dropped = rows.positions;
             let content = blocking(&key, move || input.without_dropped()).await?;
             self.store.put_if_match(&key, &tag, content).await?;
@@ -188,10 +190,17 @@ impl RowSearch {
         Ok(!concerned.is_empty())
     }
 
-    async fn rows_version(&self) -> Result<Option<Arc<Version>>, LakeError> {
-        match &self.lake {
-            Some(lake) => lake.rows.current().await.map(Some),
-            None => Ok(None),
-        }
+    async fn file_search(&self) -> Result<FileSearch, LakeError> {
+        let version = match &self.lake {
+            Some(lake) => Some(lake.rows.current().await?),
+            None => None,
+        };
+        Ok(FileSearch {
+            store: self.store.clone(),
+            topic_id: self.topic_id,
+            filter: self.filter.clone(),
+            masked: self.masked.clone(),
+            version,
+        })
     }
 }

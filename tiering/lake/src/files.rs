@@ -104,20 +104,12 @@ impl Files {
     pub(crate) async fn list(
         &self,
         prefix: &str,
-        mut each: impl FnMut(ListedObject),
+        each: impl FnMut(ListedObject),
     ) -> Result<(), StoreError> {
-        let mut last = None;
-        loop {
-            let page = self.store.list(prefix, last.as_ref(), PAGE_KEYS).await?;
-            last = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
-            page.into_iter().for_each(&mut each);
-            if last.is_none() {
-                return Ok(());
-            }
-        }
+        list(&*self.store, prefix, each).await
     }
 
-    /// Runs `work` for each item, several at a time. Returns the results in the order of the items.
+    /// Like the function [`for_all`], for work that needs these files.
     pub(crate) async fn for_all<I, T: Send + 'static, F>(
         &self,
         items: impl IntoIterator<Item = I>,
@@ -126,20 +118,7 @@ impl Files {
     where
         F: Future<Output = Result<T, LakeError>> + Send + 'static,
     {
-        let (mut running, mut results) = (JoinSet::new(), Vec::new());
-        let mut items = items.into_iter().enumerate();
-        loop {
-            for (index, item) in items.by_ref().take(AT_ONCE - running.len()) {
-                let work = work(self.clone(), item);
-                running.spawn(async move { (index, work.await) });
-            }
-            let Some(done) = running.join_next().await else {
-                results.sort_by_key(|(index, _)| *index);
-                return Ok(results.into_iter().map(|(_, result)| result).collect());
-            };
-            let (index, result) = done.expect("the work does not panic, and is not cancelled");
-            results.push((index, result?));
-        }
+        for_all(items, |item| work(self.clone(), item)).await
     }
 
     pub(crate) async fn delete_all(&self, keys: Vec<ObjectKey>) -> Result<(), LakeError> {
@@ -202,6 +181,48 @@ impl Files {
         let size = self.store.head(&key).await?.size_bytes;
         let footer = read_footer(&*self.store, &key, size).await?;
         NewFile::of_footer(key, &footer, size)
+    }
+}
+
+/// Passes each object with this prefix to `each`.
+pub(crate) async fn list(
+    store: &dyn ObjectStore,
+    prefix: &str,
+    mut each: impl FnMut(ListedObject),
+) -> Result<(), StoreError> {
+    let mut last = None;
+    loop {
+        let page = store.list(prefix, last.as_ref(), PAGE_KEYS).await?;
+        last = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
+        page.into_iter().for_each(&mut each);
+        if last.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Runs `work` for each item, several at a time. Returns the results in the order of the items.
+pub(crate) async fn for_all<I, T: Send + 'static, F>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> F,
+) -> Result<Vec<T>, LakeError>
+where
+    F: Future<Output = Result<T, LakeError>> + Send + 'static,
+{
+    let mut running = JoinSet::new();
+    let mut results = Vec::new();
+    let mut items = items.into_iter().enumerate();
+    loop {
+        for (index, item) in items.by_ref().take(AT_ONCE - running.len()) {
+            let work = work(item);
+            running.spawn(async move { (index, work.await) });
+        }
+        let Some(done) = running.join_next().await else {
+            results.sort_by_key(|(index, _)| *index);
+            return Ok(results.into_iter().map(|(_, result)| result).collect());
+        };
+        let (index, result) = done.expect("the work does not panic, and is not cancelled");
+        results.push((index, result?));
     }
 }
 

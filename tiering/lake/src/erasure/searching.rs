@@ -1,19 +1,17 @@
-//! Finds the files with selected rows. A file is read only if its name, its manifest and its footer allow such a row.
+//! Collects the files that an erasure has to search, from manifests and listings, and notes what it cannot search.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klamm_table::TableFileName;
-use klamm_tiering::{ObjectKey, StoreError, list_keys};
 
-use super::{FoundRows, RowSearch};
+use super::RowSearch;
+use super::file_search::{Candidate, FileOutcome, bounds_allow};
 use crate::error::LakeError;
-use crate::files::{BYTES_MAX, read_footer};
+use crate::files::list;
 use crate::folder::Side;
-use crate::format::metrics::Metrics;
 use crate::format::schema::{KEY_ID, OFFSET_ID, PARTITION_ID};
-use crate::rewrite::{Input, NameMapping, RecordId};
-use crate::table::{Table, blocking};
+use crate::table::Table;
 use crate::version::{LiveFile, Version};
 
 impl RowSearch {
@@ -29,12 +27,19 @@ impl RowSearch {
             }
         }
         let id = self.topic_id.to_string();
-        let mut keys = Vec::new();
+        let mut candidates = Vec::new();
         for root in &self.roots {
-            keys.extend(list_keys(&*self.store, root, |_| true).await?);
+            let listed = list(&*self.store, root, |object| {
+                if is_data(object.key.as_str(), &id) {
+                    candidates.push(Candidate {
+                        key: object.key,
+                        bytes: object.size_bytes,
+                    });
+                }
+            });
+            listed.await?;
         }
-        keys.retain(|key| is_data(key.as_str(), &id));
-        self.search_in(keys).await
+        self.search_in(candidates).await
     }
 
     /// Returns the files of a version that have selected rows.
@@ -44,26 +49,20 @@ impl RowSearch {
         version: &Version,
     ) -> Result<Vec<LiveFile>, LakeError> {
         let has_columns = self.check_table(table, version);
-        let is_searched = |id: &i64| {
-            [PARTITION_ID, OFFSET_ID, KEY_ID]
-                .map(i64::from)
-                .contains(id)
-        };
-        if !table
-            .deletes(version)
-            .await?
-            .all()
-            .all(|it| it.file().details.equality_ids.iter().all(is_searched))
-        {
-            self.remains.insert(format!("{} has equality deletes, which may have the values: have an engine rewrite its files and expire its snapshots", version.name()));
-        }
+        self.check_equality_deletes(table, version).await?;
         let mut live = table
             .select(version, |file| !(has_columns && file.lacks_records))
             .await?;
-        let mut keys = Vec::new();
+        let mut candidates = Vec::new();
         for file in &live {
-            match (table.key_of(file), self.may_be_within(&file.file().metrics)) {
-                (Ok(key), true) => keys.push(key),
+            match (
+                table.key_of(file),
+                bounds_allow(&*self.filter, &file.file().metrics),
+            ) {
+                (Ok(key), true) => candidates.push(Candidate {
+                    key,
+                    bytes: file.file().bytes,
+                }),
                 (Ok(key), false) => self.searched.extend([key]),
                 (Err(_), true) => self.remains.extend([format!(
                     "a file of the table is outside the archive, and was not searched file={}",
@@ -72,7 +71,7 @@ impl RowSearch {
                 (Err(_), false) => {}
             }
         }
-        self.search_in(keys).await?;
+        self.search_in(candidates).await?;
         live.retain(|file| {
             table
                 .key_of(file)
@@ -138,100 +137,47 @@ impl RowSearch {
         has_columns
     }
 
-    async fn search_in(&mut self, keys: Vec<ObjectKey>) -> Result<(), LakeError> {
-        // It is read after the keys, so it has listed every record that one of their files has copied.
-        let version = self.rows_version().await?;
-        for key in keys {
-            if self.searched.contains(&key) {
-                continue;
-            }
-            match self.search_file(&key, version.clone()).await {
-                Ok(rows) if rows.positions.is_empty() => {}
-                Ok(rows) => self.found.extend([(key.clone(), rows)]),
-                Err(LakeError::Store(StoreError::NotFound(_))) => continue,
-                Err(damage @ LakeError::Damaged { .. }) => {
-                    self.remains.extend([damage.to_string()])
-                }
-                Err(error) => return Err(error),
-            }
-            self.searched.insert(key);
+    /// An equality delete stores the values by which it deletes, and nothing says to which record they belong.
+    async fn check_equality_deletes(
+        &mut self,
+        table: &Table,
+        version: &Version,
+    ) -> Result<(), LakeError> {
+        let searched_ids = [PARTITION_ID, OFFSET_ID, KEY_ID].map(i64::from);
+        let deletes = table.deletes(version).await?;
+        let mut used_ids = deletes
+            .all()
+            .flat_map(|live| &live.file().details.equality_ids);
+        if used_ids.any(|id| !searched_ids.contains(id)) {
+            self.remains.insert(format!(
+                "{} has equality deletes, which may have the values: have an engine rewrite its files and expire its \
+                 snapshots", version.name()));
         }
         Ok(())
     }
 
-    async fn search_file(
-        &self,
-        key: &ObjectKey,
-        version: Option<Arc<Version>>,
-    ) -> Result<FoundRows, LakeError> {
-        let may_have_rows = match TableFileName::of(key, self.topic_id) {
-            Some(name) => {
-                let partition = i64::from(name.partition.0);
-                self.filter.may_select(
-                    partition..=partition,
-                    name.plan.base().get()..=name.plan.end().get() - 1,
-                )
+    async fn search_in(&mut self, mut candidates: Vec<Candidate>) -> Result<(), LakeError> {
+        // One root may begin with another.
+        let mut seen = BTreeSet::new();
+        candidates
+            .retain(|file| !self.searched.contains(&file.key) && seen.insert(file.key.clone()));
+        // The table is read after the files were found, so it has listed every record that one of them has copied.
+        let search = self.file_search().await?;
+        let outcomes = search.search_all(candidates.clone()).await?;
+        for (file, outcome) in candidates.into_iter().zip(outcomes) {
+            match outcome {
+                FileOutcome::Searched(rows) if rows.positions.is_empty() => {}
+                FileOutcome::Searched(rows) => {
+                    self.found.insert(file.key.clone(), rows);
+                }
+                FileOutcome::Damaged(damage) => {
+                    self.remains.insert(damage.to_string());
+                }
+                FileOutcome::Gone => continue,
             }
-            None => match self.store.head(key).await?.size_bytes {
-                0 => false,
-                size => {
-                    self.filter.needs_keys()
-                        || self.may_be_within(&Metrics::of_footer(
-                            &read_footer(&*self.store, key, size).await?,
-                        ))
-                }
-            },
-        };
-        match may_have_rows {
-            true => self.read(key, version).await.map(|(_, rows)| rows),
-            false => Ok(FoundRows::default()),
+            self.searched.insert(file.key);
         }
-    }
-
-    /// Whether the bounds of a file allow a selected row. An engine may have added a key with any offset.
-    fn may_be_within(&self, metrics: &Metrics) -> bool {
-        let [partitions, offsets] =
-            [PARTITION_ID, OFFSET_ID].map(|id| metrics.range(id).unwrap_or(0..=i64::MAX));
-        self.filter.needs_keys() || self.filter.may_select(partitions, offsets)
-    }
-
-    /// Reads a file, and finds its selected rows. `version` is that of the table of rows.
-    pub(super) async fn read(
-        &self,
-        key: &ObjectKey,
-        version: Option<Arc<Version>>,
-    ) -> Result<(Input, FoundRows), LakeError> {
-        let content = self.store.get_range(key, 0..BYTES_MAX).await?;
-        let filter = self.filter.clone();
-        let masked = self.masked.clone();
-        // The file of a plan has only records, even if the table has not listed them yet.
-        let version = version.filter(|_| TableFileName::of(key, self.topic_id).is_none());
-        let name = key.clone();
-        let searched = blocking(key, move || {
-            let mapping = version
-                .as_ref()
-                .map(|it| NameMapping::of(&it.metadata))
-                .unwrap_or_default();
-            let is_real =
-                |record: RecordId| version.as_ref().is_none_or(|it| it.has_listed(record));
-            let input = Input::open(name, content, &mapping)?;
-            let mut found = FoundRows::default();
-            input.scan(filter.needs_keys(), |row| {
-                if row.record.is_some_and(|record| {
-                    filter.selects(record, row.key) || masked.contains(&record)
-                }) {
-                    found.records.extend(row.record);
-                } else if !row.record.is_some_and(is_real) && filter.selects_other(row.id, row.key)
-                {
-                    found.others += 1;
-                } else {
-                    return;
-                }
-                found.positions.insert(row.position);
-            })?;
-            Ok((input, found))
-        });
-        searched.await
+        Ok(())
     }
 }
 

@@ -243,3 +243,17 @@ async fn a_file_that_a_tag_has_kept_is_deleted_although_no_later_search_finds_it
         .unwrap();
     assert!(world.head(&file).await.is_err());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_search_reads_small_files_concurrently() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 40).await;
+    let files = world.keys(".parquet").await.len() as u64;
+    // The clock is virtual, so its seconds count the requests that have waited for each other.
+    world.latency_ms.store(1000, Ordering::Relaxed);
+    let started = tokio::time::Instant::now();
+    assert_eq!(search(&world, None, Keys).await.found.len(), 2);
+    let round_trips = started.elapsed().as_secs();
+    assert!(round_trips < files / 4, "{round_trips} for {files} files");
+}

@@ -1,0 +1,159 @@
+//! Finds the selected rows in Parquet files. A file is read only if its name or its footer allows such a row.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klamm_model::TopicId;
+use klamm_table::TableFileName;
+use klamm_tiering::{ObjectKey, ObjectStore, StoreError};
+use tokio::sync::Semaphore;
+
+use super::{FoundRows, RowFilter};
+use crate::error::LakeError;
+use crate::files::{BYTES_MAX, for_all, read_footer};
+use crate::format::metrics::Metrics;
+use crate::format::schema::{OFFSET_ID, PARTITION_ID};
+use crate::rewrite::{Input, NameMapping, RecordId};
+use crate::table::blocking;
+use crate::version::Version;
+
+/// The total size of the files that are in memory at the same time. A larger file is read alone.
+const BYTES_AT_ONCE: u32 = 16 << 20;
+
+/// A file that may have selected rows.
+#[derive(Clone)]
+pub(super) struct Candidate {
+    pub(super) key: ObjectKey,
+    pub(super) bytes: u64,
+}
+
+/// What the tasks that search single files have in common.
+#[derive(Clone)]
+pub(super) struct FileSearch {
+    pub(super) store: Arc<dyn ObjectStore>,
+    pub(super) topic_id: TopicId,
+    pub(super) filter: Arc<dyn RowFilter>,
+    /// Records that are selected whatever keys their rows have.
+    pub(super) masked: Arc<BTreeSet<RecordId>>,
+    /// The version of the table of rows; `None` for tables in folders.
+    pub(super) version: Option<Arc<Version>>,
+}
+
+/// The result of searching one file.
+pub(super) enum FileOutcome {
+    Searched(FoundRows),
+    /// It was deleted after it had been listed.
+    Gone,
+    Damaged(LakeError),
+}
+
+impl FileSearch {
+    /// Searches several files at a time, and returns the outcomes in their order.
+    pub(super) async fn search_all(
+        &self,
+        files: Vec<Candidate>,
+    ) -> Result<Vec<FileOutcome>, LakeError> {
+        let memory = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
+        let outcomes = for_all(files, |file| {
+            let search = self.clone();
+            let memory = memory.clone();
+            async move {
+                match search.search_one(&file, &memory).await {
+                    Ok(rows) => Ok(FileOutcome::Searched(rows)),
+                    Err(LakeError::Store(StoreError::NotFound(_))) => Ok(FileOutcome::Gone),
+                    Err(damage @ LakeError::Damaged { .. }) => Ok(FileOutcome::Damaged(damage)),
+                    Err(error) => Err(error),
+                }
+            }
+        });
+        outcomes.await
+    }
+
+    async fn search_one(
+        &self,
+        file: &Candidate,
+        memory: &Semaphore,
+    ) -> Result<FoundRows, LakeError> {
+        // The footer counts, too: that of a large file may have megabytes.
+        let share = file.bytes.min(BYTES_AT_ONCE.into()) as u32;
+        let _permit = memory
+            .acquire_many(share)
+            .await
+            .expect("nobody closes the semaphore");
+        if !self.may_have_rows(file).await? {
+            return Ok(FoundRows::default());
+        }
+        let (_, rows) = self.read(&file.key).await?;
+        Ok(rows)
+    }
+
+    async fn may_have_rows(&self, file: &Candidate) -> Result<bool, LakeError> {
+        if let Some(name) = TableFileName::of(&file.key, self.topic_id) {
+            let partition = i64::from(name.partition.0);
+            let offsets = name.plan.base().get()..=name.plan.end().get() - 1;
+            return Ok(self.filter.may_select(partition..=partition, offsets));
+        }
+        // Engines leave empty objects as markers.
+        if file.bytes == 0 {
+            return Ok(false);
+        }
+        if self.filter.needs_keys() {
+            return Ok(true);
+        }
+        let footer = read_footer(&*self.store, &file.key, file.bytes).await?;
+        Ok(bounds_allow(&*self.filter, &Metrics::of_footer(&footer)))
+    }
+
+    /// Reads a file, and finds its selected rows.
+    pub(super) async fn read(&self, key: &ObjectKey) -> Result<(Input, FoundRows), LakeError> {
+        let content = self.store.get_range(key, 0..BYTES_MAX).await?;
+        let search = self.clone();
+        // The file of a plan has only records, even if the table has not listed them yet.
+        let version = self
+            .version
+            .clone()
+            .filter(|_| TableFileName::of(key, self.topic_id).is_none());
+        let name = key.clone();
+        let searched = blocking(key, move || {
+            let mapping = version
+                .as_ref()
+                .map(|version| NameMapping::of(&version.metadata))
+                .unwrap_or_default();
+            let input = Input::open(name, content, &mapping)?;
+            let found = search.select_rows(&input, version.as_deref())?;
+            Ok((input, found))
+        });
+        searched.await
+    }
+
+    /// A row with an offset that `version` has not listed counts as one that an engine has added.
+    fn select_rows(
+        &self,
+        input: &Input,
+        version: Option<&Version>,
+    ) -> Result<FoundRows, LakeError> {
+        let is_listed = |record| version.is_none_or(|version| version.has_listed(record));
+        let mut found = FoundRows::default();
+        input.scan(self.filter.needs_keys(), |row| {
+            let is_selected =
+                |record| self.filter.selects(record, row.key) || self.masked.contains(&record);
+            if row.record.is_some_and(is_selected) {
+                found.records.extend(row.record);
+            } else if !row.record.is_some_and(is_listed)
+                && self.filter.selects_other(row.id, row.key)
+            {
+                found.others += 1;
+            } else {
+                return;
+            }
+            found.positions.insert(row.position);
+        })?;
+        Ok(found)
+    }
+}
+
+/// Whether the bounds of a file allow a selected row. An engine may have added a key with any offset.
+pub(super) fn bounds_allow(filter: &dyn RowFilter, metrics: &Metrics) -> bool {
+    let range_of = |id| metrics.range(id).unwrap_or(0..=i64::MAX);
+    filter.needs_keys() || filter.may_select(range_of(PARTITION_ID), range_of(OFFSET_ID))
+}

@@ -4,7 +4,9 @@
 //! leave copies. Those of an Iceberg table are replaced by a commit and then deleted. All others are
 //! replaced under their own keys.
 
+mod descriptions;
 mod file_search;
+mod metadata;
 mod purging;
 mod searching;
 
@@ -22,6 +24,8 @@ use crate::lake::Lake;
 use crate::rewrite::RecordId;
 use crate::table::{Replacement, Table, blocking};
 use crate::version::Version;
+
+type Keys = BTreeSet<ObjectKey>;
 
 /// How often the tables are read again, because another engine has copied rows meanwhile.
 const ROUNDS_MAX: usize = 20;
@@ -52,9 +56,9 @@ pub struct RowSearch {
     lake: Option<Arc<Lake>>,
     filter: Arc<dyn RowFilter>,
     /// The files that were read, or need not be.
-    searched: BTreeSet<ObjectKey>,
+    searched: Keys,
     /// The files that this erasure has taken out of their table.
-    replaced: BTreeSet<ObjectKey>,
+    replaced: Keys,
     /// Records that only unused files show to be selected, because an engine has changed their keys.
     masked: Arc<BTreeSet<RecordId>>,
     /// The files with selected rows.

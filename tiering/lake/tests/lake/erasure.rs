@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm_lake::{Keeper, Lake, RecordId, RowFilter, RowSearch};
+use klamm_lake::{Keeper, Lake, LakeError, RecordId, RowFilter, RowSearch};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
@@ -256,4 +256,17 @@ async fn a_search_reads_small_files_concurrently() {
     assert_eq!(search(&world, None, Keys).await.found.len(), 2);
     let round_trips = started.elapsed().as_secs();
     assert!(round_trips < files / 4, "{round_trips} for {files} files");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_list_of_kept_files_is_reported() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    erase(&world, &lake, Keys).await;
+    let note = world.keys(".pending").await.pop_first().unwrap();
+    let tag = world.head(&note).await.unwrap().tag;
+    world.put_if_match(&note, &tag, "[".into()).await.unwrap();
+    let repeated = search(&world, Some(&lake), Keys).await.erase_traces().await;
+    assert!(matches!(repeated, Err(LakeError::Damaged { .. })));
 }

@@ -1,0 +1,118 @@
+//! Reads which files the manifests and manifest lists of a table describe.
+
+use std::collections::BTreeMap;
+
+use klamm_tiering::{ObjectKey, StoreError};
+
+use super::Keys;
+use crate::error::LakeError;
+use crate::files::Files;
+use crate::format::manifest;
+use crate::version::Version;
+
+/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own need not be
+/// read: their names show when they can be deleted.
+pub(super) struct Descriptions {
+    files: BTreeMap<ObjectKey, Vec<ObjectKey>>,
+    /// The described delete files, each with its data file if it has only one.
+    pub(super) deletes: BTreeMap<ObjectKey, Option<ObjectKey>>,
+    /// The described files that have certainly been in the table.
+    pub(super) committed: Keys,
+}
+
+impl Descriptions {
+    pub(super) async fn read(
+        files: &Files,
+        listed: &Keys,
+        version: &Version,
+    ) -> Result<Self, LakeError> {
+        let is_foreign = |key: &&ObjectKey| {
+            key.as_str().ends_with(".avro") && files.folder.origin(key).is_none()
+        };
+        let mut keys: Keys = listed.iter().filter(is_foreign).cloned().collect();
+        // The entry of a removed file keeps its partition values.
+        for manifest in version
+            .manifests
+            .iter()
+            .filter(|manifest| manifest.has_removed_files())
+        {
+            if version
+                .metadata
+                .spec(manifest.spec_id)
+                .is_some_and(|spec| spec.has_values())
+            {
+                keys.extend(files.folder.key_of(&manifest.path));
+            }
+        }
+        let read = files.for_all(keys, |files, key| async move {
+            let mentions = match files
+                .get_if_any(&key)
+                .await?
+                .filter(|content| !content.is_empty())
+            {
+                Some(content) => manifest::mentions(&content).map_err(LakeError::damaged(&key))?,
+                None => Vec::new(),
+            };
+            Ok((key, mentions))
+        });
+        let mut all = Self {
+            files: BTreeMap::new(),
+            deletes: BTreeMap::new(),
+            committed: Keys::new(),
+        };
+        for (manifest, mentions) in read.await? {
+            let described = all.files.entry(manifest).or_default();
+            for mention in mentions {
+                let Ok(key) = files.folder.key_of(&mention.uri) else {
+                    continue;
+                };
+                if mention.has_deletes {
+                    all.deletes.insert(
+                        key.clone(),
+                        mention
+                            .target
+                            .and_then(|uri| files.folder.key_of(&uri).ok()),
+                    );
+                }
+                if mention.is_committed {
+                    all.committed.insert(key.clone());
+                }
+                described.push(key);
+            }
+        }
+        Ok(all)
+    }
+
+    /// The described files that do not exist.
+    pub(super) async fn missing(
+        &self,
+        files: &Files,
+        is_known: impl Fn(&ObjectKey) -> bool,
+    ) -> Result<Keys, LakeError> {
+        let unknown: Keys = self
+            .files
+            .values()
+            .flatten()
+            .chain(self.deletes.values().flatten())
+            .filter(|key| !is_known(key))
+            .cloned()
+            .collect();
+        let checked = files.for_all(unknown, |files, key| async move {
+            match files.store.head(&key).await {
+                Ok(_) => Ok(None),
+                Err(StoreError::NotFound(_)) => Ok(Some(key)),
+                Err(error) => Err(error.into()),
+            }
+        });
+        Ok(checked.await?.into_iter().flatten().collect())
+    }
+
+    /// The manifests and manifest lists that describe one of these files.
+    pub(super) fn of_any(&self, keys: &Keys) -> Keys {
+        let matching = self
+            .files
+            .iter()
+            .filter(|(_, described)| described.iter().any(|key| keys.contains(key)));
+        matching.map(|(key, _)| key.clone()).collect()
+    }
+}

@@ -130,7 +130,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(BROWSER)
         .download("node tests/console/run.js --list"),
     step("packages-short", Short, Side, Tests(PACKAGES_WITHOUT_TOOLS))
-        .what("the script for packages checks its arguments; alerts and their documents agree")
+        .what("the script for packages checks its arguments and finds all licences; alerts and their documents agree")
         .after(BUILD)
         .needs(&[PYTHON])
         .download("python3 tests/deploy/packages --list"),
@@ -270,7 +270,7 @@ const PIPELINE_IN_PYTHON: &str = "python3 tests/pipeline records. boto3 security
 
 /// Building packages needs nfpm, which takes two minutes to compile.
 const PACKAGES_WITHOUT_TOOLS: &str =
-    "python3 tests/deploy/packages wrong_arguments documented cloudwatch_has";
+    "python3 tests/deploy/packages wrong_arguments documented cloudwatch_has each_component";
 
 /// The guarantees of the archive, in short versions that take seconds. The simulations run with the
 /// other tests.

@@ -62,13 +62,18 @@ def test_the_list_has_the_linked_crates_and_none_for_tests_or_builds():
 
 
 def test_each_component_has_a_text():
+    # It needs no packages, so that each run of the checks notices a new crate without a text.
+    need("dpkg-query")
+    folder = scratch()
+    run(ROOT / "deploy/packages/licences", folder, limit=BUILD_LIMIT_SECONDS)
+    written = (folder / THIRD_PARTY).read_text()
     with_text = set()
-    _, *parts = re.split(r"\n={80}\n((?:.+: .+\n)+)={80}\n", _packaged())
+    _, *parts = re.split(r"\n={80}\n((?:.+: .+\n)+)={80}\n", written)
     for users, text in zip(parts[::2], parts[1::2], strict=True):
         # Some crates have a file that only names the others.
         if len(text) > 500:
             with_text |= {line.partition(": ")[0] for line in users.splitlines()}
-    assert components(_packaged()) == with_text, components(_packaged()) ^ with_text
+    assert components(written) == with_text, components(written) ^ with_text
 
 
 def test_bundled_code_and_the_c_library_have_their_own_texts():

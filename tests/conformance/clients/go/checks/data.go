@@ -47,10 +47,11 @@ func Run(client Client) {
 	check("errors/too-large", m.tooLarge)
 	check("errors/topics", m.topicErrors)
 	m.groupChecks(check)
+	// These come before any broker is killed: Sarama's admin client reports a closed connection instead of retrying.
+	m.adminChecks(check)
 	if transactional, ok := client.(TransactionalClient); ok {
 		(&transactions{m, transactional}).run(check)
 	}
-	m.adminChecks(check)
 	check("restart/kill-idempotent", func() { m.restart("kill", true) })
 	check("restart/kill", func() { m.restart("kill", false) })
 	check("restart/stop", func() { m.restart("stop", false) })

@@ -126,7 +126,7 @@ pub struct RebuildRequest {
     /// The last day.
     pub to: Option<String>,
     pub dry_run: bool,
-    /// Whether files and tables that cannot be read are given up.
+    /// Whether rows are given up that cannot be read, or that a rollback has removed.
     pub accept_loss: bool,
 }
 

@@ -83,8 +83,10 @@ pub enum LakeError {
         "an engine has dropped kafka_partition or kafka_offset: drop the table from its catalogue, and rebuild it"
     )]
     WithoutOffsets,
-    /// The files of a rebuild may have rows that must not return.
-    #[error("an erasure, a recovery or a new committer has interrupted the rebuild: run it again")]
+    /// The files of a rebuild may have rows that must not return, or the table has lost rows meanwhile.
+    #[error(
+        "an erasure, a rollback, a recovery or a new committer has interrupted the rebuild: run it again"
+    )]
     Overtaken,
     /// One of the other errors, as the committer has described it.
     #[error("{0}")]

@@ -6,6 +6,7 @@
 //!
 //! Only rows whose records were read are removed, so a rebuild loses nothing that the archive lacks.
 
+mod completeness;
 mod losses;
 mod order;
 mod outcome;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use klamm_model::{Offset, PartitionIndex};
 use klamm_table::FieldColumns;
 
+use self::completeness::Marks;
 pub use self::order::{BuildOrder, BuildOutput};
 pub use self::outcome::{OffsetSummary, PartitionOutcome, RebuildOutcome};
 use self::records::RecordSet;
@@ -36,8 +38,6 @@ use crate::version::{INCOMPLETE_PROPERTY, Version};
 
 /// The generation of the last rebuild that a table has committed.
 const REBUILT_PROPERTY: &str = "klamm.rebuilt";
-/// The reason why the tables are incomplete between the two commits.
-const UNFINISHED: &str = "a rebuild has not ended";
 /// How often a table is read, because other engines change its files meanwhile.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -54,6 +54,8 @@ pub struct RebuildOptions {
     pub has_time_column: bool,
     /// Whether `klamm.table.key.format` is `binary`.
     pub has_binary_keys: bool,
+    /// Whether `cleanup.policy` has `compact`, so that the archive may lack records at any offset.
+    pub is_compacted: bool,
 }
 
 /// A rebuild in progress. Dropping it leaves the tables as they were.
@@ -75,6 +77,8 @@ pub struct Rebuild {
     files: Vec<NewFile>,
     /// The ids of the columns and structs that have values in these files.
     filled: BTreeSet<i32>,
+    /// They are read when all files are built.
+    marks: Marks,
     outcome: RebuildOutcome,
 }
 
@@ -106,6 +110,7 @@ impl Rebuild {
             errors: RecordSet::default(),
             files: Vec::new(),
             filled: BTreeSet::new(),
+            marks: Marks::default(),
             outcome: RebuildOutcome::default(),
         };
         rebuild.open(Side::Rows, &positions).await?;
@@ -210,7 +215,11 @@ impl Rebuild {
     /// The catalogue or the store fails, a loss is not accepted, or the tables have changed in another way than by new rows.
     pub async fn finish(mut self, retyped: &[FieldColumns]) -> Result<RebuildOutcome, LakeError> {
         let rebuilt = Arc::new(std::mem::take(&mut self.rebuilt));
-        self.check_missing_rows(&rebuilt).await?;
+        // The marks are read before the tables, so that the check covers each rollback whose mark is removed.
+        self.marks = self.read_marks().await?;
+        if !self.options.is_dry_run {
+            self.check_missing_rows(&rebuilt).await?;
+        }
         let mut old_rows = RecordSet::default();
         let mut old_errors = RecordSet::default();
         let mut kept = RecordSet::default();
@@ -226,8 +235,10 @@ impl Rebuild {
             }
             kept.extend(survey.kept);
         }
-        if !self.options.is_dry_run {
-            self.note_complete().await?;
+        if self.options.is_dry_run {
+            self.note_missing_rows(&rebuilt, &kept);
+        } else {
+            self.remove_marks().await?;
         }
         for partition in self.ends.keys().copied() {
             let outcome = self.outcome.partitions.entry(partition).or_default();
@@ -267,6 +278,7 @@ impl Rebuild {
         };
         let is_valid = |version: &Version| {
             version.accepts_generation(generation)
+                && !self.has_new_mark(side, version)
                 && (side == Side::Errors || self.is_covered_by(version))
         };
         for _ in 0..ATTEMPTS_MAX {
@@ -323,8 +335,8 @@ impl Rebuild {
             ..Change::default()
         };
         // Until the errors are committed too, a record that changes sides is in both tables or in neither.
-        match side == Side::Rows && version.incompleteness().is_none() {
-            true => change.setting(INCOMPLETE_PROPERTY, self.unfinished()),
+        match side == Side::Rows && version.incomplete_reason().is_none() {
+            true => change.setting(INCOMPLETE_PROPERTY, self.own_mark()),
             false => change,
         }
     }
@@ -332,31 +344,6 @@ impl Rebuild {
     /// That needs all files to be converted.
     fn makes_keys_binary(&self) -> bool {
         self.options.has_binary_keys && self.options.days.is_none()
-    }
-
-    fn unfinished(&self) -> String {
-        match &self.options.days {
-            Some(days) => format!("{UNFINISHED}, for the days {days:?} since 1970"),
-            None => UNFINISHED.to_owned(),
-        }
-    }
-
-    /// Removes the reasons for a rebuild that this one has dealt with.
-    async fn note_complete(&self) -> Result<(), LakeError> {
-        let change = Change::default().setting(INCOMPLETE_PROPERTY, "");
-        let is_settled = |reason| {
-            self.options.days.is_none() || reason == LakeError::Incomplete(self.unfinished())
-        };
-        for table in [&self.lake.rows, &self.lake.errors] {
-            table
-                .commit(|base| {
-                    base.incompleteness()
-                        .is_some_and(is_settled)
-                        .then(|| change.clone())
-                })
-                .await?;
-        }
-        Ok(())
     }
 
     /// If all values of a field are in one of its columns afterwards, that column gets the field's first name.

@@ -141,11 +141,14 @@ impl Version {
 
     /// Why the table needs a rebuild, if it does.
     pub fn incompleteness(&self) -> Option<LakeError> {
-        let reason = self
-            .metadata
-            .property(INCOMPLETE_PROPERTY)
-            .filter(|reason| !reason.is_empty())?;
+        let reason = self.incomplete_reason()?;
         Some(LakeError::Incomplete(reason.to_owned()))
+    }
+
+    pub(crate) fn incomplete_reason(&self) -> Option<&str> {
+        self.metadata
+            .property(INCOMPLETE_PROPERTY)
+            .filter(|reason| !reason.is_empty())
     }
 
     /// Number of data files.

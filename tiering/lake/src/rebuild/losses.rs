@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use klamm_model::{Offset, PartitionIndex};
 use roaring::RoaringTreemap;
 
+use super::Rebuild;
 use super::records::{self, RecordSet};
-use super::{Rebuild, UNFINISHED};
 use crate::error::LakeError;
 
 impl Rebuild {
@@ -18,28 +19,37 @@ impl Rebuild {
         }
     }
 
-    /// Counts it as a loss if a rolled back table lacks rows from before the start of the archive. Unused files may have
-    /// their only copy, and those are deleted once a rebuild of all days has declared the table complete.
+    /// Fails if rows would be given up that a rollback has removed, unless the operator accepts that.
     pub(super) async fn check_missing_rows(
         &mut self,
         rebuilt: &Arc<RecordSet>,
     ) -> Result<(), LakeError> {
-        if self.options.days.is_some() || !self.may_lack_rows().await? {
+        // Reading the tables takes long, and is needless if the archive has all records.
+        let lacks_records = self
+            .ends
+            .iter()
+            .any(|(partition, end)| !self.not_archived(*partition, *end, rebuilt).is_empty());
+        if !self.may_give_up_rows() || !lacks_records {
             return Ok(());
         }
         let mut kept = RecordSet::default();
         for side in &self.readable {
             kept.extend(self.survey(*side, rebuilt).await?.kept);
         }
+        self.note_missing_rows(rebuilt, &kept);
+        self.check_losses()
+    }
+
+    /// Counts it as a loss if a marked table lacks rows whose records are not in the archive. `kept` are the rows that
+    /// it has of such records.
+    pub(super) fn note_missing_rows(&mut self, rebuilt: &RecordSet, kept: &RecordSet) {
+        if !self.may_give_up_rows() {
+            return;
+        }
         for (partition, end) in &self.ends {
-            let archive_start = rebuilt
-                .of(*partition)
-                .min()
-                .unwrap_or(end.get().unsigned_abs());
-            let mut expired = RoaringTreemap::new();
-            expired.insert_range(0..archive_start);
             // This is an upper bound: nothing tells any more which of these offsets were transaction markers or erased.
-            let missing = records::summary(&(expired - kept.of(*partition)));
+            let missing = self.not_archived(*partition, *end, rebuilt) - kept.of(*partition);
+            let missing = records::summary(&missing);
             if let Some(offsets) = missing.range {
                 self.outcome.losses.push(format!(
                     "up to {} rows of partition {}, with offsets {} to {}, are in neither the table nor the \
@@ -48,19 +58,29 @@ impl Rebuild {
                 ));
             }
         }
-        self.check_losses()
     }
 
-    /// Whether a table is incomplete for another reason than an interrupted rebuild.
-    async fn may_lack_rows(&self) -> Result<bool, LakeError> {
-        for side in &self.readable {
-            let version = self.lake.table(*side).current().await?;
-            if let Some(LakeError::Incomplete(reason)) = version.incompleteness()
-                && !reason.starts_with(UNFINISHED)
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    /// Whether this rebuild is going to remove a mark that protects unused files.
+    fn may_give_up_rows(&self) -> bool {
+        self.options.days.is_none() && self.marks.may_lack_rows()
+    }
+
+    /// The offsets below `end` whose records may have left the archive by retention or compaction.
+    fn not_archived(
+        &self,
+        partition: PartitionIndex,
+        end: Offset,
+        rebuilt: &RecordSet,
+    ) -> RoaringTreemap {
+        let archived = rebuilt.of(partition);
+        let end = end.get().unsigned_abs();
+        // Without compaction, the gaps between archived records are transaction markers, aborted or erased.
+        let limit = match archived.min() {
+            Some(first) if !self.options.is_compacted => first,
+            _ => end,
+        };
+        let mut offsets = RoaringTreemap::new();
+        offsets.insert_range(0..limit);
+        offsets - archived
     }
 }

@@ -102,7 +102,7 @@ impl Table {
                 added,
                 ..Change::default()
             };
-            return Ok(Some(change.setting(INCOMPLETE_PROPERTY, reason)));
+            return Ok(Some(marking_incomplete(change, base, reason)));
         };
         abandoned.truncate(first + 1);
         let common = current
@@ -135,18 +135,14 @@ impl Table {
             expired,
             ..Change::default()
         };
-        Ok(Some(
-            match abandoned
-                .iter()
-                .any(|snapshot| is_own(snapshot, "overwrite"))
-            {
-                true => change.setting(
-                    INCOMPLETE_PROPERTY,
-                    "a rollback has undone a redrive, rebuild, recovery or erasure",
-                ),
-                false => change,
-            },
-        ))
+        let has_undone_overwrite = abandoned
+            .iter()
+            .any(|snapshot| is_own(snapshot, "overwrite"));
+        if has_undone_overwrite {
+            let reason = "a rollback has undone a redrive, rebuild, recovery or erasure";
+            return Ok(Some(marking_incomplete(change, base, reason)));
+        }
+        Ok(Some(change))
     }
 
     /// Any rollback that loses rows loses the newest one. Even an empty change is committed, so that this is checked once.
@@ -160,13 +156,11 @@ impl Table {
                     .file()
                     .may_have(PartitionIndex(partition as i32), Offset::new(offset.max(0)))
         };
-        Ok(match self.select(base, may_have_it).await?.is_empty() {
-            true => Change::default().setting(
-                INCOMPLETE_PROPERTY,
-                "an engine has deleted its newest rows or rolled it back",
-            ),
-            false => Change::default(),
-        })
+        if self.select(base, may_have_it).await?.is_empty() {
+            let reason = "an engine has deleted its newest rows or rolled it back";
+            return Ok(marking_incomplete(Change::default(), base, reason));
+        }
+        Ok(Change::default())
     }
 
     /// The files that Klamm has appended in these snapshots.
@@ -259,6 +253,13 @@ impl Version {
             })
         })
     }
+}
+
+/// The sequence number makes each mark unique, so that a running rebuild can tell a second rollback from the first.
+fn marking_incomplete(change: Change, base: &Version, reason: &str) -> Change {
+    let sequence = base.metadata.sequence();
+    let mark = format!("{reason} (at sequence number {sequence})");
+    change.setting(INCOMPLETE_PROPERTY, mark)
 }
 
 fn is_own(snapshot: &Snapshot, operation: &str) -> bool {

@@ -1,11 +1,15 @@
 //! A rebuild leaves each record once, loses none that the archive lacks, and brings back none that was erased.
 
+use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use klamm_lake::{Keeper, Lake, LakeError, Progress, Rebuild, RebuildOptions};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_tiering::{ObjectName, ObjectStore};
+use tokio::time::timeout;
 
 use crate::engines::{change, keep_only, snapshot_id};
 use crate::erasure::{Offsets, erase};
@@ -20,19 +24,35 @@ async fn prepare(
     start: i64,
     options: RebuildOptions,
 ) -> Result<Rebuild, LakeError> {
+    prepare_with_gap(world, at, 0..start, options).await
+}
+
+/// The same, for an archive that lacks the offsets of `gap`.
+async fn prepare_with_gap(
+    world: &Arc<World>,
+    at: Progress,
+    gap: Range<i64>,
+    options: RebuildOptions,
+) -> Result<Rebuild, LakeError> {
     let lake = world.broker();
     let mut rebuild = Rebuild::begin(lake.clone(), options, [(FIRST, at)].into()).await?;
-    let mut next = Offset::new(start);
-    while let Some(order) = rebuild.order(FIRST, next) {
-        let range = ObjectName::new(next, next.plus(8), LeaderEpoch(0), 0).unwrap();
-        next = rebuild.add(
-            FIRST,
-            order
-                .write(&lake, world.build(FIRST, range, true), range.end())
-                .await?,
-        );
+    let gap_start = Offset::new(gap.start);
+    let mut next = Offset::ZERO;
+    loop {
+        if next == gap_start {
+            next = Offset::new(gap.end);
+        }
+        let Some(order) = rebuild.order(FIRST, next) else {
+            return Ok(rebuild);
+        };
+        let mut end = next.plus(8);
+        if next < gap_start {
+            end = end.min(gap_start);
+        }
+        let range = ObjectName::new(next, end, LeaderEpoch(0), 0).unwrap();
+        let files = world.build(FIRST, range, true);
+        next = rebuild.add(FIRST, order.write(&lake, files, end).await?);
     }
-    Ok(rebuild)
 }
 
 async fn trouble(lake: &Lake) -> Option<LakeError> {
@@ -179,4 +199,66 @@ async fn rolled_back_rows_that_the_archive_lacks_are_given_up_only_on_request() 
     run(accepting).await.unwrap();
     check_all(&lake, 0, (0..10).chain(archive_start..20)).await;
     assert_eq!(trouble(&lake).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rolled_back_rows_whose_records_are_compacted_are_given_up_only_on_request() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 2).await;
+    let early = snapshot_id(&lake).await;
+    let at = world.fill(&lake, 0, 2).await;
+    change(&world, &lake, |json| keep_only(json, early)).await;
+
+    let options = RebuildOptions {
+        is_compacted: true,
+        ..RebuildOptions::default()
+    };
+    let rebuild = prepare_with_gap(&world, at, 7..13, options).await.unwrap();
+    let Err(LakeError::LossNotAccepted(loss)) = rebuild.finish(&[]).await else {
+        panic!("the rebuild has not refused");
+    };
+    assert!(
+        loss.contains("up to 3 rows of partition 0, with offsets 10 to 12"),
+        "{loss}"
+    );
+}
+
+/// The rollback comes one request later in each round, until the rebuild is faster.
+#[tokio::test(start_paused = true)]
+async fn a_rollback_during_a_rebuild_is_not_forgotten() {
+    const LATENCY_MS: u64 = 100;
+    // An earlier rollback, which concerns only another partition, gives the table the same reason.
+    for was_rolled_back_before in [false, true] {
+        for requests in 0.. {
+            let world = World::new(0);
+            let lake = world.broker();
+            world.fill(&lake, 0, 2).await;
+            let early = snapshot_id(&lake).await;
+            if was_rolled_back_before {
+                world.fill(&lake, 1, 1).await;
+                change(&world, &lake, |json| keep_only(json, early.clone())).await;
+            }
+            let at = world.fill(&lake, 0, 2).await;
+            let rebuild = prepare(&world, at, 14, RebuildOptions::default())
+                .await
+                .unwrap();
+
+            world.latency_ms.store(LATENCY_MS, Ordering::Relaxed);
+            let mut finish = pin!(rebuild.finish(&[]));
+            let delay = Duration::from_millis(requests * LATENCY_MS);
+            if let Ok(finished) = timeout(delay, &mut finish).await {
+                finished.unwrap();
+                break;
+            }
+            change(&world, &lake, |json| keep_only(json, early)).await;
+            let finished = finish.await;
+
+            // The offsets 10 to 13 are now only in unused files.
+            assert!(
+                matches!(trouble(&lake).await, Some(LakeError::Incomplete(_))),
+                "after {requests} requests, it ends with {finished:?}"
+            );
+        }
+    }
 }

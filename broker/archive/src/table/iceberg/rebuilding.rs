@@ -124,6 +124,7 @@ async fn run(
         accepts_loss: request.accept_loss,
         has_time_column: !settings.partition_time.is_empty(),
         has_binary_keys: !settings.has_text_keys,
+        is_compacted: config.cleanup_policy.compact,
     };
     let mut rebuild = archive
         .run(Rebuild::begin(lake, options, positions))

@@ -43,7 +43,7 @@ pub use checksum::{Crc64Nvme, Crc64NvmeDigest, holds};
 pub use chunk_cache::{ChunkCacheConfig, ChunkCacheStats};
 pub use dir::DirStore;
 pub use layout::ObjectName;
-pub use listing::list_keys;
+pub use listing::{list_each, list_keys};
 pub use manifest::{ArchiveOwner, ManifestError, ManifestHead, SealedList, SealedRange};
 pub use object_store::{
     Completion, InvalidObjectKey, ListedObject, ObjectHead, ObjectKey, ObjectStore, ObjectTag,

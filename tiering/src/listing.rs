@@ -1,6 +1,8 @@
 //! Reads complete listings, which stores return page by page.
 
-use crate::object_store::{ObjectKey, ObjectStore, StoreError};
+use std::ops::ControlFlow;
+
+use crate::object_store::{ListedObject, ObjectKey, ObjectStore, StoreError};
 
 /// Number of keys per page, the maximum in S3.
 pub(crate) const PAGE_KEYS: usize = 1_000;
@@ -11,16 +13,44 @@ pub async fn list_keys(
     prefix: &str,
     is_wanted: impl Fn(&ObjectKey) -> bool,
 ) -> Result<Vec<ObjectKey>, StoreError> {
-    let mut keys: Vec<ObjectKey> = Vec::new();
+    let mut keys = Vec::new();
+    let listed = list_until(store, prefix, |object| {
+        if !is_wanted(&object.key) {
+            return ControlFlow::Break(());
+        }
+        keys.push(object.key);
+        ControlFlow::Continue(())
+    });
+    listed.await?;
+    Ok(keys)
+}
+
+/// Passes each object with this prefix to `each`, in order. Only one page is in memory at a time.
+pub async fn list_each(
+    store: &dyn ObjectStore,
+    prefix: &str,
+    mut each: impl FnMut(ListedObject),
+) -> Result<(), StoreError> {
+    let listed = list_until(store, prefix, |object| {
+        each(object);
+        ControlFlow::Continue(())
+    });
+    listed.await
+}
+
+async fn list_until(
+    store: &dyn ObjectStore,
+    prefix: &str,
+    mut each: impl FnMut(ListedObject) -> ControlFlow<()>,
+) -> Result<(), StoreError> {
+    let mut after = None;
     loop {
-        let page = store.list(prefix, keys.last(), PAGE_KEYS).await?;
-        let is_last = page.len() < PAGE_KEYS;
-        let count = page.len();
-        let listed = page.into_iter().map(|object| object.key);
-        let before = keys.len();
-        keys.extend(listed.take_while(&is_wanted));
-        if is_last || keys.len() < before + count {
-            return Ok(keys);
+        let page = store.list(prefix, after.as_ref(), PAGE_KEYS).await?;
+        // Only a full page can be followed by another.
+        after = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
+        let flow = page.into_iter().try_for_each(&mut each);
+        if flow.is_break() || after.is_none() {
+            return Ok(());
         }
     }
 }

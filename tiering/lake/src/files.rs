@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::Timestamp;
-use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError};
+use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError, list_each};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::task::JoinSet;
@@ -24,8 +24,6 @@ pub(crate) const BYTES_MAX: u64 = 4 << 30;
 const FOOTER_BYTES: u64 = 64 << 10;
 /// Requests that one operation sends at the same time.
 pub(crate) const AT_ONCE: usize = 16;
-/// Objects in one page of a listing.
-const PAGE_KEYS: usize = 1000;
 
 /// The clock and the random numbers of the broker.
 pub trait Host: Send + Sync {
@@ -106,7 +104,7 @@ impl Files {
         prefix: &str,
         each: impl FnMut(ListedObject),
     ) -> Result<(), StoreError> {
-        list(&*self.store, prefix, each).await
+        list_each(&*self.store, prefix, each).await
     }
 
     /// Like the function [`for_all`], for work that needs these files.
@@ -181,23 +179,6 @@ impl Files {
         let size = self.store.head(&key).await?.size_bytes;
         let footer = read_footer(&*self.store, &key, size).await?;
         NewFile::of_footer(key, &footer, size)
-    }
-}
-
-/// Passes each object with this prefix to `each`.
-pub(crate) async fn list(
-    store: &dyn ObjectStore,
-    prefix: &str,
-    mut each: impl FnMut(ListedObject),
-) -> Result<(), StoreError> {
-    let mut last = None;
-    loop {
-        let page = store.list(prefix, last.as_ref(), PAGE_KEYS).await?;
-        last = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
-        page.into_iter().for_each(&mut each);
-        if last.is_none() {
-            return Ok(());
-        }
     }
 }
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klamm_table::TableFileName;
+use klamm_tiering::list_each;
 
 use super::RowSearch;
 use super::file_search::{Candidate, FileOutcome, bounds_allow};
 use crate::error::LakeError;
-use crate::files::list;
 use crate::folder::Side;
 use crate::format::schema::{KEY_ID, OFFSET_ID, PARTITION_ID};
 use crate::table::Table;
@@ -29,7 +29,7 @@ impl RowSearch {
         let id = self.topic_id.to_string();
         let mut candidates = Vec::new();
         for root in &self.roots {
-            let listed = list(&*self.store, root, |object| {
+            let listed = list_each(&*self.store, root, |object| {
                 if is_data(object.key.as_str(), &id) {
                     candidates.push(Candidate {
                         key: object.key,

@@ -176,6 +176,9 @@ impl RowSearch {
         version: &Version,
     ) -> Result<bool, LakeError> {
         let concerned = self.search_live_files(table, version).await?;
+        if concerned.is_empty() {
+            return Ok(false);
+        }
         let deletes = table.deletes(version).await?;
         for files in concerned.chunks(FILES_IN_COMMIT) {
             let mut replacement = Replacement::new(table, version, &deletes);
@@ -191,7 +194,7 @@ impl RowSearch {
             }
             replacement.commit(|_| true).await?;
         }
-        Ok(!concerned.is_empty())
+        Ok(true)
     }
 
     async fn file_search(&self) -> Result<FileSearch, LakeError> {

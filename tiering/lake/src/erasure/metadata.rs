@@ -26,7 +26,24 @@ pub(super) struct MetadataPurge<'a> {
     pub(super) searched: &'a Keys,
 }
 
-/// What one look at the metadata has found.
+/// The objects in a table's folder for metadata.
+struct MetadataListing {
+    listed: Keys,
+    descriptions: Descriptions,
+    /// The described files that do not exist.
+    missing: Keys,
+    is_shared: bool,
+}
+
+impl MetadataListing {
+    /// Whether a manifest may describe a file that is gone.
+    fn may_have_traces(&self) -> bool {
+        // In a shared table, an engine may have deleted a file that only unused manifests of Klamm describe.
+        !self.missing.is_empty() || self.is_shared
+    }
+}
+
+/// The metadata that may have values of erased rows.
 struct Traces {
     descriptions: Descriptions,
     /// The files that any snapshot still uses.
@@ -51,19 +68,20 @@ impl MetadataPurge<'_> {
     pub(super) async fn run(&self) -> Result<Keys, LakeError> {
         // Without erased files, the table keeps its history unless a snapshot uses a tainted manifest.
         if self.erased.is_empty() {
-            let Some(traces) = self.find_traces(&History::Kept).await? else {
+            let listing = self.list().await?;
+            if !listing.may_have_traces() {
                 return Ok(Keys::new());
-            };
+            }
+            let traces = self.find_traces(listing, &History::Kept).await?;
             if traces.tainted.is_disjoint(&traces.used) {
                 return self.delete(traces).await;
             }
         }
         // The commit comes before the listing, so that no manifest is added that describes an erased file.
         let history = self.end_history().await?;
-        match self.find_traces(&history).await? {
-            Some(traces) => self.delete(traces).await,
-            None => Ok(Keys::new()),
-        }
+        let listing = self.list().await?;
+        let traces = self.find_traces(listing, &history).await?;
+        self.delete(traces).await
     }
 
     async fn end_history(&self) -> Result<History, LakeError> {
@@ -79,8 +97,7 @@ impl MetadataPurge<'_> {
         Ok(History::Ended { committed })
     }
 
-    /// `None` if there cannot be any.
-    async fn find_traces(&self, history: &History) -> Result<Option<Traces>, LakeError> {
+    async fn list(&self) -> Result<MetadataListing, LakeError> {
         let files = &self.table.files;
         let mut listed = Keys::new();
         files
@@ -92,11 +109,26 @@ impl MetadataPurge<'_> {
         let descriptions = Descriptions::read(files, &listed, &version).await?;
         let exists = |key: &ObjectKey| listed.contains(key) || self.searched.contains(key);
         let missing = descriptions.missing(files, exists).await?;
-        // In a shared table, an engine may have deleted a file that only unused manifests of Klamm describe.
-        if matches!(history, History::Kept) && missing.is_empty() && !version.is_shared() {
-            return Ok(None);
-        }
+        Ok(MetadataListing {
+            listed,
+            descriptions,
+            missing,
+            is_shared: version.is_shared(),
+        })
+    }
 
+    async fn find_traces(
+        &self,
+        listing: MetadataListing,
+        history: &History,
+    ) -> Result<Traces, LakeError> {
+        let files = &self.table.files;
+        let MetadataListing {
+            listed,
+            descriptions,
+            missing,
+            ..
+        } = listing;
         // An engine may have committed one of the listed manifests meanwhile.
         let version = self.table.current().await?;
         let used = self.used_files(&version).await?;
@@ -124,12 +156,12 @@ impl MetadataPurge<'_> {
                     .filter(|key| has_earlier_summaries(&version, key)),
             );
         }
-        Ok(Some(Traces {
+        Ok(Traces {
             descriptions,
             used,
             tainted,
             due,
-        }))
+        })
     }
 
     /// Returns the files that have to stay.
@@ -154,10 +186,13 @@ impl MetadataPurge<'_> {
 /// The files among these that an engine has written, and may still commit.
 pub(super) async fn uncommitted(lake: &Lake, mut keys: Keys) -> Result<Keys, StoreError> {
     for table in Side::ALL.map(|side| lake.table(side)) {
+        keys.retain(|key| table.files.folder.origin(key).is_none());
+        if keys.is_empty() {
+            break;
+        }
+        // The note is read again each time, because cleaning the metadata adds to it.
         let committed = table.foreign_files().await?;
-        keys.retain(|key| {
-            table.files.folder.origin(key).is_none() && !committed.contains(&hash(key))
-        });
+        keys.retain(|key| !committed.contains(&hash(key)));
     }
     Ok(keys)
 }

@@ -11,7 +11,7 @@ use super::file_search::{Candidate, FileOutcome, bounds_allow};
 use crate::error::LakeError;
 use crate::folder::Side;
 use crate::format::schema::{KEY_ID, OFFSET_ID, PARTITION_ID};
-use crate::table::Table;
+use crate::table::{Deletes, Table};
 use crate::version::{LiveFile, Version};
 
 impl RowSearch {
@@ -22,8 +22,9 @@ impl RowSearch {
     pub async fn search(&mut self) -> Result<(), LakeError> {
         if let Some(lake) = self.lake.clone() {
             for table in Side::ALL.map(|side| lake.table(side)) {
-                self.search_live_files(table, &*table.current().await?)
-                    .await?;
+                let version = table.current().await?;
+                self.check_equality_deletes(&version, &table.deletes(&version).await?);
+                self.search_live_files(table, &version).await?;
             }
         }
         let id = self.topic_id.to_string();
@@ -49,7 +50,6 @@ impl RowSearch {
         version: &Version,
     ) -> Result<Vec<LiveFile>, LakeError> {
         let has_columns = self.check_table(table, version);
-        self.check_equality_deletes(table, version).await?;
         let mut live = table
             .select(version, |file| !(has_columns && file.lacks_records))
             .await?;
@@ -138,13 +138,8 @@ impl RowSearch {
     }
 
     /// An equality delete stores the values by which it deletes, and nothing says to which record they belong.
-    async fn check_equality_deletes(
-        &mut self,
-        table: &Table,
-        version: &Version,
-    ) -> Result<(), LakeError> {
+    fn check_equality_deletes(&mut self, version: &Version, deletes: &Deletes) {
         let searched_ids = [PARTITION_ID, OFFSET_ID, KEY_ID].map(i64::from);
-        let deletes = table.deletes(version).await?;
         let mut used_ids = deletes
             .all()
             .flat_map(|live| &live.file().details.equality_ids);
@@ -153,7 +148,6 @@ impl RowSearch {
                 "{} has equality deletes, which may have the values: have an engine rewrite its files and expire its \
                  snapshots", version.name()));
         }
-        Ok(())
     }
 
     async fn search_in(&mut self, mut candidates: Vec<Candidate>) -> Result<(), LakeError> {

@@ -72,6 +72,12 @@ pub enum LakeError {
         /// A description of the damage.
         reason: String,
     },
+    /// The list of the files that earlier erasures could not delete cannot be parsed.
+    #[error(
+        "the list of files that an earlier erasure had to keep cannot be read: restore it; or delete it, and delete \
+         the files that the erasure has named once no tag or branch keeps them key={0}"
+    )]
+    DamagedErasureList(ObjectKey),
     /// The table continues, but some earlier records may be missing from it, or be in it twice.
     #[error("the table may lack rows: run `klamm table rebuild` reason={0:?}")]
     Incomplete(String),

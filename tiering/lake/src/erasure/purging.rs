@@ -52,7 +52,8 @@ async fn read_pending(files: &Files) -> Result<Keys, LakeError> {
     let Some(note) = files.get_if_any(&note_key).await? else {
         return Ok(Keys::new());
     };
-    let keys: Vec<String> = serde_json::from_slice(&note).map_err(LakeError::damaged(&note_key))?;
+    let keys: Vec<String> =
+        serde_json::from_slice(&note).map_err(|_| LakeError::DamagedErasureList(note_key))?;
     Ok(keys.iter().flat_map(|key| ObjectKey::new(key)).collect())
 }
 

@@ -268,5 +268,5 @@ async fn a_damaged_list_of_kept_files_is_reported() {
     let tag = world.head(&note).await.unwrap().tag;
     world.put_if_match(&note, &tag, "[".into()).await.unwrap();
     let repeated = search(&world, Some(&lake), Keys).await.erase_traces().await;
-    assert!(matches!(repeated, Err(LakeError::Damaged { .. })));
+    assert_eq!(repeated, Err(LakeError::DamagedErasureList(note)));
 }

@@ -58,7 +58,8 @@ pub(crate) async fn read(
         .collect();
     // A redrive moves records in this direction.
     for side in [Side::Errors, Side::Rows] {
-        let (table, version) = (lake.table(side), lake.table(side).current().await?);
+        let table = lake.table(side);
+        let version = table.current().await?;
         for listed in found.values_mut() {
             listed.is_shared |= version.is_shared();
             listed
@@ -69,7 +70,7 @@ pub(crate) async fn read(
             !live.lacks_records
                 && found
                     .keys()
-                    .any(|of| live.file().may_have(*of, Offset::ZERO))
+                    .any(|partition| live.file().may_have(*partition, Offset::ZERO))
         });
         let deletes = table.deletes(&version).await?;
         for file in files.await? {
@@ -77,7 +78,7 @@ pub(crate) async fn read(
                 Err(error @ (LakeError::Damaged { .. } | LakeError::Outside(_))) => {
                     let concerned = found
                         .iter_mut()
-                        .filter(|(of, _)| file.file().may_have(**of, Offset::ZERO));
+                        .filter(|(partition, _)| file.file().may_have(**partition, Offset::ZERO));
                     concerned.for_each(|(_, rows)| rows.damages.push(error.to_string()));
                     continue;
                 }

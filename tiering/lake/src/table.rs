@@ -157,6 +157,12 @@ impl Table {
                 Ok(true) if !is_repair => return Ok(true),
                 Ok(_) => {}
                 Err(LakeError::Unavailable(_)) if unanswered < UNANSWERED_MAX => unanswered += 1,
+                // Some REST catalogues report a conflict with 400 instead of 409, so the status alone does not tell.
+                Err(refusal @ LakeError::Refused { .. }) => {
+                    if self.current().await?.location() == base.location() {
+                        return Err(refusal);
+                    }
+                }
                 Err(error) => return Err(error),
             }
             let share = (self.files.host.random() % 1000) as u32;

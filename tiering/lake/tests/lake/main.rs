@@ -9,4 +9,5 @@ mod keeping;
 #[path = "../../../tests/archive/memory_store.rs"]
 mod memory_store;
 mod rebuilds;
+mod refusals;
 mod world;

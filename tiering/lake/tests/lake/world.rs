@@ -70,12 +70,21 @@ impl World {
 
     /// The same, for a broker that knows the committer.
     pub(crate) fn broker_with(self: &Arc<Self>, committer: Option<&Arc<Lake>>) -> Arc<Lake> {
+        self.lake(Catalog::Store, committer)
+    }
+
+    /// The same, for tables in another catalogue than the archive.
+    pub(crate) fn broker_in(self: &Arc<Self>, catalog: Catalog) -> Arc<Lake> {
+        self.lake(catalog, None)
+    }
+
+    fn lake(self: &Arc<Self>, catalog: Catalog, committer: Option<&Arc<Lake>>) -> Arc<Lake> {
         Lake::new(LakeConfig {
             store: self.clone(),
             archive: "s3://bucket".to_owned(),
             topic: topic(),
             topic_id: TOPIC_ID,
-            catalog: Catalog::Store,
+            catalog,
             has_partition_fields: false,
             host: self.clone(),
             committer: committer.map(|lake| Arc::new(Link(lake.clone())) as _),

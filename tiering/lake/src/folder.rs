@@ -9,7 +9,7 @@
 //!   metadata/version-hint.text                                      the current one, if there is no catalogue
 //! schemas/iceberg/<topic id>/<rows or errors>                       the catalogue that has the table
 //! schemas/iceberg/<topic id>/<rows or errors>.committed             a recent version in that catalogue
-//! schemas/iceberg/<topic id>/<rows or errors>.described             the files of engines that an erasure may delete
+//! schemas/iceberg/<topic id>/<rows or errors>.foreign               the files of engines that an erasure may delete
 //! schemas/iceberg/<topic id>/rows.pending                           the files that an erasure still has to delete
 //! ```
 //! A file with rows of several days is in `data/mixed`. A plan with further partition fields has numbered folders

@@ -22,7 +22,7 @@ while time.time() < end:
     newest, = database.execute('SELECT max(epoch_ms(kafka_timestamp)) FROM t').fetchone()
     ages.append(time.time() - newest / 1000)
     time.sleep(0.1)
-print(f'{max(ages):.1f} s at most, {statistics.median(ages):.1f} in the middle, of {len(ages)} queries')
+print(f'{max(ages):.2f} s at most, {statistics.median(ages):.2f} in the middle, of {len(ages)} queries')
 ";
 
 pub(crate) fn measure() -> MeasurementResult {

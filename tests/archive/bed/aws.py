@@ -3,6 +3,7 @@
 import json
 import sys
 import urllib.parse
+from collections.abc import Iterator
 from pathlib import Path
 
 from .process import Process, free_port
@@ -51,9 +52,21 @@ class Aws:
 
     def requests(self, path):
         """Returns the headers of all requests whose path begins with `path`, with their names in lower case."""
-        requests = map(json.loads, self._requests.read_text().splitlines())
+        requests = recorded_requests(self._requests.read_text())
         return [
             {name.lower(): value for name, value in request["headers"].items()}
             for request in requests
             if urllib.parse.urlsplit(request["url"]).path.startswith(path)
         ]
+
+
+def recorded_requests(recording: str) -> Iterator[dict]:
+    """moto's threads write a request and its line feed separately, so one line may have several requests."""
+    decoder = json.JSONDecoder()
+    # The text after the last line feed may be a request that is still being written.
+    *lines, _unfinished = recording.split("\n")
+    for line in lines:
+        position = 0
+        while position < len(line):
+            request, position = decoder.raw_decode(line, position)
+            yield request

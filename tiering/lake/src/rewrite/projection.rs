@@ -49,7 +49,7 @@ impl Projection {
         is_kept
     }
 
-    /// Whether [`write`] keeps all values of a file, for a new one with these columns.
+    /// Whether [`write()`] keeps all values of a file, for a new one with these columns.
     pub(super) fn is_exact(&self, targets: &[Leaf], input: &Input) -> bool {
         // Without ids and a name mapping, engines disagree on what its columns are.
         !input.leaves.by_id.is_empty()

@@ -194,7 +194,7 @@ impl Context {
         if definition.lacks_secrets {
             return Err(
                 "a recovery restores no passwords or keys: enter them again with `klamm \
-                mirror set --from`"
+                mirror set --from-config`"
                     .to_owned(),
             );
         }
@@ -210,7 +210,7 @@ impl Context {
         let secrets = opened.and_then(|json| serde_json::from_slice(&json).ok());
         secrets.ok_or_else(|| {
             "the login was stored with another klamm.cluster.secret: enter it again with \
-            `klamm mirror set --from`"
+            `klamm mirror set --from-config`"
                 .to_owned()
         })
     }

@@ -42,7 +42,7 @@ use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::{MetadataImage, MirrorLink, TopicImage};
 use klamm_mirror::{Definition, Selector};
 use klamm_source::{Environment, Source, TokenIssuer};
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 
 pub(crate) use self::changes::MirrorError;
 use crate::controller::Controller;
@@ -80,6 +80,8 @@ struct Mirror {
     copier: copying::Copier,
     /// Wakes the task of [`phases`].
     phase_changed: Wakeup,
+    /// See [`fences::lock`].
+    changing_fences: Mutex<()>,
     counts: RefCell<survey::Counts>,
 }
 
@@ -251,7 +253,6 @@ impl Plan {
         };
         let kept = before.filter(|before| login(&before.definition) == login(&definition));
         let source = match kept.and_then(|before| before.source.clone().ok()) {
-            _ if definition.is_paused => Err("the mirror is paused".to_owned()),
             Some(source) => Ok(source),
             None => context.secrets_of(&definition).and_then(|secrets| {
                 let cluster_id = Some(definition.cluster_id.clone());
@@ -305,6 +306,7 @@ impl Mirror {
             groups: groups::Groups::default(),
             copier: copying::Copier::default(),
             phase_changed: Wakeup::default(),
+            changing_fences: Mutex::default(),
             counts: RefCell::default(),
         });
         tasks::spawn(leading::run(mirror.clone()));
@@ -329,6 +331,14 @@ impl Mirror {
     }
 
     fn source(&self) -> Result<Rc<Source>, String> {
+        if self.plan.borrow().definition.is_paused {
+            return Err("the mirror is paused".to_owned());
+        }
+        self.source_even_if_paused()
+    }
+
+    /// For lifting fences: a pause must not keep the source closed.
+    fn source_even_if_paused(&self) -> Result<Rc<Source>, String> {
         self.plan.borrow().source.clone()
     }
 

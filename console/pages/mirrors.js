@@ -92,6 +92,6 @@ function Promote({ mirror, topic }) {
   return html`
     <${FormDialog} title="Promote ${topic}" action="Promote topic" isDangerous=${true}
       command=${klamm('mirror promote', [mirror, topic])} onSubmit=${submit}>
-      <p>The source's topic gets max.message.bytes=0, and refuses all writes. Producers then write here.</p>
+      <p>The source's topic gets a tiny max.message.bytes, and refuses its producers. They then write here.</p>
     <//>`;
 }

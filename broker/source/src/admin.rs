@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klamm_mirror::copying::{AclEntry, SourceQuota, SourceSettings};
+use klamm_mirror::fence::BACKUP_SETTING;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::config_codes::{BROKER_RESOURCE, SET_ON_TOPIC, TOPIC_RESOURCE, operation_for};
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
@@ -29,10 +30,16 @@ const TOPICS_AT_ONCE: usize = 500;
 
 fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceError> {
     SourceError::check(result.error_code, result.error_message.as_deref())?;
-    let values = result
-        .configs
-        .iter()
-        .filter_map(|one| Some((printable(&one.name), printable(one.value.as_ref()?))));
+    let values = result.configs.iter().filter_map(|entry| {
+        let value = entry.value.as_ref()?;
+        // That list is written back, so it must not be cut short. It is never shown.
+        let value = if entry.name.as_str() == BACKUP_SETTING {
+            value.to_string()
+        } else {
+            printable(value)
+        };
+        Some((printable(&entry.name), value))
+    });
     let own = result
         .configs
         .iter()
@@ -172,6 +179,9 @@ impl Source {
 
     /// Creates ACLs.
     pub async fn add_acls(&self, acls: &[AclEntry]) -> Result<(), SourceError> {
+        if acls.is_empty() {
+            return Ok(());
+        }
         let creation = |acl: &AclEntry| {
             let resource = AclCreation::default()
                 .with_resource_type(acl.resource_type)
@@ -197,6 +207,9 @@ impl Source {
 
     /// Deletes exactly these ACLs.
     pub async fn remove_acls(&self, acls: &[AclEntry]) -> Result<(), SourceError> {
+        if acls.is_empty() {
+            return Ok(());
+        }
         let filter = |acl: &AclEntry| {
             let text = |text: &str| Some(text_of(text));
             let resource = DeleteAclsFilter::default()

@@ -9,6 +9,7 @@
 mod admin;
 mod connection;
 mod error;
+mod fences;
 mod groups;
 mod layout;
 mod login;
@@ -28,6 +29,7 @@ use tokio::time::Instant;
 use self::connection::Dialer;
 pub use self::connection::{CLIENT_ID, Connection};
 pub use self::error::SourceError;
+pub use self::fences::SizeLimits;
 pub use self::groups::ListedGroup;
 pub use self::layout::{Layout, PartitionKey, Route, SourceTopic};
 pub use self::login::{TokenIssuer, TokenRequest};

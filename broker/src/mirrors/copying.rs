@@ -370,7 +370,7 @@ impl Round<'_> {
         let (context, name, known) = (&self.mirror.context, one.name(), one.link.partitions.len());
         if settings.has_size_fence() && one.link.fence_state == klamm_metadata::FenceState::Absent {
             self.problems.push(format!(
-                "topic {name}: the source has max.message.bytes=0, and takes no writes"
+                "topic {name}: the source is fenced, and takes no writes: see `klamm mirror unfence`"
             ));
         }
         let changes = settings.changes(&self.defaults(), &self.plan.definition.settings);

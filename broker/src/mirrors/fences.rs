@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 use klamm_metadata::image::SUCCESSOR_SETTING;
-use klamm_metadata::{Fence, MirrorLink};
-use klamm_mirror::copying::{AclEntry, SIZE_SETTING, SourceSettings};
+use klamm_metadata::{Fence, FenceState, MirrorLink};
+use klamm_mirror::copying::{AclEntry, SourceSettings};
 use klamm_mirror::promotion::Delay;
-use klamm_source::{Address, Source, SourceError};
+use klamm_source::{Address, SizeLimits, Source, SourceError};
+use tokio::sync::MutexGuard;
 
-use super::LinkedTopic;
+use super::{LinkedTopic, Mirror};
 
 /// A refusal of the source is final, unless clients would retry it.
 pub(super) fn delay(error: &SourceError) -> Delay {
@@ -46,34 +47,43 @@ pub(super) async fn prepare(
     source: &Source,
     fence: Fence,
     topics: &[LinkedTopic],
-) -> Result<BTreeMap<String, String>, Delay> {
-    if fence == Fence::Acl {
-        let acls = source
-            .acls(None)
-            .await
-            .map_err(|error| delay(&error))?
-            .unwrap_or_default();
-        if let Some(open) = topics.iter().find(|one| {
-            !acls
-                .iter()
-                .any(|acl| acl.covers_topic(one.topic.name.as_str()))
-        }) {
+) -> Result<SizeLimits, Delay> {
+    match fence {
+        Fence::None | Fence::Switch => Ok(SizeLimits::new()),
+        Fence::Acl => check_acls(source, topics).await.map(|()| SizeLimits::new()),
+        Fence::Size => {
+            let settings = settings(source, None, topics).await?;
+            let limits = topics.iter().map(|linked| {
+                let recorded = linked.link.size_before.as_deref();
+                let limit = settings[&linked.name()].size_without_fence(recorded);
+                (linked.name(), limit.map(str::to_owned))
+            });
+            Ok(limits.collect())
+        }
+    }
+}
+
+async fn check_acls(source: &Source, topics: &[LinkedTopic]) -> Result<(), Delay> {
+    let acls = source
+        .acls(None)
+        .await
+        .map_err(|error| delay(&error))?
+        .unwrap_or_default();
+    for linked in topics {
+        let name = linked.name();
+        if !acls.iter().any(|acl| acl.covers_topic(&name)) {
             return Err(Delay::Abort(format!(
-                "{} has no ACLs at the source, and the first one could lock out its readers: use --fence size",
-                open.topic.name
+                "{name} has no ACLs at the source, and the first one could lock out its readers: use --fence size"
+            )));
+        }
+        // Lifting the fence would remove an ACL that somebody else has created.
+        if linked.link.fence != Fence::Acl && acls.contains(&AclEntry::fence(&name)) {
+            return Err(Delay::Abort(format!(
+                "an ACL at the source already denies all writes to {name}: use --fence none"
             )));
         }
     }
-    if fence != Fence::Size {
-        return Ok(BTreeMap::new());
-    }
-    let own = settings(source, None, topics)
-        .await?
-        .into_iter()
-        .filter(|(_, settings)| settings.own.contains(SIZE_SETTING));
-    Ok(own
-        .filter_map(|(name, settings)| Some((name, settings.get(SIZE_SETTING)?.to_owned())))
-        .collect())
+    Ok(())
 }
 
 /// The value of [`SUCCESSOR_SETTING`]. Each attempt has its own, so that an old answer cannot confirm it.
@@ -81,43 +91,82 @@ fn successor(cluster_id: &str, link: &MirrorLink) -> String {
     format!("{cluster_id} {}", link.operation)
 }
 
-/// Sets or lifts the fence of each topic. That can be repeated.
-pub(super) async fn change(
+/// Waits until no other task changes fences, and checks that no later command has changed the topics. Otherwise
+/// the fence of an old command could arrive after a new one has lifted it.
+pub(super) async fn lock<'a>(
+    mirror: &'a Mirror,
+    topics: &[LinkedTopic],
+) -> Result<MutexGuard<'a, ()>, Delay> {
+    let guard = mirror.changing_fences.lock().await;
+    let image = mirror.shard().image();
+    let are_current = topics
+        .iter()
+        .all(|linked| image.link(linked.topic.id) == Some(&linked.link));
+    if !are_current || !mirror.shard().is_controller() {
+        return Err(Delay::Wait(
+            "another command has changed the topics".to_owned(),
+        ));
+    }
+    Ok(guard)
+}
+
+fn with_fence(topics: &[LinkedTopic], fence: Fence) -> impl Iterator<Item = &LinkedTopic> {
+    topics
+        .iter()
+        .filter(move |linked| linked.link.fence == fence)
+}
+
+fn size_limits(topics: &[LinkedTopic]) -> SizeLimits {
+    with_fence(topics, Fence::Size)
+        .map(|linked| (linked.name(), linked.link.size_before.clone()))
+        .collect()
+}
+
+fn fence_acls(topics: &[LinkedTopic]) -> Vec<AclEntry> {
+    with_fence(topics, Fence::Acl)
+        .map(|linked| AclEntry::fence(linked.topic.name.as_str()))
+        .collect()
+}
+
+/// Sets the fence of each topic. That can be repeated. The caller holds the [`lock`].
+pub(super) async fn set(
     source: &Source,
     cluster_id: &str,
     topics: &[LinkedTopic],
-    is_set: bool,
 ) -> Result<(), Delay> {
-    let with = |fence| topics.iter().filter(move |one| one.link.fence == fence);
-    let sizes = with(Fence::Size).map(|one| {
-        (
-            one.name(),
-            if is_set {
-                Some("0".to_owned())
-            } else {
-                one.link.size_before.clone()
-            },
-        )
-    });
-    let successors = with(Fence::Switch)
-        .map(|one| (one.name(), is_set.then(|| successor(cluster_id, &one.link))));
-    let acls: Vec<_> = with(Fence::Acl)
-        .map(|one| AclEntry::fence(one.topic.name.as_str()))
-        .collect();
-    let changing = async {
-        source
-            .configure(SIZE_SETTING, &Vec::from_iter(sizes))
-            .await?;
+    let successors = with_fence(topics, Fence::Switch)
+        .map(|linked| (linked.name(), Some(successor(cluster_id, &linked.link))));
+    let setting = async {
+        source.set_size_fences(&size_limits(topics)).await?;
         source
             .configure(SUCCESSOR_SETTING, &Vec::from_iter(successors))
             .await?;
-        match (acls.is_empty(), is_set) {
-            (true, _) => Ok(()),
-            (false, true) => source.add_acls(&acls).await,
-            (false, false) => source.remove_acls(&acls).await,
-        }
+        source.add_acls(&fence_acls(topics)).await
     };
-    changing.await.map_err(|error| delay(&error))
+    setting.await.map_err(|error| delay(&error))
+}
+
+/// Lifts the fence of each topic. That can be repeated. The caller holds the [`lock`].
+pub(super) async fn lift(
+    source: &Source,
+    cluster_id: &str,
+    topics: &[LinkedTopic],
+) -> Result<(), Delay> {
+    let successors = with_fence(topics, Fence::Switch).map(|linked| (linked.name(), None));
+    let lifting = async {
+        source.lift_size_fences(&size_limits(topics)).await?;
+        source
+            .configure(SUCCESSOR_SETTING, &Vec::from_iter(successors))
+            .await?;
+        source.remove_acls(&fence_acls(topics)).await
+    };
+    match lifting.await.map_err(|error| delay(&error)) {
+        // A user who may not lift a fence was usually not allowed to set it either.
+        Err(refusal @ Delay::Abort(_)) => confirm(source, cluster_id, topics, FenceState::Absent)
+            .await
+            .map_err(|_| refusal),
+        lifted => lifted,
+    }
 }
 
 /// Checks that the source has no partitions that the mirror lacks. Returns their leaders.
@@ -159,8 +208,9 @@ pub(super) async fn confirm(
     source: &Source,
     cluster_id: &str,
     topics: &[LinkedTopic],
-    is_set: bool,
+    expected: FenceState,
 ) -> Result<(), Delay> {
+    let is_set = expected == FenceState::Set;
     let leaders = leaders(source, topics).await?;
     let each = leaders.iter().map(async |broker| {
         let settings = settings(source, Some(broker), topics).await?;

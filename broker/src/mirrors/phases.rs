@@ -86,7 +86,11 @@ fn steps(mirror: &Mirror) -> BTreeMap<StepKey, Vec<LinkedTopic>> {
 }
 
 async fn carry_out(mirror: &Rc<Mirror>, key: StepKey) {
-    let (mut is_fenced, mut failures, mut deadline) = (false, 0, None);
+    let begun = mirror.shard().clock.now();
+    let mut is_fenced = false;
+    let mut failures = 0;
+    let mut deadline = None;
+    let mut last_delay = None;
     while let Some(topics) = steps(mirror)
         .remove(&key)
         .filter(|_| mirror.shard().is_controller())
@@ -95,11 +99,18 @@ async fn carry_out(mirror: &Rc<Mirror>, key: StepKey) {
             mirror,
             link: &topics[0].link,
             topics: &topics,
+            begun,
             deadline: *deadline.get_or_insert_with(|| deadline_of(mirror, &topics[0].link)),
         };
         let attempted = match step.link.phase {
             MirrorPhase::Following | MirrorPhase::Stopped => step.lift_fence().await,
             MirrorPhase::Promoted => step.fence_later().await,
+            // The operator may have lifted the fence while this cluster was down, so it is not set again.
+            MirrorPhase::Promoting if step.time_left() == Some(Duration::ZERO) => {
+                Err(last_delay.take().unwrap_or_else(|| {
+                    Delay::Wait("producers may wait no longer (--hold)".to_owned())
+                }))
+            }
             MirrorPhase::Promoting => step.promote(&mut is_fenced).await,
             MirrorPhase::Forcing => step.force().await,
             MirrorPhase::CopyingBack => step.copy_back().await,
@@ -110,6 +121,7 @@ async fn carry_out(mirror: &Rc<Mirror>, key: StepKey) {
         };
         let Err(delay) = attempted else { continue };
         failures += 1;
+        last_delay = Some(delay.clone());
         step.handle(delay, failures).await;
     }
 }
@@ -129,6 +141,8 @@ struct Step<'a> {
     topics: &'a [LinkedTopic],
     /// The first topic's link. The command gives all topics the same deadline and options.
     link: &'a MirrorLink,
+    /// When this controller has begun the step.
+    begun: Instant,
     deadline: Instant,
 }
 
@@ -158,7 +172,7 @@ impl Step<'_> {
             .time_left()
             .map_or(SOURCE_TIME, |left| left.max(PAUSES.1));
         let done = tokio::time::timeout(limit, work(&source)).await;
-        done.unwrap_or_else(|_| Err(Delay::Wait("the source does not answer".to_owned())))
+        done.unwrap_or_else(|_| Err(Delay::Wait(NO_ANSWER.to_owned())))
     }
 
     async fn reports(&self, depth: Depth) -> Reports {
@@ -219,30 +233,61 @@ impl Step<'_> {
 
     /// Tells the operator once why the fence is not as it should be.
     async fn note_fence_problem(&self, delay: &Delay) {
-        if self.link.note.is_empty() {
-            self.relink(|_, link| link.note = format!("{FENCE_PROBLEM}{delay}"))
-                .await
-                .ok();
+        if self.link.note.contains(FENCE_PROBLEM) {
+            return;
         }
+        let noted = self.relink(|_, link| {
+            let separator = if link.note.is_empty() { "" } else { "; " };
+            link.note = format!("{}{separator}{FENCE_PROBLEM}{delay}", link.note);
+        });
+        noted.await.ok();
+    }
+
+    /// Closes the source to its producers.
+    async fn set_fence(&self) -> Result<(), Delay> {
+        // Only a fence that the metadata knows is lifted after a crash.
+        assert!(
+            self.topics
+                .iter()
+                .all(|linked| linked.link.fence == Fence::None
+                    || linked.link.fence_state != FenceState::Absent)
+        );
+        self.at_source(async |source| {
+            let _changing = fences::lock(self.mirror, self.topics).await?;
+            fences::set(source, &self.mirror.shard().cluster_id(), self.topics).await
+        })
+        .await
     }
 
     /// Opens the source again.
     async fn lift_fence(&self) -> Result<(), Delay> {
-        let cluster_id = self.mirror.shard().cluster_id();
-        self.at_source(async |source| {
-            fences::change(source, &cluster_id, self.topics, false).await
-        })
-        .await?;
+        let source = self.mirror.source_even_if_paused().map_err(Delay::Wait)?;
+        let lifting = async {
+            let _changing = fences::lock(self.mirror, self.topics).await?;
+            fences::lift(&source, &self.mirror.shard().cluster_id(), self.topics).await
+        };
+        let lifted = tokio::time::timeout(SOURCE_TIME, lifting).await;
+        lifted.unwrap_or_else(|_| Err(Delay::Wait(NO_ANSWER.to_owned())))?;
         self.relink(|_, link| settle_fence(link, FenceState::Absent))
             .await
     }
+
+    /// The topics whose links meet a condition.
+    fn topics_where(&self, condition: impl Fn(&MirrorLink) -> bool) -> Vec<LinkedTopic> {
+        self.topics
+            .iter()
+            .filter(|linked| condition(&linked.link))
+            .cloned()
+            .collect()
+    }
 }
 
+const NO_ANSWER: &str = "the source does not answer";
 const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
 
 fn settle_fence(link: &mut MirrorLink, state: FenceState) {
     link.fence_state = state;
-    if link.note.starts_with(FENCE_PROBLEM) {
-        link.note.clear();
+    if let Some((earlier, _)) = link.note.split_once(FENCE_PROBLEM) {
+        link.note = earlier.trim_end_matches("; ").to_owned();
     }
 }

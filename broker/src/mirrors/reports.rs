@@ -398,6 +398,7 @@ pub(super) fn of_partition(
             .foreign(now)
             .map(|(producer, ago)| (producer, millis(ago)))
             .collect(),
+        tiny_batch_age_ms: state.writers.tiny_batch_at.map(|at| millis(now.since(at))),
         forwarded_records: state.writers.forwarded_records,
         foreign_records: state.writers.foreign_records,
         exported: state

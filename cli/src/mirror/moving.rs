@@ -25,7 +25,7 @@ pub(super) struct Promote {
     /// aborted
     #[arg(long, conflicts_with_all = ["quiet", "hold"])]
     force: bool,
-    /// How the source is closed to producers: size sets max.message.bytes=0, acl denies Write, and switch
+    /// How the source is closed to producers: size lowers max.message.bytes, acl denies Write, and switch
     /// makes a Klamm cluster follow this one [default: size]
     #[arg(long, value_parser = ["size", "acl", "switch", "none"])]
     fence: Option<String>,

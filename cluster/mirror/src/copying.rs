@@ -8,8 +8,7 @@ use klamm_metadata::image::{COPIED_SETTINGS, ORIGIN_SETTING};
 use klamm_metadata::{Configs, MetadataImage, MetadataRecord, TOPIC_SETTINGS, TopicConfig};
 use serde::{Deserialize, Serialize};
 
-/// The setting that serves as a fence.
-pub const SIZE_SETTING: &str = "max.message.bytes";
+use crate::fence::SIZE_SETTING;
 
 /// The effective settings of a topic or broker at the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,11 +23,6 @@ impl SourceSettings {
     /// The value of a setting.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
-    }
-
-    /// Whether the topic refuses all records because of its size limit.
-    pub fn has_size_fence(&self) -> bool {
-        self.get(SIZE_SETTING) == Some("0")
     }
 
     /// Whether the topic is a mirror of a cluster, directly or through others.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, Offset, Timestamp};
 
+use crate::fence::MARKER_BYTES;
+
 /// How far a partition is behind its source.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
@@ -61,6 +63,8 @@ pub struct Writers {
     unexplained: VecDeque<BatchHeader>,
     /// The last batch of each of the latest foreign producers; -1 stands for all without an id.
     foreign: VecDeque<(i64, Instant)>,
+    /// When a foreign batch was last so small that it would pass the size fence.
+    pub tiny_batch_at: Option<Instant>,
     /// Records that were forwarded.
     pub forwarded_records: u64,
     /// Records that were written at the source.
@@ -120,6 +124,9 @@ impl Writers {
                 .retain(|(producer, _)| *producer != header.producer_id().0);
             self.foreign.push_front((header.producer_id().0, now));
             self.foreign.truncate(PRODUCERS_MAX);
+            if header.size_bytes() <= MARKER_BYTES {
+                self.tiny_batch_at = Some(now);
+            }
         }
         self.foreign_records - before
     }

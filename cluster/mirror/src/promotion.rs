@@ -206,6 +206,27 @@ pub fn drained(topic: &TopicImage, reports: &Reports) -> Result<(), Delay> {
     })
 }
 
+/// Checks that no producer has written a batch that passes the size fence, since the promotion has begun.
+pub fn check_no_tiny_batches(
+    topic: &TopicImage,
+    elapsed: Duration,
+    reports: &Reports,
+) -> Result<(), Delay> {
+    for report in leaders(topic, reports)? {
+        if report
+            .tiny_batch_age_ms
+            .is_some_and(|age| Duration::from_millis(age) <= elapsed)
+        {
+            return Err(Delay::Abort(format!(
+                "a producer writes records to {} that are small enough to pass the fence: move it first, \
+                or use --fence acl",
+                topic.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// The ends of a topic that has everything of its fenced source.
 pub fn sealed(topic: &TopicImage, fence: Fence, reports: &Reports) -> Result<Vec<Offset>, Delay> {
     ends(topic, reports, |report| {
@@ -213,7 +234,7 @@ pub fn sealed(topic: &TopicImage, fence: Fence, reports: &Reports) -> Result<Vec
             return Err(wait(report, "has not reached the end of the source"));
         }
         check_transactions(report).map_err(|delay| match fence {
-            // This fence keeps markers out, too.
+            // Its producer still works at the source, and gets errors for as long as the fence stays.
             Fence::Size => Delay::Abort(delay.to_string()),
             _ => delay,
         })

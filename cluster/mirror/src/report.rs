@@ -115,6 +115,8 @@ pub struct PartitionReport {
     pub watched_ms: u64,
     /// The latest producers at the source, with the milliseconds since their last batch.
     pub foreign: Vec<(i64, u64)>,
+    /// The milliseconds since one of them has written a batch that would pass the size fence.
+    pub tiny_batch_age_ms: Option<u64>,
     /// Records that this leader has forwarded.
     pub forwarded_records: u64,
     /// Records that it has fetched, and not forwarded.

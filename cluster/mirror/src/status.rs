@@ -9,7 +9,7 @@ use klamm_metadata::{
 use klamm_model::Offset;
 
 use crate::Definition;
-use crate::copying::SIZE_SETTING;
+use crate::fence::{SIZE_SETTING, is_size_fence};
 use crate::promotion::Conditions;
 use crate::report::{GroupReport, PartitionReport, Reports};
 
@@ -116,7 +116,7 @@ impl Inputs<'_> {
             .image
             .configs(ResourceKind::Topic, name)
             .get(SIZE_SETTING)
-            .is_some_and(|size| size == "0");
+            .is_some_and(|size| is_size_fence(size));
         let lags = reports
             .iter()
             // The last response of a source that fails says nothing about now.

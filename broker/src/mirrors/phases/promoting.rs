@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
-use klamm_mirror::promotion::{Delay, drained, forced, leaders, sealed};
+use klamm_mirror::promotion::{Delay, check_no_tiny_batches, drained, forced, leaders, sealed};
 use klamm_mirror::report::Depth;
 use klamm_model::{Offset, Timestamp};
 
@@ -24,20 +24,24 @@ fn promote(link: &mut MirrorLink, ends: &[Offset]) {
 impl Step<'_> {
     /// `is_fenced` says whether this controller has seen the fence at all of the source's leaders.
     pub(super) async fn promote(&self, is_fenced: &mut bool) -> Result<(), Delay> {
-        let (fence, cluster_id) = (self.link.fence, self.mirror.shard().cluster_id());
+        let fence = self.link.fence;
+        let shard = self.mirror.shard();
+        // 1. Record the fence before it is set, so that any later controller can lift it.
         if fence != Fence::None && self.link.fence_state == FenceState::Absent {
             return self.record_fence(self.topics).await;
         }
         if !*is_fenced {
+            // 2. Forwarded writes would be refused by the fence. Wait for them, then set it.
             let reports = self.reports(Depth::Known).await;
-            self.topics
-                .iter()
-                .try_for_each(|one| drained(&one.topic, &reports))?;
+            for linked in self.topics {
+                drained(&linked.topic, &reports)?;
+            }
+            self.set_fence().await?;
             self.at_source(async |source| {
-                fences::change(source, &cluster_id, self.topics, true).await?;
-                fences::confirm(source, &cluster_id, self.topics, true).await
+                fences::confirm(source, &shard.cluster_id(), self.topics, FenceState::Set).await
             })
             .await?;
+            // 3. A broker may still append a batch that it has accepted before the fence.
             tokio::time::sleep(APPEND_TIME).await;
             *is_fenced = true;
             if self.time_left() == Some(Duration::ZERO) {
@@ -46,15 +50,26 @@ impl Step<'_> {
                 ));
             }
         }
+        // 4. Each log has to reach the source's end, on the disks of a majority.
         let reports = self.reports(Depth::Seal).await;
-        let ends = self
-            .topics
-            .iter()
-            .map(|one| sealed(&one.topic, fence, &reports))
-            .collect::<Result<Vec<_>, _>>()?;
-        self.at_source(async |source| fences::leaders(source, self.topics).await)
-            .await?;
-        let (mut ends, now) = (ends.iter(), self.mirror.shard().clock.wall());
+        let mut ends = Vec::new();
+        for linked in self.topics {
+            if fence == Fence::Size {
+                check_no_tiny_batches(
+                    &linked.topic,
+                    shard.clock.now().since(self.begun),
+                    &reports,
+                )?;
+            }
+            ends.push(sealed(&linked.topic, fence, &reports)?);
+        }
+        // 5. Meanwhile, somebody may have added a partition or lifted the fence.
+        let confirmed = self.at_source(async |source| {
+            fences::confirm(source, &shard.cluster_id(), self.topics, FenceState::Set).await
+        });
+        confirmed.await?;
+        let mut ends = ends.iter();
+        let now = shard.clock.wall();
         self.relink(|_, link| {
             promote(link, ends.next().expect("each topic has its ends"));
             link.complete_at = now;
@@ -71,11 +86,20 @@ impl Step<'_> {
 
     /// Records that the source may have the fence from now on, and how it is lifted.
     async fn record_fence(&self, topics: &[LinkedTopic]) -> Result<(), Delay> {
+        // The topics of one revert may have been promoted with different fences.
+        let fence = topics[0].link.fence;
+        let topics = &Vec::from_iter(
+            topics
+                .iter()
+                .filter(|linked| linked.link.fence == fence)
+                .cloned(),
+        );
         let mut sizes = self
-            .at_source(async |source| fences::prepare(source, topics[0].link.fence, topics).await)
+            .at_source(async |source| fences::prepare(source, fence, topics).await)
             .await?;
         let recorded = self.mirror.context.relink(topics, |one, link| {
-            (link.fence_state, link.size_before) = (FenceState::Unknown, sizes.remove(&one.name()))
+            link.fence_state = FenceState::Unknown;
+            link.size_before = sizes.remove(&one.name()).flatten();
         });
         Ok(recorded.await?)
     }
@@ -114,12 +138,7 @@ impl Step<'_> {
 
     /// Fences a source that could not be asked at the promotion.
     pub(super) async fn fence_later(&self) -> Result<(), Delay> {
-        let unrecorded: Vec<_> = self
-            .topics
-            .iter()
-            .filter(|one| one.link.fence_state == FenceState::Absent)
-            .cloned()
-            .collect();
+        let unrecorded = self.topics_where(|link| link.fence_state == FenceState::Absent);
         let cluster_id = self.mirror.shard().cluster_id();
         let settings = self
             .at_source(async |source| {
@@ -154,8 +173,7 @@ impl Step<'_> {
         if !unrecorded.is_empty() {
             return self.record_fence(&unrecorded).await;
         }
-        self.at_source(async |source| fences::change(source, &cluster_id, self.topics, true).await)
-            .await?;
+        self.set_fence().await?;
         self.relink(|_, link| settle_fence(link, FenceState::Set))
             .await?;
         self.log("the source is fenced");

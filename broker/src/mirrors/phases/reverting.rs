@@ -15,7 +15,7 @@ use klamm_model::{PartitionIndex, Timestamp};
 use klamm_protocol::ErrorCode;
 use klamm_source::{Source, SourceError};
 
-use super::{PAUSES, SOURCE_TIME, Step, settle_fence};
+use super::{PAUSES, SOURCE_TIME, Step};
 use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports};
 
 /// Producers are held back once so few offsets are left to copy.
@@ -25,41 +25,18 @@ const HOLD_MS: i64 = 10_000;
 
 impl Step<'_> {
     pub(super) async fn copy_back(&self) -> Result<(), Delay> {
-        if self
-            .topics
-            .iter()
-            .any(|one| one.link.fence_state != FenceState::Absent)
-        {
-            let cluster_id = self.mirror.shard().cluster_id();
-            // If the command fails from here on, the fence has to be set again.
-            if self
-                .topics
-                .iter()
-                .any(|one| one.link.fence_state == FenceState::Set)
-            {
-                return self
-                    .relink(|_, link| {
-                        link.fence_state = if link.fence_state == FenceState::Set {
-                            FenceState::Unknown
-                        } else {
-                            link.fence_state
-                        }
-                    })
-                    .await;
-            }
-            let fenced: Vec<_> = self
-                .topics
-                .iter()
-                .filter(|one| one.link.fence_state != FenceState::Absent)
-                .cloned()
-                .collect();
-            self.at_source(async |source| {
-                fences::change(source, &cluster_id, &fenced, false).await
-            })
-            .await?;
-            return self
-                .relink(|_, link| settle_fence(link, FenceState::Absent))
-                .await;
+        // If the command fails from here on, the fence has to be set again.
+        let fenced = self.topics_where(|link| link.fence_state == FenceState::Set);
+        if !fenced.is_empty() {
+            let noted = self
+                .mirror
+                .context
+                .relink(&fenced, |_, link| link.fence_state = FenceState::Unknown);
+            return Ok(noted.await?);
+        }
+        let topics = &self.topics_where(|link| link.fence_state == FenceState::Unknown);
+        if !topics.is_empty() {
+            return Step { topics, ..*self }.lift_fence().await;
         }
         let reports = self.reports(Depth::Known).await;
         let mut left: Vec<_> = self

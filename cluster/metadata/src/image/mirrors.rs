@@ -118,7 +118,7 @@ pub enum MirrorPhase {
 pub enum Fence {
     /// The source stays open.
     None = 0,
-    /// `max.message.bytes=0`.
+    /// A `max.message.bytes` that is too low for producers.
     Size = 1,
     /// An ACL that denies Write.
     Acl = 2,

@@ -139,3 +139,14 @@ fn a_topic_is_closed_only_when_all_its_replicas_know() {
     );
     assert!(closed(&topic(), false, &deposed).is_err());
 }
+
+#[test]
+fn a_batch_that_passes_the_fence_ends_a_promotion() {
+    let check = |age_ms| {
+        let reports = reports(|report| report.tiny_batch_age_ms = age_ms);
+        check_no_tiny_batches(&topic(), Duration::from_millis(300), &reports)
+    };
+    assert_eq!(check(None), Ok(()));
+    assert_eq!(check(Some(301)), Ok(()));
+    assert!(matches!(check(Some(20)), Err(Delay::Abort(_))));
+}

@@ -1,0 +1,72 @@
+//! Sets and lifts the [size fence](klamm_mirror::fence) of a source's topics. Both can be repeated.
+
+use std::collections::BTreeMap;
+
+use klamm_mirror::copying::SourceSettings;
+use klamm_mirror::fence::{BACKUP_SETTING, SIZE_SETTING, with_backup};
+use klamm_protocol::ErrorCode;
+
+use crate::{Source, SourceError};
+
+/// By topic, its own `max.message.bytes` without the fence; `None` if it has the broker's.
+pub type SizeLimits = BTreeMap<String, Option<String>>;
+
+impl Source {
+    /// Fences topics, after leaving a backup of their limits at the source.
+    pub async fn set_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
+        let topics = self
+            .existing_settings(&Vec::from_iter(limits.keys().cloned()))
+            .await?;
+        self.write_backups(&topics, limits).await?;
+        let fences = topics
+            .into_iter()
+            .map(|(name, settings)| (name, Some(settings.size_fence().to_string())));
+        self.configure(SIZE_SETTING, &Vec::from_iter(fences)).await
+    }
+
+    /// Gives topics their limits again, and then removes the backups.
+    pub async fn lift_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
+        // Without looking first: the broker that answers may not know the fence yet.
+        self.configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
+            .await?;
+        let topics = self
+            .existing_settings(&Vec::from_iter(limits.keys().cloned()))
+            .await?;
+        self.write_backups(&topics, &SizeLimits::new()).await
+    }
+
+    /// The settings of those topics that still exist.
+    pub async fn existing_settings(
+        &self,
+        topics: &[String],
+    ) -> Result<BTreeMap<String, SourceSettings>, SourceError> {
+        let mut existing = BTreeMap::new();
+        for (name, settings) in self.settings(None, topics).await? {
+            match settings {
+                Err(SourceError::Refused(ErrorCode::UnknownTopicOrPartition, _)) => {}
+                settings => drop(existing.insert(name, settings?)),
+            }
+        }
+        Ok(existing)
+    }
+
+    async fn write_backups(
+        &self,
+        topics: &BTreeMap<String, SourceSettings>,
+        limits: &SizeLimits,
+    ) -> Result<(), SourceError> {
+        let changes = topics.iter().filter_map(|(name, settings)| {
+            let list = settings.get(BACKUP_SETTING)?;
+            let limit = limits.get(name).and_then(Option::as_deref);
+            (settings.size_backup() != limit).then(|| (name.clone(), with_backup(list, limit)))
+        });
+        match self
+            .configure(BACKUP_SETTING, &Vec::from_iter(changes))
+            .await
+        {
+            // A hosted service may not allow this setting. The mirror's metadata has the limits, too.
+            Err(SourceError::Refused(code, _)) if !code.is_retriable() => Ok(()),
+            written => written,
+        }
+    }
+}

@@ -1,8 +1,9 @@
 //! Why a source gives no answer.
 
+use klamm_model::Offset;
 use klamm_protocol::{ApiKey, ErrorCode};
 
-use crate::Address;
+use crate::{Address, CLIENT_ID};
 
 /// Why a request to a source has failed. No text contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +26,16 @@ pub enum SourceError {
     /// The response makes no sense.
     #[error("the source has sent a malformed response: {0}")]
     Malformed(String),
+    /// The source leaves its responses empty, and asks for pauses.
+    #[error(
+        "a quota at the source lets no records through: raise it for the mirror's user, or the client id {CLIENT_ID}"
+    )]
+    Throttled,
+    /// The source has records, and leaves them out of its responses.
+    #[error(
+        "the source sends no records from offset {0} on, although it has some: check its log and its tiered store"
+    )]
+    NoRecords(Offset),
     /// The source has answered with an error, and perhaps a message.
     #[error("the source answers {}{}", .0.name(), explained(*.0, .1.as_deref()))]
     Refused(ErrorCode, Option<String>),
@@ -78,7 +89,7 @@ impl SourceError {
             Self::Unreachable(..) | Self::Interrupted(..) => "unreachable",
             Self::Login(..) => "login",
             Self::OtherCluster(..) | Self::Unsupported(_) | Self::Malformed(_) => "protocol",
-            Self::Refused(..) => "refused",
+            Self::Refused(..) | Self::Throttled | Self::NoRecords(_) => "refused",
         }
     }
 }

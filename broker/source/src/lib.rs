@@ -33,7 +33,7 @@ pub use self::fences::SizeLimits;
 pub use self::groups::ListedGroup;
 pub use self::layout::{Layout, PartitionKey, Route, SourceTopic};
 pub use self::login::{TokenIssuer, TokenRequest};
-pub use self::records::{AppendedBatch, FetchOrder, FetchedPartition, Landmark};
+pub use self::records::{AppendedBatch, FetchOrder, FetchedPartition, Landmark, SLOW_READ_MS};
 pub use self::socket::Address;
 pub use self::survey::check;
 

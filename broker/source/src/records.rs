@@ -23,6 +23,11 @@ use crate::{Connection, PartitionKey, Source, SourceError};
 const PRODUCE_MS: i32 = 10_000;
 /// The longest pause that a source can ask for.
 const THROTTLE_MS_MAX: i32 = 60_000;
+/// How long the source may take for records that it is known to have. Before 3.8, Kafka cancels a read from its
+/// tiered store after this time, and answers without records.
+pub const SLOW_READ_MS: i32 = 20_000;
+/// How often a read is repeated with half the size, because a quota has left its response empty.
+const THROTTLED_READS_MAX: u32 = 8;
 
 /// A place in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,7 +157,8 @@ impl Connection {
 }
 
 impl Source {
-    /// Reads one partition without waiting: up to `bytes`, and at least one batch if there is one.
+    /// Reads one partition: up to `bytes`, and at least one batch. If there is none from `from` on, that takes
+    /// [`SLOW_READ_MS`].
     pub async fn read(
         &self,
         key: &PartitionKey,
@@ -162,20 +168,27 @@ impl Source {
     ) -> Result<FetchedPartition, SourceError> {
         let read = self.on_leaders(std::slice::from_ref(key), async |address, led| {
             let partitions = vec![(key.clone(), from, led[0].1)];
-            let order = FetchOrder {
+            let mut order = FetchOrder {
                 partitions,
                 partition_bytes: bytes,
                 bytes,
-                wait_ms: 0,
+                wait_ms: SLOW_READ_MS,
                 is_committed,
             };
-            let (fetched, pause) = self
-                .with_connection(address, async |connection| connection.fetch(&order).await)
-                .await?;
-            if !pause.is_zero() {
+            for _ in 0..THROTTLED_READS_MAX {
+                let (fetched, pause) = self
+                    .with_connection(address, async |connection| connection.fetch(&order).await)
+                    .await?;
+                if pause.is_zero() {
+                    return Ok(fetched);
+                }
                 tokio::time::sleep(pause).await;
+                if !fetched.is_empty() {
+                    return Ok(fetched);
+                }
+                order.bytes = (order.bytes / 2).max(1);
             }
-            Ok(fetched)
+            Err(SourceError::Throttled)
         });
         read.await.remove(0)
     }

@@ -355,10 +355,14 @@ impl Round<'_> {
         if start == Offset::ZERO || start >= end {
             return Ok(start);
         }
-        let batches = self.source.read(key, start, 1, false).await?.found.batches;
-        Ok(batches
-            .first()
-            .map_or(start, |first| first.base_offset().min(start)))
+        let found = self.source.read(key, start, 1, false).await?.found;
+        match found.batches.first() {
+            Some(first) => Ok(first.base_offset().min(start)),
+            // The fetcher reports the damage.
+            None if found.damage.is_some() => Ok(start),
+            // A guess could begin within a batch, which would look like a diverged source.
+            None => Err(SourceError::NoRecords(start)),
+        }
     }
 
     async fn update(

@@ -10,7 +10,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_mirror::comparison::committed;
 use klamm_model::{Offset, RecordBatch};
-use klamm_source::{PartitionKey, Source};
+use klamm_source::{PartitionKey, Source, SourceError};
 
 use super::Context;
 
@@ -136,6 +136,9 @@ impl<'a> Reader<'a> {
                 return match read.found.damage {
                     Some(damage) if read.found.batches.is_empty() => {
                         Err(format!("the source sends impossible data: {damage}"))
+                    }
+                    None if read.found.batches.is_empty() => {
+                        Err(SourceError::NoRecords(self.offsets.start).to_string())
                     }
                     _ => Ok((read.found.batches, read.aborted)),
                 };

@@ -40,6 +40,7 @@ pub(super) struct Copier {
     problems: RefCell<(Vec<String>, Vec<String>)>,
     /// By promoted topic, the offsets that the source has added since.
     pub(super) late_records: RefCell<BTreeMap<String, i64>>,
+    source_tails: RefCell<BTreeMap<PartitionKey, watching::SourceTail>>,
 }
 
 impl Copier {

@@ -39,6 +39,21 @@ fn parsed(mut bytes: Bytes) -> Result<Vec<RecordBatch>, String> {
         .map_err(|error| format!("a batch is damaged: {error}"))
 }
 
+/// The offset of the source's first committed record in `offsets`, which end no later than its last stable offset.
+///
+/// A transactional producer that runs into the fence leaves markers, so a longer log need not have more records.
+pub(super) async fn first_record_at_source(
+    source: &Source,
+    key: &PartitionKey,
+    offsets: Range<Offset>,
+) -> Result<Option<Offset>, String> {
+    let start = offsets.start;
+    let first = Reader::new(Side::Source(source, key), offsets, true)
+        .peek()
+        .await?;
+    Ok(first.map(|first| first.max(start)))
+}
+
 /// Where a [`Reader`] reads.
 #[derive(Clone, Copy)]
 pub(super) enum Side<'a> {

@@ -11,7 +11,7 @@ use klamm_source::Landmark;
 use serde_json::Value;
 
 use super::leading::LedPartition;
-use super::reading::{Reader, Side};
+use super::reading::{Reader, Side, first_record_at_source};
 use super::{Mirror, Mirrors};
 
 /// Starts to compare a topic. The job's report has a result for each partition that is led here.
@@ -57,19 +57,38 @@ async fn compare(
         .and_then(|link| link.partition(partition.id().partition).copied())
         .and_then(|one| one.end);
     let is_mirror = partition.link().is_some_and(|link| link.phase.is_mirror());
-    let own_end = partition.driver().high_watermark();
+    // Compaction removes aborted records, so only committed ones can be compared. They end at the first open
+    // transaction.
+    let is_compacted = partition.config().cleanup_policy.compact;
+    let end_here = || match is_compacted {
+        true => partition.driver().last_stable_offset(),
+        false => partition.driver().high_watermark(),
+    };
+    let own_end = end_here();
     let look_up = async |landmark| {
         source
             .offset(&led.key, landmark)
             .await
             .map_err(|error| format!("not compared: {error}"))
     };
-    let (source_start, source_end) = (
-        look_up(Landmark::Start).await?,
-        look_up(Landmark::End).await?,
-    );
+    let source_start = look_up(Landmark::Start).await?;
+    let stable_end = look_up(Landmark::StableEnd).await?;
+    let mut source_end = if is_compacted {
+        stable_end
+    } else {
+        look_up(Landmark::End).await?
+    };
+    let unread = |reason| format!("not compared to the end: {reason}");
+    if let Some(promoted) =
+        promoted.filter(|promoted| !is_mirror && (source_start..source_end).contains(promoted))
+    {
+        let late = first_record_at_source(&source, &led.key, promoted..stable_end).await;
+        if late.map_err(unread)?.is_none() {
+            source_end = promoted;
+        }
+    }
     // After a switch or a failed revert, the source has some of this cluster's later records, too.
-    let shared_end = source_end.min(partition.driver().high_watermark());
+    let shared_end = source_end.min(end_here());
     let end = if is_mirror {
         own_end
     } else {
@@ -82,14 +101,12 @@ async fn compare(
     if source_end < end {
         return Err(format!("the source ends at offset {source_end}"));
     }
-    let is_compacted = partition.config().cleanup_policy.compact;
     let sides = [
         Side::Here(&mirror.context, partition),
         Side::Source(&source, &led.key),
     ];
     let [mut here, mut there] = sides.map(|side| Reader::new(side, start..end, is_compacted));
     let mut comparison = Comparison::new(is_compacted);
-    let unread = |reason| format!("not compared to the end: {reason}");
     while let Some([ours, theirs]) = here.next_pair(&mut there).await.map_err(unread)? {
         let compared = comparison.add(ours.as_ref(), theirs.as_ref());
         result.records = comparison.records;

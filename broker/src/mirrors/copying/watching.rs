@@ -6,15 +6,39 @@ use klamm_data_plane::opening::topic_config;
 use klamm_metadata::MirrorPhase;
 use klamm_mirror::promotion::leaders;
 use klamm_mirror::report::Depth;
-use klamm_model::Timestamp;
-use klamm_source::Landmark;
+use klamm_model::{Offset, Timestamp};
+use klamm_source::{Landmark, PartitionKey, Source};
 
 use super::{Failure, Round};
 use crate::mirrors::phases::REVERT;
+use crate::mirrors::reading::first_record_at_source;
 use crate::mirrors::{LinkedTopic, reports};
 
 /// The longest time after which the metadata learns that a topic was complete.
 const COMPLETE_MS_MAX: u64 = 10 * 60 * 1_000;
+
+/// The part of a source's partition that was written after the promotion.
+#[derive(Clone, Copy)]
+pub(super) struct SourceTail {
+    promoted: Offset,
+    /// Up to here, it is known to have only markers and aborted records.
+    markers_end: Offset,
+    /// Whether a committed record follows them.
+    has_records: bool,
+}
+
+impl SourceTail {
+    async fn read_up_to(&mut self, source: &Source, key: &PartitionKey, stable_end: Offset) {
+        if self.has_records || stable_end <= self.markers_end {
+            return;
+        }
+        // Offsets that cannot be read count as records.
+        if let Ok(first) = first_record_at_source(source, key, self.markers_end..stable_end).await {
+            self.markers_end = first.unwrap_or(stable_end);
+            self.has_records = first.is_some();
+        }
+    }
+}
 
 impl Round<'_> {
     pub(super) async fn count_late_records(&self, topics: impl Iterator<Item = &LinkedTopic>) {
@@ -30,16 +54,27 @@ impl Round<'_> {
             });
         let (keys, ends): (Vec<_>, Vec<_>) = promoted.unzip();
         let mut late = BTreeMap::<_, i64>::new();
-        for (((name, _), end), found) in keys
-            .iter()
-            .zip(ends)
-            .zip(self.source.offsets(&keys, Landmark::End).await)
-        {
-            if let Ok(Some(found)) = found {
-                let sum = late.entry(name.clone()).or_default();
-                *sum = sum.saturating_add(found.since(end).max(0));
+        let stable_ends = self.source.offsets(&keys, Landmark::StableEnd).await;
+        let known = self.mirror.copier.source_tails.take();
+        let mut tails = BTreeMap::new();
+        for ((key, promoted), stable_end) in keys.into_iter().zip(ends).zip(stable_ends) {
+            let mut tail = known
+                .get(&key)
+                .copied()
+                .filter(|tail| tail.promoted == promoted)
+                .unwrap_or(SourceTail {
+                    promoted,
+                    markers_end: promoted,
+                    has_records: false,
+                });
+            if let Ok(Some(stable_end)) = stable_end {
+                tail.read_up_to(self.source, &key, stable_end).await;
+                let sum = late.entry(key.0.clone()).or_default();
+                *sum = sum.saturating_add(stable_end.since(tail.markers_end).max(0));
             }
+            tails.insert(key, tail);
         }
+        self.mirror.copier.source_tails.replace(tails);
         for (topic, records) in late.iter().filter(|(name, count)| {
             **count > 0
                 && self

@@ -41,7 +41,7 @@ use klamm_data_plane::throttle::Throttle;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::{MetadataImage, MirrorLink, TopicImage};
 use klamm_mirror::{Definition, Selector};
-use klamm_source::{Environment, Source, TokenIssuer};
+use klamm_source::{Environment, PartitionKey, Source, TokenIssuer};
 use tokio::sync::{Mutex, Notify};
 
 pub(crate) use self::changes::MirrorError;
@@ -106,6 +106,13 @@ struct LinkedTopic {
 impl LinkedTopic {
     fn name(&self) -> String {
         self.topic.name.to_string()
+    }
+
+    /// The partitions that the source has, too.
+    fn partition_keys(&self) -> impl Iterator<Item = PartitionKey> {
+        (0..)
+            .take(self.link.partitions.len())
+            .map(|index| (self.name(), index))
     }
 }
 

@@ -12,6 +12,7 @@ use klamm_data_plane::tasks;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::MirrorPhase;
 use klamm_mirror::following::OpenTransaction;
+use klamm_mirror::translation::Translation;
 use klamm_mirror::{Progress, Writers};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, LeaderEpoch, Offset};
@@ -70,6 +71,10 @@ pub(super) struct LedState {
     pub(super) aborted: Vec<OpenTransaction>,
     /// The operation that exports, and how far it has come.
     pub(super) exported: Option<(u64, Offset)>,
+    /// Where the source has the records that `revert --translate` has exported.
+    pub(super) translation: Translation,
+    /// Whether the partition has stopped with [`Setback::ForeignWrites`].
+    pub(super) has_met_foreign_writes: bool,
 }
 
 /// Why a partition makes no progress.
@@ -78,6 +83,8 @@ pub(super) enum Setback {
     Passing(&'static str, String),
     /// An operator has to act.
     Final(String),
+    /// A revert has found records of somebody else at the source. That is final, too.
+    ForeignWrites,
 }
 
 impl From<klamm_source::SourceError> for Setback {
@@ -114,6 +121,12 @@ impl LedPartition {
 
     fn operation(&self) -> Option<u64> {
         self.partition.link().map(|link| link.operation)
+    }
+
+    /// The offset up to which the current command has exported the records.
+    pub(super) fn exported(&self) -> Option<Offset> {
+        let (operation, exported) = self.state.borrow().exported?;
+        (Some(operation) == self.operation()).then_some(exported)
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -153,6 +166,7 @@ impl LedPartition {
         mirror.leading.changed.set();
         let (mut state, partition) = (self.state.borrow_mut(), self.partition.id());
         state.is_confirmed = false;
+        state.has_met_foreign_writes = matches!(setback, Some(Setback::ForeignWrites));
         match setback {
             None => {}
             Some(Setback::Passing(kind, reason)) => {
@@ -167,12 +181,21 @@ impl LedPartition {
                 );
                 (state.failures, state.problem) = (state.failures.saturating_add(1), Some(reason));
             }
-            Some(Setback::Final(reason)) => {
-                tracing::error!(mirror = mirror.name, %partition, reason, "a partition is no longer copied");
-                (state.stopped_in, state.problem, state.damages) =
-                    (self.operation(), Some(reason), 0);
+            Some(Setback::Final(reason)) => self.stop(mirror, &mut state, reason),
+            Some(Setback::ForeignWrites) => {
+                let reason = "somebody else has written to the source since the promotion; `resync` saves the records \
+        here, and follows the source again";
+                self.stop(mirror, &mut state, reason.to_owned());
             }
         }
+    }
+
+    fn stop(&self, mirror: &Mirror, state: &mut LedState, reason: String) {
+        tracing::error!(mirror = mirror.name, partition = %self.partition.id(), reason,
+            "a partition is no longer copied");
+        state.stopped_in = self.operation();
+        state.problem = Some(reason);
+        state.damages = 0;
     }
 }
 

@@ -368,7 +368,7 @@ pub(super) fn of_partition(
         mirror.shard().clock.now(),
     );
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let operation = led.partition.link().map(|link| link.operation);
+
     PartitionReport {
         topic: led.key.0.clone(),
         partition: led.key.1,
@@ -401,9 +401,7 @@ pub(super) fn of_partition(
         tiny_batch_age_ms: state.writers.tiny_batch_at.map(|at| millis(now.since(at))),
         forwarded_records: state.writers.forwarded_records,
         foreign_records: state.writers.foreign_records,
-        exported: state
-            .exported
-            .filter(|(of, _)| Some(*of) == operation)
-            .map(|(_, end)| end.get()),
+        exported: led.exported().map(Offset::get),
+        has_met_foreign_writes: state.has_met_foreign_writes && led.is_stopped(),
     }
 }

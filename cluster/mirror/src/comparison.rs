@@ -51,15 +51,16 @@ pub fn rebuilt(batch: &RecordBatch, notes_offsets: bool) -> Result<RecordBatch, 
     }
 }
 
-/// Whether the last records of two batches have the same contents.
-pub fn ends_alike(one: &RecordBatch, other: &RecordBatch) -> bool {
-    let last = |batch| {
-        records_of(batch)
-            .ok()?
-            .pop()
-            .map(|record| (record.key, record.value, record.headers))
+/// Whether two batches have the same keys, values and headers.
+pub fn have_same_records(ours: &RecordBatch, theirs: &RecordBatch) -> bool {
+    let contents = |batch| {
+        let records = records_of(batch).ok()?.into_iter();
+        Some(Vec::from_iter(
+            records.map(|record| (record.key, record.value, record.headers)),
+        ))
     };
-    last(one).is_some_and(|one| Some(one) == last(other))
+    ours.header().record_count() == theirs.header().record_count()
+        && contents(ours).is_some_and(|ours| Some(ours) == contents(theirs))
 }
 
 /// Removes markers and aborted batches. `aborted` has the producer and first offset of each aborted transaction.

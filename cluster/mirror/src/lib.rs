@@ -6,6 +6,7 @@
 //! - [`handover`] decides when the offsets of a group are copied, and when it moves.
 //! - [`copying`] selects the settings and ACLs that are copied.
 //! - [`comparison`] finds differences between the two sides.
+//! - [`translation`] maps the offsets of records that have gone back with new ones.
 //! - [`check`] tells what a move from a cluster would change.
 //!
 //! Not here: connections, which are in `klamm-source`, and the tasks that act, which are in the broker.
@@ -24,6 +25,7 @@ pub mod report;
 pub mod status;
 #[cfg(test)]
 mod testing;
+pub mod translation;
 
 pub use definition::{Definition, Selector, check_name};
 pub use progress::{Progress, Writers};

@@ -293,12 +293,13 @@ pub fn closed(
 
 /// The number of offsets that `revert` has yet to copy.
 pub fn left_to_export(topic: &TopicImage, reports: &Reports) -> Result<i64, Delay> {
-    let each = leaders(topic, reports)?
-        .into_iter()
-        .map(|report| match report.exported {
-            Some(exported) if report.problem.is_none() => Ok(report.end - exported),
-            _ => Err(wait(report, "is not being copied")),
-        });
+    let mut leaders = leaders(topic, reports)?;
+    // A partition that has failed for good ends the command, even if another one waits.
+    leaders.sort_by_key(|report| !report.is_stopped);
+    let each = leaders.into_iter().map(|report| match report.exported {
+        Some(exported) if report.problem.is_none() => Ok(report.end - exported),
+        _ => Err(wait(report, "is not being copied")),
+    });
     each.sum()
 }
 

@@ -123,6 +123,8 @@ pub struct PartitionReport {
     pub foreign_records: u64,
     /// The offset up to which `revert` or `resync` has copied the records.
     pub exported: Option<i64>,
+    /// Whether `revert` has stopped at records that somebody else has written to the source.
+    pub has_met_foreign_writes: bool,
 }
 
 /// A group, as its coordinator knows it.

@@ -7,7 +7,7 @@ use klamm_mirror::promotion::{Delay, check_no_tiny_batches, drained, forced, lea
 use klamm_mirror::report::Depth;
 use klamm_model::{Offset, Timestamp};
 
-use super::{Step, settle_fence};
+use super::{REVERT, Step, settle_fence};
 use crate::mirrors::{LinkedTopic, fences};
 
 /// How long a broker may take to append a batch that it has accepted before it knew the fence.
@@ -169,6 +169,12 @@ impl Step<'_> {
                 settle_fence(link, FenceState::Absent);
             });
             return Ok(forgotten.await?);
+        }
+        if !unrecorded.is_empty()
+            && self.link.note.starts_with(REVERT)
+            && self.leave_open_if_used().await?
+        {
+            return Ok(());
         }
         if !unrecorded.is_empty() {
             return self.record_fence(&unrecorded).await;

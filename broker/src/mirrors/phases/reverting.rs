@@ -1,19 +1,19 @@
 //! The steps that make a topic a mirror again: `revert` and `resync`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use klamm_data_plane::peer::Group;
 use klamm_metadata::controller::{DeletionRights, TopicRef};
-use klamm_metadata::{FenceState, GroupHome, MirrorPhase, ResourceKind};
-use klamm_mirror::promotion::{Delay, closed, left_to_export};
+use klamm_metadata::{Fence, FenceState, GroupHome, MirrorPhase, ResourceKind};
+use klamm_mirror::promotion::{Delay, QUIET, closed, left_to_export};
 use klamm_mirror::report::{Depth, GroupOffsets, Subject};
 use klamm_mirror::some_of;
 use klamm_model::{PartitionIndex, Timestamp};
 use klamm_protocol::ErrorCode;
-use klamm_source::{Source, SourceError};
+use klamm_source::{Landmark, Source, SourceError};
 
 use super::{PAUSES, SOURCE_TIME, Step};
 use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports};
@@ -22,6 +22,8 @@ use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports};
 const LEFT_MAX: i64 = 5_000;
 /// How long they may be held back then.
 const HOLD_MS: i64 = 10_000;
+/// How long leaders may go on writing to the source after a revert has failed.
+const EXPORT_END_TIME: Duration = Duration::from_secs(2);
 
 impl Step<'_> {
     pub(super) async fn copy_back(&self) -> Result<(), Delay> {
@@ -77,7 +79,7 @@ impl Step<'_> {
             .await?;
         let mut note = match failed.first() {
             Some((_, reason)) => format!(
-                "the offsets of {} were not copied to the source: {reason}",
+                "the offsets of {} {NOT_COPIED}: {reason}",
                 some_of(failed.iter().map(|(group, _)| group))
             ),
             None => String::new(),
@@ -107,6 +109,52 @@ impl Step<'_> {
         .await?;
         self.log("topics are reverted");
         Ok(())
+    }
+
+    /// After a failed revert, drops the fences of topics to which producers have returned: the operator's last
+    /// order was to open the source. Returns whether there was such a topic.
+    pub(super) async fn leave_open_if_used(&self) -> Result<bool, Delay> {
+        let reports = self.reports(Depth::Known).await;
+        let keys: Vec<_> = self
+            .topics
+            .iter()
+            .flat_map(LinkedTopic::partition_keys)
+            .collect();
+        let ends = async |source: &Source| {
+            let found = source.offsets(&keys, Landmark::End).await.into_iter();
+            found
+                .collect::<Result<Vec<_>, _>>()
+                .map_err(|error| fences::delay(&error))
+        };
+        // The revert's own last batches may still be on their way.
+        tokio::time::sleep(EXPORT_END_TIME).await;
+        let ends_before = self.at_source(ends).await?;
+        tokio::time::sleep(QUIET).await;
+        let ends_after = self.at_source(ends).await?;
+        let mut used = BTreeSet::new();
+        for (at, (topic, index)) in keys.iter().enumerate() {
+            let leader = reports.leader(topic, *index);
+            if ends_before[at] != ends_after[at]
+                || leader.is_some_and(|report| report.has_met_foreign_writes)
+            {
+                used.insert(topic);
+            }
+        }
+        let used = Vec::from_iter(
+            self.topics
+                .iter()
+                .filter(|linked| {
+                    linked.link.fence_state == FenceState::Absent && used.contains(&linked.name())
+                })
+                .cloned(),
+        );
+        let opened = self.mirror.context.relink(&used, |_, link| {
+            link.fence = Fence::None;
+            link.note
+                .push_str("; the source has producers, and stays open");
+        });
+        opened.await?;
+        Ok(!used.is_empty())
     }
 
     /// Replaces the groups' offsets in a topic by those that the records have at the source.
@@ -201,6 +249,7 @@ impl Step<'_> {
     }
 }
 
+const NOT_COPIED: &str = "were not copied to the source";
 const TRANSLATED: &str = "the records have other offsets at the source now: restart the clients there, and delete \
     or `resync` this topic";
 const TRANSLATED_AND: &str = "the records have other offsets at the source now, and ";
@@ -266,21 +315,36 @@ pub(in crate::mirrors) async fn commit_at_source(
         Duration::from_secs(2),
     )
     .await?;
-    let found = all
+    let mut found = all
         .into_iter()
         .find(|one| one.group == group)
         .ok_or_else(|| format!("{group} has no offsets in the topics of this mirror"))?;
     if found.has_members {
         return Err(format!("{group} has members here: stop them first"));
     }
-    if let Some(topic) = found.offsets.keys().find(|topic| {
-        image
-            .link_of(topic)
-            .is_some_and(|link| link.phase != MirrorPhase::Following)
-    }) {
-        return Err(format!(
-            "{group} reads {topic}, which does not follow the source: revert the topic first"
-        ));
+    // Its offsets here are a copy, and may be older than those at the source.
+    if image.home_of(&mirror.name, group) == Some(GroupHome::Source) {
+        return Ok(());
+    }
+    for linked in topics {
+        let topic = linked.name();
+        let is_translated = linked.link.phase == MirrorPhase::Stopped && linked.link.translates;
+        if linked.link.phase == MirrorPhase::Following || !found.offsets.contains_key(&topic) {
+            continue;
+        }
+        if !is_translated {
+            return Err(format!(
+                "{group} reads {topic}, which does not follow the source: revert the topic first"
+            ));
+        }
+        if linked.link.note.contains(NOT_COPIED) {
+            return Err(format!(
+                "{group} reads {topic}; check its offsets at the source, because {}",
+                linked.link.note
+            ));
+        }
+        // The revert has committed the translated offsets. Those here would skip records there.
+        found.offsets.remove(&topic);
     }
     crate::mirrors::within(SOURCE_TIME / 2, commit(&*mirror.source()?, &found)).await?;
     reports::record_home(mirror, group, Some(GroupHome::Source)).await

@@ -1,0 +1,278 @@
+//! Writes the records since a promotion to the source.
+//!
+//! Like following, this keeps no record of its progress: each attempt finds out what the source has.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use klamm_mirror::comparison::{have_same_records, records_of};
+use klamm_mirror::following::are_same;
+use klamm_mirror::translation::{Anchor, Translation};
+use klamm_model::record_batch::TimestampType;
+use klamm_model::{LeaderEpoch, Offset, RecordBatch};
+use klamm_protocol::ErrorCode;
+use klamm_source::Landmark;
+
+use super::{Export, committed};
+use crate::mirrors::Mirror;
+use crate::mirrors::leading::{LedPartition, Setback};
+use crate::mirrors::reading::{Reader, Side};
+
+/// How long a request of an earlier attempt, or of the previous leader, may still arrive at the source.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+/// How often the end of the source may move before that is no longer taken for such a request.
+const SETTLING_ATTEMPTS: u32 = 5;
+
+impl Export<'_> {
+    pub(super) async fn copy_back(&self) -> Result<(), Setback> {
+        let promoted = promoted_at(self.led).ok_or_else(|| {
+            Setback::Final("the partition was added after the promotion".to_owned())
+        })?;
+        let mut source_end = self.settled_end().await?;
+        if self.led.partition.driver().is_high_watermark_behind() {
+            return Err(Setback::local("the end of the mirror is not known yet"));
+        }
+        if source_end < promoted {
+            return Err(Setback::Final(format!(
+                "the source ends at offset {source_end}, before the promotion at {promoted}: use `unfence` \
+                and `resync`"
+            )));
+        }
+        let from = match self.link.translates {
+            true => self.first_untranslated(promoted..source_end).await?,
+            false => self.first_missing(promoted..source_end).await?,
+        };
+        self.led.state.borrow_mut().exported = Some((self.link.operation, from));
+        self.follow(from, async |run| {
+            source_end = self.produce(run, source_end).await?;
+            Ok(())
+        })
+        .await
+    }
+
+    /// The end of the source's log, once requests that were on their way have arrived.
+    async fn settled_end(&self) -> Result<Offset, Setback> {
+        let key = &self.led.key;
+        for _ in 0..SETTLING_ATTEMPTS {
+            let before = self.source.offset(key, Landmark::LogEnd).await?;
+            tokio::time::sleep(SETTLING_TIME).await;
+            if self.source.offset(key, Landmark::End).await? == before {
+                return Ok(before);
+            }
+        }
+        // Waiting for such a producer would leave both sides open without a limit.
+        Err(Setback::ForeignWrites)
+    }
+
+    /// The offset of the first record that the source lacks. `added` are its offsets since the promotion.
+    async fn first_missing(&self, added: Range<Offset>) -> Result<Offset, Setback> {
+        let key = &self.led.key;
+        let own_start = self.led.partition.driver().earliest_offset();
+        let own_end = self.led.partition.driver().last_stable_offset();
+        let last = if added.is_empty() {
+            added.end
+        } else {
+            Offset::new(added.end.get() - 1)
+        };
+        if own_start > last {
+            return Err(Setback::Final(format!(
+                "the records before offset {own_start} are deleted here, and a producer cannot write a gap: \
+                use --translate"
+            )));
+        }
+        if added.is_empty() {
+            return Ok(added.end);
+        }
+        let theirs = Reader::new(Side::Source(self.source, key), last..added.end, false)
+            .next()
+            .await;
+        let theirs = theirs.map_err(Setback::local)?;
+        let ours = committed(self.mirror, self.led, last..own_end)
+            .next()
+            .await
+            .map_err(Setback::local)?;
+        // Following compares in the same way. A translated batch has the same records, but would stop it.
+        if ours
+            .zip(theirs)
+            .is_some_and(|(ours, theirs)| are_same(ours.header(), theirs.header(), false))
+        {
+            return Ok(added.end);
+        }
+        // Fails if the records are somebody else's.
+        self.first_untranslated(added.clone()).await?;
+        Err(Setback::Final(format!(
+            "the source has markers or translated records from offset {} on: use --translate",
+            added.start
+        )))
+    }
+
+    /// Like [`first_missing`](Self::first_missing), if the source has the records at other offsets. Finds them
+    /// by their contents. At worst, a record that compaction has removed there is written again.
+    async fn first_untranslated(&self, added: Range<Offset>) -> Result<Offset, Setback> {
+        let key = &self.led.key;
+        let partition = &self.led.partition;
+        // Kafka Streams deletes the records of its repartition topics as soon as it has read them.
+        let mut from = added.start.max(partition.driver().earliest_offset());
+        let may_lack_records = from > added.start || partition.config().cleanup_policy.compact;
+        let source_start = self.source.offset(key, Landmark::Start).await?;
+        if self.source.offset(key, Landmark::StableEnd).await? < added.end {
+            return Err(Setback::ForeignWrites);
+        }
+        let own_end = partition.driver().last_stable_offset();
+        let mut here = committed(self.mirror, self.led, from..own_end);
+        let mut there = Reader::new(
+            Side::Source(self.source, key),
+            added.start.max(source_start)..added.end,
+            true,
+        );
+        let mut translation = Translation::default();
+        let mut next = here.next().await.map_err(Setback::local)?;
+        while let Some(theirs) = there.next().await.map_err(Setback::local)? {
+            match next.take_if(|ours| have_same_records(ours, &theirs)) {
+                Some(ours) => {
+                    translation.add(
+                        Anchor {
+                            here: ours.base_offset(),
+                            at_source: theirs.base_offset(),
+                        },
+                        ours.header().record_count(),
+                    );
+                    from = ours.next_offset();
+                    next = here.next().await.map_err(Setback::local)?;
+                }
+                // An earlier attempt may have written it, before one side removed records.
+                None if may_lack_records || source_start > added.start => {}
+                None => return Err(Setback::ForeignWrites),
+            }
+        }
+        self.led.state.borrow_mut().translation = translation;
+        Ok(from)
+    }
+
+    /// Writes batches to the source, whose log ends at `start`. Returns its new end.
+    async fn produce(&self, run: Vec<RecordBatch>, start: Offset) -> Result<Offset, Setback> {
+        let mut last = start..start;
+        for batch in &run {
+            let header = batch.header();
+            last = last.end..last.end.plus(header.record_count().into());
+            if self.link.translates {
+                // If the write fails, the next attempt builds the translation again.
+                let anchor = Anchor {
+                    here: batch.base_offset(),
+                    at_source: last.start,
+                };
+                self.led
+                    .state
+                    .borrow_mut()
+                    .translation
+                    .add(anchor, header.record_count());
+            } else if header.is_transactional()
+                || (batch.base_offset()..batch.next_offset()) != last
+            {
+                return Err(needs_translation(last.start));
+            }
+        }
+        let run = if self.link.translates {
+            self.rebuilt(run, false).await?
+        } else {
+            run
+        };
+        let batches = Vec::from_iter(run.into_iter().map(|mut batch| {
+            batch.stamp(Offset::ZERO, LeaderEpoch::UNKNOWN);
+            if batch.header().timestamp_type() == TimestampType::LogAppendTime {
+                batch.stamp_create_time();
+            }
+            batch.to_bytes()
+        }));
+        let (newest, earlier) = batches.split_last().expect("a run has a batch");
+        match self
+            .source
+            .produce_run(&self.led.key, earlier, newest)
+            .await
+        {
+            Ok(appended) if appended.base_offset == Some(last.start) => Ok(last.end),
+            Ok(_) => Err(Setback::ForeignWrites),
+            Err(error)
+                if error.code().is_none_or(|code| code.is_retriable())
+                    || self.may_be_fence(error.code()) =>
+            {
+                Err(error.into())
+            }
+            Err(error) => Err(Setback::Final(error.to_string())),
+        }
+    }
+
+    /// The source's leader learns a moment later that the fence is gone.
+    fn may_be_fence(&self, code: Option<ErrorCode>) -> bool {
+        matches!(
+            code,
+            Some(ErrorCode::MessageTooLarge | ErrorCode::TopicAuthorizationFailed)
+        ) && self.led.state.borrow().failures < 5
+    }
+}
+
+pub(super) fn needs_translation(from: Offset) -> Setback {
+    Setback::Final(format!(
+        "the offsets from {from} on have transactions or gaps, which a producer cannot write: use --translate"
+    ))
+}
+
+fn promoted_at(led: &LedPartition) -> Option<Offset> {
+    led.partition
+        .link()?
+        .partition(led.partition.id().partition)?
+        .end
+}
+
+/// The offsets that the records at these offsets have at the source, after `revert --translate`.
+pub(in crate::mirrors) async fn translate(
+    mirror: &Mirror,
+    led: &LedPartition,
+    offsets: &[i64],
+) -> Result<Vec<i64>, String> {
+    let promoted = promoted_at(led).ok_or("the partition is not promoted")?;
+    let end = led.partition.driver().last_stable_offset();
+    // A leader that was elected a moment ago has no translation yet.
+    if led.exported().is_none_or(|exported| exported < end) {
+        return Err("the partition is not copied to its end".to_owned());
+    }
+    let translation = led.state.borrow().translation.clone();
+    let mut translated = Vec::new();
+    for offset in offsets {
+        let offset = Offset::checked(*offset).unwrap_or_default().min(end);
+        translated.push(match translation.anchor_before(offset) {
+            Some(anchor) => {
+                anchor.at_source.get() + count_committed(mirror, led, anchor.here..offset).await?
+            }
+            None => offset.min(promoted).get(),
+        });
+    }
+    Ok(translated)
+}
+
+/// The number of committed records in `offsets`, which begin with a batch.
+async fn count_committed(
+    mirror: &Mirror,
+    led: &LedPartition,
+    offsets: Range<Offset>,
+) -> Result<i64, String> {
+    // The log can start within that batch. It is read, and was copied, as a whole.
+    let start = offsets.start.max(led.partition.driver().earliest_offset());
+    let end = if offsets.is_empty() {
+        start
+    } else {
+        offsets.end.max(start.plus(1))
+    };
+    let mut reader = committed(mirror, led, start..end);
+    let mut count = 0;
+    while let Some(batch) = reader.next().await? {
+        count += match batch.next_offset() <= offsets.end {
+            true => i64::from(batch.header().record_count()),
+            false => records_of(&batch)?
+                .iter()
+                .map(|record| i64::from(record.offset < offsets.end))
+                .sum(),
+        };
+    }
+    Ok(count)
+}

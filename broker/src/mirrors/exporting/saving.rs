@@ -1,0 +1,119 @@
+//! Saves the records that the source lacks in another topic, before `resync` deletes theirs.
+
+use klamm_data_plane::peer::Group;
+use klamm_metadata::NewTopic;
+use klamm_mirror::following::are_same;
+use klamm_model::{Offset, PartitionIndex};
+use klamm_source::Landmark;
+
+use super::Export;
+use crate::appending::append;
+use crate::controller::requests::create_topic;
+use crate::mirrors::leading::Setback;
+use crate::mirrors::reading::{Reader, Side};
+
+impl Export<'_> {
+    /// Saves the committed records from the first one on that the source does not have.
+    pub(super) async fn save(&self) -> Result<(), Setback> {
+        let from = match self.led.exported() {
+            Some(saved) => saved,
+            None => self.common_end().await?,
+        };
+        self.note(from);
+        self.follow(from, async |run| {
+            for batch in self.rebuilt(run, true).await? {
+                let appended = append(
+                    self.mirror.shard(),
+                    self.unmirrored_partition().await?,
+                    batch.to_bytes(),
+                )
+                .await;
+                appended.map_err(|error| {
+                    Setback::local(format!("the records cannot be saved: {}", error.name()))
+                })?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// The end of the last batch that both sides have, before any on which they disagree.
+    async fn common_end(&self) -> Result<Offset, Setback> {
+        let (key, partition) = (&self.led.key, &self.led.partition);
+        let (start, end) = (
+            self.source.offset(key, Landmark::Start).await?,
+            self.source.offset(key, Landmark::End).await?,
+        );
+        if partition.driver().is_high_watermark_behind() {
+            return Err(Setback::local(
+                "the new leader does not know its high watermark yet",
+            ));
+        }
+        let (earliest, own_end) = (
+            partition.driver().earliest_offset(),
+            partition.driver().high_watermark(),
+        );
+        let (offsets, is_compacted) = (
+            start.max(earliest)..end.min(own_end),
+            partition.config().cleanup_policy.compact,
+        );
+        let mut here = Reader::new(
+            Side::Here(&self.mirror.context, partition),
+            offsets.clone(),
+            false,
+        );
+        let mut there = Reader::new(Side::Source(self.source, key), offsets, false);
+        // Records before the source's start count as its old ones only if later ones agree.
+        let mut common = earliest;
+        while let Some(pair) = here.next_pair(&mut there).await.map_err(Setback::local)? {
+            match pair {
+                [Some(ours), Some(theirs)]
+                    if are_same(ours.header(), theirs.header(), is_compacted) =>
+                {
+                    common = ours.next_offset()
+                }
+                [None, _] | [_, None] if is_compacted => {}
+                _ => break,
+            }
+        }
+        Ok(common)
+    }
+
+    /// The partition that takes the saved records.
+    async fn unmirrored_partition(&self) -> Result<Group, Setback> {
+        let (shard, name) = (
+            self.mirror.shard(),
+            format!("{}.unmirrored", self.led.key.0),
+        );
+        if shard.image().topic(&name).is_none() {
+            let settings = [
+                ("retention.ms", "-1"),
+                ("retention.bytes", "-1"),
+                ("cleanup.policy", "delete"),
+            ];
+            let topic = NewTopic {
+                num_partitions: i32::try_from(self.link.partitions.len()).unwrap_or(1),
+                replication_factor: i16::try_from(self.led.partition.holder_count()).unwrap_or(-1),
+                configs: settings
+                    .map(|(key, value)| (key.to_owned(), Some(value.to_owned())))
+                    .into(),
+                ..NewTopic::with_defaults(&name)
+            };
+            create_topic(&self.mirror.context.controller, topic)
+                .await
+                .map_err(|refusal| {
+                    Setback::local(format!("{name} cannot be created: {refusal}"))
+                })?;
+        }
+        let image = shard.image();
+        let topic = image
+            .topic(&name)
+            .ok_or_else(|| Setback::local(format!("{name} is not known here yet")))?;
+        Ok(Group {
+            topic_id: topic.id,
+            partition: PartitionIndex(
+                self.led.key.1 % i32::try_from(topic.partitions.len()).unwrap_or(1),
+            ),
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! The commands that make a topic a mirror again: `revert` and `resync`.
+
+use klamm_data_plane::entropy;
+use klamm_metadata::MirrorPhase;
+use klamm_mirror::promotion::all_replicas_answer;
+use klamm_mirror::report::Depth;
+use klamm_mirror::some_of;
+
+use super::{Order, SOURCE_TIME, conflict};
+use crate::mirrors::phases::{adopted, commit_at_source};
+use crate::mirrors::{MirrorError, fences, reports, within};
+
+impl Order<'_> {
+    pub(super) async fn revert(&mut self) -> Result<(), MirrorError> {
+        if !self.command.groups.is_empty() {
+            if !self.command.topics.is_empty() || self.command.dry_run {
+                return Err(MirrorError::Request(
+                    "revert topics first, and groups with a command of their own, which has \
+                    no dry run"
+                        .to_owned(),
+                ));
+            }
+            let each = self
+                .command
+                .groups
+                .iter()
+                .map(|group| commit_at_source(self.mirror, group));
+            return futures_util::future::join_all(each)
+                .await
+                .into_iter()
+                .collect::<Result<(), _>>()
+                .map_err(MirrorError::Conflict);
+        }
+        let mut topics = self.topics()?;
+        let mirrors: Vec<_> = topics
+            .extract_if(.., |one| {
+                matches!(
+                    one.link.phase,
+                    MirrorPhase::Following | MirrorPhase::Stopped
+                )
+            })
+            .collect();
+        if !mirrors.is_empty() {
+            self.change.notes.push(format!(
+                "there is nothing to revert in topics that are not promoted: {}",
+                some_of(fences::names(&mirrors))
+            ));
+        }
+        self.change.topics = fences::names(&topics);
+        if let Some(busy) = topics.iter().find(|one| {
+            one.link.phase.holds_writes() && one.link.phase != MirrorPhase::Reverting
+                || one.link.phase == MirrorPhase::Saving
+        }) {
+            return Err(conflict(
+                busy,
+                "another command is at work: see `klamm mirror status`",
+            ));
+        }
+        topics.retain(|one| one.link.phase == MirrorPhase::Promoted);
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let source = self.mirror.source().map_err(MirrorError::Conflict)?;
+        let checking = async {
+            fences::leaders(&source, &topics)
+                .await
+                .and(fences::settings(&source, None, &topics).await)
+        };
+        let settings = within(SOURCE_TIME * 2, checking)
+            .await
+            .map_err(MirrorError::Source)?;
+        if let Some(switched) = topics
+            .iter()
+            .find(|one| settings[&one.name()].follows(&self.mirror.shard().cluster_id()))
+        {
+            return Err(conflict(
+                switched,
+                "the source follows this cluster: promote the topic there, with --fence switch",
+            ));
+        }
+        if let Some(stranger) = topics.iter().find(|one| {
+            one.link
+                .partitions
+                .iter()
+                .any(|partition| partition.end.is_none())
+        }) {
+            return Err(conflict(stranger, "the topic was not promoted here"));
+        }
+        let reports = reports::gather(self.mirror, &self.change.topics, Depth::Known).await;
+        for one in &topics {
+            all_replicas_answer(&one.topic, &reports)
+                .map_err(|delay| MirrorError::Conflict(delay.to_string()))?;
+        }
+        let translates = self.command.translate;
+        self.begin(&topics, |link| {
+            (link.phase, link.translates) = (MirrorPhase::CopyingBack, translates)
+        })
+        .await
+    }
+
+    pub(super) async fn resync(&mut self) -> Result<(), MirrorError> {
+        let (mirror, names) = (self.mirror, &self.command.topics);
+        if names.is_empty() {
+            return Err(MirrorError::Request("name the topics".to_owned()));
+        }
+        let (image, source) = (
+            mirror.shard().image(),
+            mirror.source().map_err(MirrorError::Conflict)?,
+        );
+        let settings = within(SOURCE_TIME * 2, source.settings(None, names))
+            .await
+            .map_err(MirrorError::Source)?;
+        let (operation, mut changes) = (entropy::seed(), Vec::new());
+        for (name, settings) in settings {
+            let refused = |reason: &str| MirrorError::Conflict(format!("{name}: {reason}"));
+            let (settings, link) = (
+                settings.map_err(|error| refused(&error.to_string()))?,
+                image.link_of(&name),
+            );
+            let topic = match image.topic(&name) {
+                _ if !mirror.plan().selector.has_topic(&name) => {
+                    return Err(refused("the mirror does not select it"));
+                }
+                _ if settings.follows(&mirror.shard().cluster_id()) => {
+                    return Err(refused(
+                        "the source follows this cluster: promote the topic there first",
+                    ));
+                }
+                _ if settings.has_size_fence() => {
+                    return Err(refused(
+                        "the source is fenced, so the newest records are here: use `revert`",
+                    ));
+                }
+                _ if !mirror.shard().config().topics.delete_enabled => {
+                    return Err(refused(
+                        "the topic is copied again, which needs delete.topic.enable",
+                    ));
+                }
+                Some(topic) => topic,
+                None => continue,
+            };
+            match link.map(|link| (link.phase, link.mirror == mirror.name)) {
+                Some((MirrorPhase::Saving, true)) => {}
+                None
+                | Some(
+                    (MirrorPhase::Promoted, _)
+                    | (MirrorPhase::Following | MirrorPhase::Stopped, true),
+                ) => {
+                    changes.push(adopted(mirror, &image, topic, |link| {
+                        (link.phase, link.operation) = (MirrorPhase::Saving, operation)
+                    }));
+                }
+                Some(_) => {
+                    return Err(refused(
+                        "another command or mirror is at work: see `klamm mirror status`",
+                    ));
+                }
+            }
+        }
+        self.change.topics.clone_from(names);
+        match self.command.dry_run {
+            true => Ok(()),
+            false => {
+                mirror
+                    .context
+                    .change(|decider| decider.replace_links(&changes))
+                    .await
+            }
+        }
+    }
+}

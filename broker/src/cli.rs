@@ -122,6 +122,7 @@ impl Cli {
                     command_line: Self::command(),
                     import_firehose,
                     check_source: |request| klamm_source::check(request, crate::tokens::issue),
+                    unfence_source: |request| klamm_source::unfence(request, crate::tokens::issue),
                 });
             }
         };

@@ -158,6 +158,8 @@ pub struct BinaryHooks {
     pub import_firehose: fn(&str, Option<&str>) -> Result<String, String>,
     /// Surveys a cluster for `klamm migrate check`.
     pub check_source: migrate::SourceCheck,
+    /// Lifts fences for `klamm mirror unfence --from`.
+    pub unfence_source: mirror::SourceUnfence,
 }
 
 impl Command {
@@ -177,7 +179,7 @@ impl Command {
             Self::Replay(replay) => replay.run(),
             Self::Push(push) => push.run(),
             Self::Migrate(migrate) => migrate.run(outside.check_source),
-            Self::Mirror(mirror) => mirror.run(),
+            Self::Mirror(mirror) => mirror.run(outside.unfence_source),
             Self::Devices(devices) => devices.run(),
             Self::Recover(recover) => recover.run(),
             Self::Undelete(undelete) => undelete.run(),

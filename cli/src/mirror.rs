@@ -3,6 +3,7 @@
 mod moving;
 mod source;
 mod status;
+mod unfence;
 
 use clap::{Args, Subcommand};
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand, MirrorOptions};
@@ -10,6 +11,7 @@ use klamm_admin_api::to_json;
 use serde::Serialize;
 
 pub(crate) use self::source::SourceOptions;
+pub(crate) use self::unfence::SourceUnfence;
 use crate::admin::{Admin, BrokerResponse, encoded};
 use crate::connection::pair;
 use crate::error::CliError;
@@ -57,6 +59,8 @@ enum Command {
     Revert(moving::Revert),
     /// Saves the records that the source lacks in TOPIC.unmirrored, deletes the topic, and copies it again.
     Resync(moving::Resync),
+    /// Opens the source to its producers again. That also works while this cluster is down.
+    Unfence(unfence::Unfence),
     /// Deletes a mirror whose topics are all promoted. They stay, and so do the source's fences.
     Delete(Name),
 }
@@ -169,7 +173,7 @@ impl Options {
 }
 
 impl Mirror {
-    pub(crate) fn run(self) -> Result<(), CliError> {
+    pub(crate) fn run(self, unfence_source: SourceUnfence) -> Result<(), CliError> {
         let (admin, plain) = (&self.admin, MirrorCommand::default());
         match self.command {
             Command::Create(options) => create(admin, &options.request()?),
@@ -205,6 +209,7 @@ impl Mirror {
             Command::Promote(promote) => promote.run(admin),
             Command::Revert(revert) => revert.run(admin),
             Command::Resync(resync) => resync.run(admin),
+            Command::Unfence(unfence) => unfence.run(admin, unfence_source),
             Command::Delete(Name { name }) => {
                 change(admin, (&name, "delete"), &plain, "is deleted")
             }

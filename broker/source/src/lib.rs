@@ -16,6 +16,7 @@ mod login;
 mod records;
 mod socket;
 mod survey;
+mod unfencing;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -36,6 +37,7 @@ pub use self::login::{TokenIssuer, TokenRequest};
 pub use self::records::{AppendedBatch, FetchOrder, FetchedPartition, Landmark, SLOW_READ_MS};
 pub use self::socket::Address;
 pub use self::survey::check;
+pub use self::unfencing::unfence;
 
 /// How long unused connections are kept.
 const IDLE_TIME: Duration = Duration::from_secs(60);

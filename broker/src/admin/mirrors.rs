@@ -74,7 +74,7 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
             done.ok_or_else(|| {
                 Failure::new(
                     StatusCode::NOT_FOUND,
-                    "the action must be set, pause, resume, take, promote, revert, resync or \
+                    "the action must be set, pause, resume, take, promote, revert, resync, unfence or \
                 delete",
                 )
             })?

@@ -42,7 +42,7 @@ POST /push          creates a subscription; the body is a JSON object with the o
 POST /push/NAME/pause, resume, redrive, rotate or delete\n\
 GET /mirrors        the status of all mirrors; ?name=NAME selects one\n\
 POST /mirrors       creates a mirror; the body is a JSON object with its options\n\
-POST /mirrors/NAME/set, pause, resume, take, promote, revert, resync or delete\n\
+POST /mirrors/NAME/set, pause, resume, take, promote, revert, resync, unfence or delete\n\
 POST /mirror-verification?topic=NAME\n\
 \x20                   compares the partitions that this broker leads with their source; GET shows the result\n\
 GET /recovery       progress of the recovery, and the lost cluster that can be recovered; ?job=NUMBER selects a run\n\

@@ -3,6 +3,7 @@
 
 mod promoting;
 mod reverting;
+mod unfencing;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -48,6 +49,7 @@ impl Mirrors {
             "promote" => order.promote().await,
             "revert" => order.revert().await,
             "resync" => order.resync().await,
+            "unfence" => order.unfence().await,
             _ => return None,
         };
         Some(done.map(|()| order.change))
@@ -82,6 +84,16 @@ impl Order<'_> {
             ))),
             None => Ok(all),
         }
+    }
+
+    /// Those of them whose links meet a condition at the moment.
+    fn topics_where(
+        &self,
+        condition: impl Fn(&MirrorLink) -> bool,
+    ) -> Result<Vec<LinkedTopic>, MirrorError> {
+        let mut topics = self.topics()?;
+        topics.retain(|linked| condition(&linked.link));
+        Ok(topics)
     }
 
     /// Starts an operation for the topics, unless this is a dry run.

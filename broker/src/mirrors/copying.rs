@@ -1,10 +1,11 @@
 //! Copies topics, their settings, ACLs and quotas from the source, on the controller.
 
+mod fences;
 mod rules;
 mod watching;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use futures_util::{StreamExt, stream};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::controller::Decision;
-use klamm_metadata::{LinkedPartition, MirrorLink, MirrorPhase, NewTopic, TopicConfig};
+use klamm_metadata::{Fence, LinkedPartition, MirrorLink, MirrorPhase, NewTopic, TopicConfig};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::following::first_term;
 use klamm_mirror::some_of;
@@ -228,6 +229,16 @@ impl Round<'_> {
                     .push(format!("topic {}: {error}", one.topic.name));
             }
         }
+        let fenced = linked
+            .iter()
+            .filter(|(.., settings)| settings.has_size_fence());
+        let fenced = BTreeSet::from_iter(fenced.map(|(linked, ..)| linked.name()));
+        self.compare_fences(
+            Fence::Size,
+            linked.iter().map(|(linked, ..)| linked),
+            |name| fenced.contains(name),
+        )
+        .await?;
         self.count_late_records(linked.iter().map(|(one, ..)| one))
             .await;
         self.note_complete().await

@@ -162,9 +162,11 @@ pub(super) async fn lift(
     };
     match lifting.await.map_err(|error| delay(&error)) {
         // A user who may not lift a fence was usually not allowed to set it either.
-        Err(refusal @ Delay::Abort(_)) => confirm(source, cluster_id, topics, FenceState::Absent)
-            .await
-            .map_err(|_| refusal),
+        Err(refusal @ Delay::Abort(_)) => {
+            confirm_at_all_brokers(source, cluster_id, topics, FenceState::Absent)
+                .await
+                .map_err(|_| refusal)
+        }
         lifted => lifted,
     }
 }
@@ -210,9 +212,46 @@ pub(super) async fn confirm(
     topics: &[LinkedTopic],
     expected: FenceState,
 ) -> Result<(), Delay> {
+    confirm_at(
+        source,
+        &leaders(source, topics).await?,
+        cluster_id,
+        topics,
+        expected,
+    )
+    .await
+}
+
+/// The same for all live brokers, and for topics whose partitions may differ or have no leader.
+pub(super) async fn confirm_at_all_brokers(
+    source: &Source,
+    cluster_id: &str,
+    topics: &[LinkedTopic],
+    expected: FenceState,
+) -> Result<(), Delay> {
+    let layout = source
+        .layout(Some(&[]))
+        .await
+        .map_err(|error| delay(&error))?;
+    confirm_at(
+        source,
+        &layout.brokers.into_values().collect(),
+        cluster_id,
+        topics,
+        expected,
+    )
+    .await
+}
+
+async fn confirm_at(
+    source: &Source,
+    brokers: &BTreeSet<Address>,
+    cluster_id: &str,
+    topics: &[LinkedTopic],
+    expected: FenceState,
+) -> Result<(), Delay> {
     let is_set = expected == FenceState::Set;
-    let leaders = leaders(source, topics).await?;
-    let each = leaders.iter().map(async |broker| {
+    let each = brokers.iter().map(async |broker| {
         let settings = settings(source, Some(broker), topics).await?;
         let acls = match topics.iter().any(|one| one.link.fence == Fence::Acl) {
             true => source

@@ -285,7 +285,7 @@ impl Step<'_> {
 const NO_ANSWER: &str = "the source does not answer";
 const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
 
-fn settle_fence(link: &mut MirrorLink, state: FenceState) {
+pub(super) fn settle_fence(link: &mut MirrorLink, state: FenceState) {
     link.fence_state = state;
     if let Some((earlier, _)) = link.note.split_once(FENCE_PROBLEM) {
         link.note = earlier.trim_end_matches("; ").to_owned();

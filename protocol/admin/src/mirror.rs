@@ -92,6 +92,34 @@ pub struct MirrorChange {
     pub notes: Vec<String>,
 }
 
+/// The options of `klamm mirror unfence` without a cluster.
+#[derive(Clone, Debug, Default)]
+pub struct UnfenceRequest {
+    pub source: SourceAccess,
+    pub secrets: SourceSecrets,
+    /// Regular expressions for whole names.
+    pub topics: Vec<String>,
+    pub dry_run: bool,
+}
+
+/// One line of its output.
+#[derive(Clone, Debug, Serialize)]
+pub struct LiftedFence {
+    pub topic: String,
+    /// `size`, `acl` or `switch`.
+    pub fence: &'static str,
+    /// The change at the source, as a sentence.
+    pub change: String,
+}
+
+/// Why it has failed.
+#[derive(Clone, Debug)]
+pub enum UnfenceError {
+    Request(String),
+    Unreachable(String),
+    Refused(String),
+}
+
 /// The response to `GET /mirrors`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

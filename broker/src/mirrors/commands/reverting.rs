@@ -1,7 +1,7 @@
 //! The commands that make a topic a mirror again: `revert` and `resync`.
 
 use klamm_data_plane::entropy;
-use klamm_metadata::MirrorPhase;
+use klamm_metadata::{Fence, FenceState, MirrorPhase};
 use klamm_mirror::promotion::all_replicas_answer;
 use klamm_mirror::report::Depth;
 use klamm_mirror::some_of;
@@ -126,9 +126,15 @@ impl Order<'_> {
                         "the source follows this cluster: promote the topic there first",
                     ));
                 }
-                _ if settings.has_size_fence() => {
+                _ if settings.has_size_fence()
+                    || link.is_some_and(|link| {
+                        link.mirror == mirror.name
+                            && link.fence == Fence::Acl
+                            && link.fence_state != FenceState::Absent
+                    }) =>
+                {
                     return Err(refused(
-                        "the source is fenced, so the newest records are here: use `revert`",
+                        "the source is fenced, so the newest records are here: use `revert`, or `unfence` first",
                     ));
                 }
                 _ if !mirror.shard().config().topics.delete_enabled => {

@@ -180,6 +180,10 @@ impl Step<'_> {
             return self.record_fence(&unrecorded).await;
         }
         self.set_fence().await?;
+        self.at_source(async |source| {
+            fences::confirm_at_all_brokers(source, &cluster_id, self.topics, FenceState::Set).await
+        })
+        .await?;
         self.relink(|_, link| settle_fence(link, FenceState::Set))
             .await?;
         self.log("the source is fenced");

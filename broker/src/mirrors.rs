@@ -344,7 +344,7 @@ impl Mirror {
         self.source_even_if_paused()
     }
 
-    /// For lifting fences: a pause must not keep the source closed.
+    /// For decisions about fences: a pause must neither keep the source closed, nor make it look lost.
     fn source_even_if_paused(&self) -> Result<Rc<Source>, String> {
         self.plan.borrow().source.clone()
     }

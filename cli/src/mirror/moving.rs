@@ -1,6 +1,7 @@
 //! The commands that move topics between the two sides. Each waits until the brokers have finished; they also
 //! finish if the command is ended.
 
+use std::io::{IsTerminal, stderr, stdin};
 use std::time::Duration;
 
 use clap::Args;
@@ -12,7 +13,7 @@ use super::{Topics, change, send};
 use crate::admin::Admin;
 use crate::connection::duration;
 use crate::error::{CliError, FAILED, PARTLY};
-use crate::output::{Printer, note, printable};
+use crate::output::{Printer, ask, note, printable};
 
 #[derive(Debug, Args)]
 pub(super) struct Promote {
@@ -22,9 +23,12 @@ pub(super) struct Promote {
     #[arg(long)]
     dry_run: bool,
     /// Do without the source. Records that were not copied yet are left behind, and open transactions are
-    /// aborted
+    /// aborted. If the source answers and is in use, --fence has to be given
     #[arg(long, conflicts_with_all = ["quiet", "hold"])]
     force: bool,
+    /// With --force: do not ask at a terminal
+    #[arg(long, requires = "force")]
+    yes: bool,
     /// How the source is closed to producers: size lowers max.message.bytes, acl denies Write, and switch
     /// makes a Klamm cluster follow this one [default: size]
     #[arg(long, value_parser = ["size", "acl", "switch", "none"])]
@@ -130,6 +134,10 @@ impl Promote {
                 "could promote the topics now; nothing was changed",
             );
         }
+        // Scripts are not asked: a failover must not wait for an answer that nobody gives.
+        if force && !self.yes && stdin().is_terminal() && stderr().is_terminal() {
+            confirm_force(admin, &name, &command)?;
+        }
         let begun = send(admin, (&name, "promote"), &command)?;
         // A forced promotion waits for leaders without a limit.
         let patience = force.then_some(admin.options.timeout);
@@ -147,6 +155,25 @@ impl Promote {
                 false => format!("{} is promoted", topic.name),
             },
         )
+    }
+}
+
+/// Names the records that are missing, and asks whether to go on.
+fn confirm_force(admin: &Admin, name: &str, command: &MirrorCommand) -> Result<(), CliError> {
+    let dry_run = MirrorCommand {
+        dry_run: true,
+        ..command.clone()
+    };
+    send(admin, (name, "promote"), &dry_run)?;
+    if command.fence.as_deref() != Some("none") {
+        note("the source will be fenced as soon as it answers");
+    }
+    ask("Type yes to promote the topics by force")?;
+    let mut answer = String::new();
+    stdin().read_line(&mut answer)?;
+    match answer.trim() {
+        "yes" => Ok(()),
+        _ => Err(CliError::Usage("nothing was promoted".to_owned())),
     }
 }
 

@@ -168,7 +168,7 @@ pub enum Stop {
     /// The source was truncated, or its topic was created again.
     #[error(
         "diverged: the source no longer has the records before offset {0} that were \
-            copied; keep them with `promote --force`, or copy the topic again with `resync`"
+            copied; keep them with `promote --force --fence none`, or copy the topic again with `resync`"
     )]
     Diverged(Offset),
     /// Records were deleted before they were copied.

@@ -2,6 +2,7 @@
 //!
 //! - [`following`] decides which of the source's batches continue a log.
 //! - [`promotion`] decides whether topics can change sides, from the [`report`]s of their leaders.
+//! - [`forcing`] tells what a promotion without the source would lose.
 //! - [`fence`] has the settings that close a source to its producers.
 //! - [`handover`] decides when the offsets of a group are copied, and when it moves.
 //! - [`copying`] selects the settings and ACLs that are copied.
@@ -18,6 +19,7 @@ pub mod copying;
 mod definition;
 pub mod fence;
 pub mod following;
+pub mod forcing;
 pub mod handover;
 mod progress;
 pub mod promotion;

@@ -11,6 +11,8 @@ use klamm_model::{
     Timestamp, TopicId, TopicName,
 };
 
+use crate::report::{BrokerReport, PartitionReport, Reports};
+
 fn at(offset: i64, builder: BatchBuilder) -> RecordBatch {
     let mut batch = builder.build();
     batch.stamp(Offset::new(offset), LeaderEpoch(0));
@@ -76,4 +78,29 @@ pub(crate) fn image(phase: MirrorPhase, is_forced: bool) -> MetadataImage {
         image.apply(&record).unwrap();
     }
     image
+}
+
+/// The report of a leader that is ready for everything, after a change.
+pub(crate) fn reports(change: impl FnOnce(&mut PartitionReport)) -> Reports {
+    let mut partition = PartitionReport {
+        topic: "orders".to_owned(),
+        epoch: 5,
+        end: 100,
+        committed: 100,
+        sealed_at: Some(100),
+        exported: Some(100),
+        complete_at: Some(60_000),
+        watched_ms: 60_000,
+        ..PartitionReport::default()
+    };
+    change(&mut partition);
+    let mut reports = Reports::default();
+    reports.add(
+        1,
+        BrokerReport {
+            partitions: vec![partition],
+            ..BrokerReport::default()
+        },
+    );
+    reports
 }

@@ -51,7 +51,7 @@ def test_a_truncated_or_recreated_topic_stops_and_keeps_its_records():
         klamm.wait_for_copy(kafka, "regrown", "recreated")
         assert klamm.values("regrown.unmirrored") == ["last"]
         assert klamm.values("recreated.unmirrored") == ["kept", "last"]
-        klamm.mirror("promote", "old", "shorter", "--force")
+        klamm.mirror("promote", "old", "shorter", "--force", "--fence", "none")
         assert klamm.write("shorter", ["own"]) == [2]
 
 

@@ -1,11 +1,17 @@
 //! The command `promote`: checks whether topics are ready, and begins their promotion.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::forcing::ForcedTopic;
 use klamm_mirror::promotion::{Conditions, QUIET};
 use klamm_mirror::report::Depth;
+use klamm_mirror::some_of;
 use klamm_mirror::status::{FENCES, Inputs};
+use klamm_source::{Landmark, PartitionKey};
 
 use super::{Order, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{HOLD_MS_MAX, REVERT};
@@ -13,6 +19,8 @@ use crate::mirrors::{LinkedTopic, MirrorError, fences, reports, within};
 
 /// How long a promotion may hold producers back, by default.
 const HOLD_MS: u64 = 10_000;
+/// The most reasons in one refusal.
+const LINES_MAX: usize = 50;
 
 impl Order<'_> {
     pub(super) async fn promote(&mut self) -> Result<(), MirrorError> {
@@ -41,6 +49,16 @@ impl Order<'_> {
             (link.phase, link.note) = (MirrorPhase::Promoted, format!("{REVERT} was given up"))
         })
         .await?;
+        if self.command.force
+            && self.command.fence.is_some()
+            && matches!(fence, Fence::Size | Fence::Acl)
+        {
+            // This is the order to fence a source again.
+            let open = self.topics_where(|link| {
+                link.phase == MirrorPhase::Promoted && link.fence_state == FenceState::Absent
+            })?;
+            self.begin(&open, |link| link.fence = fence).await?;
+        }
         topics
             .retain(|one| !matches!(one.link.phase, MirrorPhase::Promoted | MirrorPhase::Forcing));
         if self.command.force {
@@ -116,7 +134,7 @@ impl Order<'_> {
                 .into_iter()
                 .map(|obstacle| format!("\n  {}: {obstacle}", one.topic.name))
         });
-        let obstacles: String = obstacles.take(50).collect();
+        let obstacles: String = obstacles.take(LINES_MAX).collect();
         if !obstacles.is_empty() {
             return Err(MirrorError::Conflict(format!(
                 "nothing was promoted:{obstacles}"
@@ -141,6 +159,9 @@ impl Order<'_> {
                 "another command is at work: see `klamm mirror status`",
             ));
         }
+        if !topics.is_empty() && (self.command.dry_run || self.command.fence.is_none()) {
+            self.check_force(topics).await?;
+        }
         let forcing = |link: &mut MirrorLink| {
             (link.phase, link.is_forced, link.translates) = (MirrorPhase::Forcing, true, false);
             // A fence that may be set has to be lifted in the same way later. A switch is over.
@@ -149,5 +170,82 @@ impl Order<'_> {
             }
         };
         self.begin(topics, forcing).await
+    }
+
+    /// Names the missing records in a dry run, and refuses to fence a source in use without an explicit order.
+    async fn check_force(&mut self, topics: &[LinkedTopic]) -> Result<(), MirrorError> {
+        let source_ends = self.source_ends(topics).await;
+        let reports = reports::gather(self.mirror, &fences::names(topics), Depth::Known).await;
+        let now = self.mirror.shard().clock.wall();
+        let mut missing = Vec::new();
+        let mut in_use = Vec::new();
+        for linked in topics {
+            let forced = ForcedTopic {
+                topic: &linked.topic,
+                reports: &reports,
+                source_ends: &source_ends,
+            };
+            missing.extend(forced.missing_records(now));
+            if forced.is_source_in_use() {
+                in_use.push(linked.name());
+            }
+        }
+        if !in_use.is_empty() && self.command.fence.is_none() {
+            let missing: String = missing
+                .iter()
+                .take(LINES_MAX)
+                .map(|line| format!("\n  {line}"))
+                .collect();
+            return Err(MirrorError::Conflict(format!(
+                "nothing was promoted, because the source answers and is in use: {}; add `--fence size` to lock \
+                its producers out, or `--fence none` to let both sides take writes{missing}",
+                some_of(in_use)
+            )));
+        }
+        if self.command.dry_run {
+            self.change.notes = missing;
+        }
+        Ok(())
+    }
+
+    /// The ends of those partitions for which the source answers soon.
+    async fn source_ends(&self, topics: &[LinkedTopic]) -> BTreeMap<PartitionKey, i64> {
+        let Ok(source) = self.mirror.source_even_if_paused() else {
+            return BTreeMap::new();
+        };
+        let mut ends = BTreeMap::new();
+        let asking = async {
+            let layout = source.layout(Some(&fences::names(topics))).await.ok()?;
+            let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+            for linked in topics {
+                let Some(Ok(found)) = layout.topics.get(&linked.name()) else {
+                    continue;
+                };
+                // A topic that was created again is never fenced.
+                if linked.link.source_id.is_zero() || linked.link.source_id == found.id {
+                    for (key, route) in linked.partition_keys().zip(&found.leaders) {
+                        by_leader
+                            .entry(route.as_ref().map(|route| &route.address))
+                            .or_default()
+                            .push(key);
+                    }
+                }
+            }
+            // Each leader by itself, so that a silent one does not hide those that work.
+            let lookups = by_leader
+                .values()
+                .map(async |keys| (keys, source.offsets(keys, Landmark::End).await));
+            let mut lookups = FuturesUnordered::from_iter(lookups);
+            while let Some((keys, found)) = lookups.next().await {
+                ends.extend(
+                    keys.iter()
+                        .zip(found)
+                        .filter_map(|(key, end)| Some((key.clone(), end.ok()??.get()))),
+                );
+            }
+            Some(())
+        };
+        tokio::time::timeout(SOURCE_TIME, asking).await.ok();
+        ends
     }
 }

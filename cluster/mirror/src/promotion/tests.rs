@@ -4,7 +4,7 @@ use klamm_metadata::MirrorPhase;
 
 use super::*;
 use crate::report::BrokerReport;
-use crate::testing::image;
+use crate::testing::{image, reports};
 
 fn topic() -> TopicImage {
     TopicImage::clone(
@@ -12,31 +12,6 @@ fn topic() -> TopicImage {
             .topic("orders")
             .unwrap(),
     )
-}
-
-/// The report of a leader that is ready for everything, after a change.
-fn reports(change: impl FnOnce(&mut PartitionReport)) -> Reports {
-    let mut partition = PartitionReport {
-        topic: "orders".to_owned(),
-        epoch: 5,
-        end: 100,
-        committed: 100,
-        sealed_at: Some(100),
-        exported: Some(100),
-        complete_at: Some(60_000),
-        watched_ms: 60_000,
-        ..PartitionReport::default()
-    };
-    change(&mut partition);
-    let mut reports = Reports::default();
-    reports.add(
-        1,
-        BrokerReport {
-            partitions: vec![partition],
-            ..BrokerReport::default()
-        },
-    );
-    reports
 }
 
 fn obstacles(fence: Fence, groups: &[&str], change: impl FnOnce(&mut PartitionReport)) -> String {

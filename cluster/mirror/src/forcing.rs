@@ -1,0 +1,155 @@
+//! What an operator has to know before a forced promotion: which records are missing, and whether the source
+//! is still in use.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_metadata::TopicImage;
+use klamm_model::Timestamp;
+
+use crate::promotion::QUIET;
+use crate::report::{PartitionReport, Reports};
+use crate::some_of;
+
+/// A topic that is about to be promoted by force.
+#[derive(Clone, Copy, Debug)]
+pub struct ForcedTopic<'a> {
+    /// The topic.
+    pub topic: &'a TopicImage,
+
+    /// The reports of its leaders, made after the source was asked.
+    pub reports: &'a Reports,
+    /// By topic and partition, the ends that the source has just named. Empty if it is lost.
+    pub source_ends: &'a BTreeMap<(String, i32), i64>,
+}
+
+impl ForcedTopic<'_> {
+    /// Whether the source answers, and has producers or records that are not here.
+    pub fn is_source_in_use(&self) -> bool {
+        self.topic.partition_indexes().any(|index| {
+            let Some(source_end) = self.source_end(index.0) else {
+                return false;
+            };
+            self.leader(index.0).is_none_or(|report| {
+                let has_producers = report
+                    .foreign
+                    .iter()
+                    .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET);
+                has_producers
+                    || report.is_stopped
+                    || source_end > report.end
+                    || !report.open_transactions.is_empty()
+            })
+        })
+    }
+
+    /// A sentence about each set of records that the topic lacks, or may lack.
+    pub fn missing_records(&self, now: Timestamp) -> Vec<String> {
+        let name = &self.topic.name;
+        let mut lines = Vec::new();
+        let mut unknown_since = None;
+        for index in self.topic.partition_indexes().map(|index| index.0) {
+            let Some(report) = self.leader(index) else {
+                lines.push(format!(
+                    "{name}-{index} has no leader that knows what is missing"
+                ));
+                continue;
+            };
+            let source_end = self.source_end(index);
+            if let Some(end) = source_end
+                .or(report.source_end)
+                .filter(|end| *end > report.end)
+            {
+                lines.push(format!(
+                    "{name}-{index} lacks the offsets {} to {}",
+                    report.end,
+                    end - 1
+                ));
+            }
+            if report.is_stopped {
+                lines.push(format!(
+                    "{name}-{index} is stopped, so the source's earlier records may differ, too"
+                ));
+            }
+            if !report.open_transactions.is_empty() {
+                lines.push(format!(
+                    "{name}-{index} aborts the open transactions of these producers: {}",
+                    some_of(&report.open_transactions)
+                ));
+            }
+            if source_end.is_none() {
+                let complete_at = report.complete_at.unwrap_or(i64::MIN);
+                unknown_since = Some(complete_at.min(unknown_since.unwrap_or(i64::MAX)));
+            }
+        }
+        lines.extend(unknown_since.map(|since| match since {
+            i64::MIN => format!(
+                "{name} may lack any number of records: its leaders have not seen it complete"
+            ),
+            _ => format!(
+                "{name} may lack the records of the last {} s",
+                (now.millis() - since).max(0) / 1_000 + 1
+            ),
+        }));
+        lines
+    }
+
+    fn leader(&self, index: i32) -> Option<&PartitionReport> {
+        self.reports.leader(self.topic.name.as_str(), index)
+    }
+
+    fn source_end(&self, index: i32) -> Option<i64> {
+        self.source_ends
+            .get(&(self.topic.name.to_string(), index))
+            .copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_metadata::MirrorPhase;
+
+    use super::*;
+    use crate::testing::{image, reports};
+
+    /// Whether the source is in use, and the missing records.
+    fn check(source_end: Option<i64>, change: fn(&mut PartitionReport)) -> (bool, String) {
+        let image = image(MirrorPhase::Following, false);
+        let forced = ForcedTopic {
+            topic: image.topic("orders").unwrap(),
+            reports: &reports(change),
+            source_ends: &BTreeMap::from_iter(
+                source_end.map(|end| (("orders".to_owned(), 0), end)),
+            ),
+        };
+        (
+            forced.is_source_in_use(),
+            forced.missing_records(Timestamp(62_500)).join("; "),
+        )
+    }
+
+    #[test]
+    fn only_a_source_that_answers_is_in_use() {
+        assert_eq!(check(Some(100), |_| ()), (false, String::new()));
+        assert!(check(Some(100), |report| report.foreign = vec![(7, 50)]).0);
+        assert!(check(Some(90), |report| report.is_stopped = true).0);
+        assert!(!check(None, |report| report.foreign = vec![(7, 50)]).0);
+    }
+
+    #[test]
+    fn missing_records_are_named_by_offset_or_by_time() {
+        assert_eq!(
+            check(Some(120), |_| ()),
+            (true, "orders-0 lacks the offsets 100 to 119".to_owned())
+        );
+        assert_eq!(
+            check(None, |report| report.source_end = Some(101)).1,
+            "orders-0 lacks the offsets 100 to 100; orders may lack the records of the last 3 s"
+        );
+        assert!(
+            check(None, |report| report.complete_at = None)
+                .1
+                .contains("any number of records")
+        );
+    }
+}

@@ -11,16 +11,13 @@ use std::time::Duration;
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand};
 use klamm_data_plane::entropy;
 use klamm_metadata::{MirrorLink, MirrorPhase};
-use klamm_mirror::report::Subject;
 use klamm_model::Timestamp;
 
-use super::{LinkedTopic, Mirror, MirrorError, Mirrors, fences, groups, reports};
+use super::{LinkedTopic, Mirror, MirrorError, Mirrors, fences, groups};
 use crate::controller::internal_topics::ensure_offsets_topic;
 
 /// How long a check at the source may take.
 const SOURCE_TIME: Duration = Duration::from_secs(2);
-/// How long a coordinator may take to move a group.
-const TAKE_TIME: Duration = Duration::from_secs(6);
 
 impl Mirrors {
     /// Carries out `POST /mirrors/NAME/ACTION`; `None` if there is no such action.
@@ -155,20 +152,9 @@ impl Order<'_> {
             )));
         }
         ensure_offsets_topic(&self.mirror.context.controller).await;
-        let each = self.command.groups.iter().map(async |group| {
-            let coordinator = groups::coordinator(shard, group)
-                .ok_or("the group has no coordinator at the moment")?;
-            reports::ask::<()>(
-                self.mirror,
-                coordinator,
-                Subject::Take(group.clone()),
-                TAKE_TIME,
-            )
+        let named = self.command.groups.iter().map(String::as_str);
+        groups::take_all(self.mirror, named)
             .await
-        });
-        futures_util::future::try_join_all(each)
-            .await
-            .map(drop)
             .map_err(MirrorError::Conflict)
     }
 }

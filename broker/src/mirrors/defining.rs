@@ -6,13 +6,13 @@ use std::time::Duration;
 use klamm_admin_api::mirror::{MirrorChange, MirrorOptions};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
-use klamm_metadata::{MetadataImage, TOPIC_SETTINGS};
+use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, TOPIC_SETTINGS};
 use klamm_mirror::{Definition, check_name, some_of};
 use klamm_source::{Layout, Source};
 
 use super::changes::stored;
 use super::copying::new_topic;
-use super::{Mirror, MirrorError, Mirrors, within};
+use super::{Mirror, MirrorError, Mirrors, groups, within};
 
 /// How long the source may take to list its topics. A broker that has passed the request on waits longer.
 const SOURCE_TIME: Duration = Duration::from_secs(6);
@@ -62,24 +62,9 @@ impl Mirrors {
             ..Definition::default()
         };
         self.apply(&options, &mut definition)?;
-        if let Some(Definition {
-            cluster_id,
-            is_paused,
-            copied_acls,
-            resynced,
-            ..
-        }) = existing.as_ref().map(|plan| plan.definition.clone())
-        {
-            return match existing.is_some_and(|plan| {
-                plan.definition
-                    == Definition {
-                        cluster_id,
-                        is_paused,
-                        copied_acls,
-                        resynced,
-                        ..definition
-                    }
-            }) {
+        if let Some(existing) = existing.as_ref().map(|plan| &plan.definition) {
+            definition.cluster_id.clone_from(&existing.cluster_id);
+            return match definition.with_state_of(existing.clone()) == *existing {
                 true => Ok(MirrorChange {
                     name,
                     topics: Vec::new(),
@@ -139,18 +124,7 @@ impl Mirrors {
                 )?);
             }
             let edited = mirror.edited(decider, |current| {
-                let Definition {
-                    is_paused,
-                    copied_acls,
-                    resynced,
-                    ..
-                } = std::mem::take(current);
-                *current = Definition {
-                    is_paused,
-                    copied_acls,
-                    resynced,
-                    ..definition
-                };
+                *current = definition.with_state_of(std::mem::take(current));
             });
             records.extend(edited?.records);
             Ok(Decision {
@@ -163,7 +137,23 @@ impl Mirrors {
 
     /// Deletes a mirror whose topics are all promoted. They, their fences and the copied ACLs stay.
     pub(crate) async fn delete(&self, name: &str) -> Result<MirrorChange, MirrorError> {
-        let old = self.find(name)?.plan();
+        let mirror = self.find(name)?;
+        let image = self.context.shard.image();
+        let topics = mirror.topics(&image);
+        // The homes of groups end with the mirror, and only they tell which offsets still have to be lowered.
+        if topics
+            .iter()
+            .all(|linked| linked.link.phase == MirrorPhase::Promoted)
+            && topics.iter().any(|linked| linked.link.is_forced)
+        {
+            let unmoved = image
+                .mirrored_groups(name)
+                .filter(|(_, home)| *home == GroupHome::Source);
+            groups::take_all(&mirror, unmoved.map(|(group, _)| group))
+                .await
+                .map_err(MirrorError::Conflict)?;
+        }
+        let old = mirror.plan();
         self.context
             .change(|decider| decider.replace_mirror(name, Some(&old.stored), None))
             .await?;

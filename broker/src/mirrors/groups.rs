@@ -1,27 +1,32 @@
 //! Copies the offsets of the groups that this broker coordinates, and admits their members once they have
 //! stopped at the source.
 
+mod deciding;
+mod local;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
-use klamm_coordinator::request::{CommitPartition, CommitTopic, OffsetCommit, OffsetFetch};
-use klamm_coordinator::{GroupCoordinator, GroupError, OFFSETS_TOPIC, Reply, Request};
+use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::GroupHome;
-use klamm_mirror::handover::{Group, GroupSide, Handover, Occasion, Offsets};
-use klamm_mirror::report::{GroupOffsets, GroupReport};
-use klamm_model::BrokerId;
+use klamm_mirror::handover::{GroupSide, History, Occasion, PartitionSet};
+use klamm_mirror::report::{GroupReport, Subject};
+use klamm_model::{BrokerId, Instant};
 use klamm_source::ListedGroup;
 use klamm_storage::GroupId;
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::Mutex;
 
-use super::{Context, Mirror, Mirrors, pause, reports, within};
+use self::deciding::{SourceAnswer, decide};
+pub(super) use self::local::offsets_in;
+use super::{Mirror, Mirrors, pause, reports, within};
 use crate::controller::internal_topics::ensure_offsets_topic;
-use crate::coordinator::{place_of, topic_ids};
+use crate::coordinator::place_of;
 
 /// How often offsets are copied.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -30,6 +35,8 @@ const SOURCE_TIME: Duration = Duration::from_secs(3);
 /// How long a member waits for the group to become empty before it has to ask again, and how often the
 /// source is asked meanwhile.
 const JOIN_TIME: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(200));
+/// How long a coordinator may take to move a group.
+const TAKE_TIME: Duration = Duration::from_secs(6);
 /// The groups that are asked about at the same time.
 pub(super) const AT_ONCE: usize = 8;
 /// The most groups that are remembered as unknown to the source.
@@ -50,7 +57,9 @@ pub(super) struct Groups {
 #[derive(Default)]
 struct KnownGroup {
     report: GroupReport,
-    offsets: Option<Offsets>,
+    history: History,
+    /// When the source was asked for the newest answer that a decision has used.
+    asked_at: Instant,
 }
 
 impl Mirrors {
@@ -136,7 +145,7 @@ async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(),
                 .map(|()| at_source(mirror, group, None))?
                 .await
         };
-        match hand_over(mirror, group, occasion, asking).await {
+        match hand_over(mirror, group, occasion, None, asking).await {
             Ok(None) => return Ok(()),
             Ok(Some(_)) if purpose == Purpose::Join && clock.now() < deadline => {
                 tokio::time::sleep(JOIN_TIME.1).await
@@ -160,16 +169,38 @@ pub(super) fn coordinator(shard: &Shard, group: &str) -> Option<BrokerId> {
     )
 }
 
+/// Has the coordinator of each group [`take`] it.
+pub(super) async fn take_all(
+    mirror: &Rc<Mirror>,
+    groups: impl Iterator<Item = &str>,
+) -> Result<(), String> {
+    let each = groups.map(async |group| {
+        let coordinator = coordinator(mirror.shard(), group)
+            .ok_or_else(|| format!("{group} has no coordinator at the moment"))?;
+        let taken = reports::ask::<()>(
+            mirror,
+            coordinator,
+            Subject::Take(group.to_owned()),
+            TAKE_TIME,
+        );
+        taken
+            .await
+            .map_err(|reason| format!("{group} cannot move yet: {reason}"))
+    });
+    try_join_all(each).await.map(drop)
+}
+
 /// Moves a group here, whatever runs at the source.
 pub(super) async fn take(mirror: &Rc<Mirror>, group: &str) -> Result<(), String> {
-    hand_over(
+    let waits_for = hand_over(
         mirror,
         group,
         Occasion::Take,
+        None,
         at_source(mirror, group, None),
     )
-    .await
-    .map(drop)
+    .await?;
+    waits_for.map_or(Ok(()), Err)
 }
 
 async fn at_source(
@@ -180,154 +211,43 @@ async fn at_source(
     within(SOURCE_TIME, mirror.source()?.group(group, listed)).await
 }
 
-/// Decides about a group, and carries that out. Returns why its clients have to wait.
+/// Decides about a group, and carries that out. Returns why its clients have to wait. A round over all groups
+/// asks only once which partitions are `failing`.
 async fn hand_over(
     mirror: &Rc<Mirror>,
     id: &str,
     occasion: Occasion,
+    failing: Option<&PartitionSet>,
     asking: impl Future<Output = Result<GroupSide, String>>,
 ) -> Result<Option<String>, String> {
-    if decide(mirror, id, |group| group.decide_alone())
-        .await?
-        .is_some()
+    // After a forced promotion, nobody waits for a source that is probably lost.
+    if let Some(alone) = decide(mirror, id, occasion, None).await?
+        && (alone.home == Some(GroupHome::Here) || occasion != Occasion::Routine)
     {
-        return Ok(None);
+        return Ok(alone.waits_for);
     }
-    let source = asking.await;
-    let decided = decide(mirror, id, |group| {
-        Some(group.decide(source.as_ref().map_err(String::as_str), occasion))
-    })
-    .await;
-    let Handover {
-        home, waits_for, ..
-    } = decided?.unwrap_or_default();
-    let mut known = mirror.groups.known.borrow_mut();
-    if home.is_none() {
-        known.remove(id);
-        let mut strangers = mirror.groups.strangers.borrow_mut();
-        if occasion == Occasion::Use && strangers.len() < STRANGERS_MAX {
-            strangers.insert(id.to_owned());
+    let asked_at = mirror.shard().clock.now();
+    let group = asking.await;
+    let failing = match (failing, &group) {
+        (Some(failing), _) => failing,
+        (None, Ok(group)) if !group.offsets.is_empty() => {
+            &reports::failing_partitions(mirror).await
         }
-        return Ok(None);
-    }
-    let KnownGroup { report, offsets } = known.entry(id.to_owned()).or_default();
-    if occasion != Occasion::Routine || home == Some(GroupHome::Here) {
-        report.waits_for.clone_from(&waits_for);
-    }
-    if let Ok(source) = source {
-        let now = Some(mirror.shard().clock.wall().millis());
-        (report.topics, report.is_active_at_source) = (
-            source.topics().into_iter().map(str::to_owned).collect(),
-            source.has_members,
-        );
-        report.changed_at = now
-            .filter(|_| {
-                offsets
-                    .as_ref()
-                    .is_some_and(|before| *before != source.offsets)
-            })
-            .or(report.changed_at);
-        (report.copied_at, *offsets) = (now, Some(source.offsets));
-    }
-    Ok(waits_for)
-}
-
-async fn decide(
-    mirror: &Rc<Mirror>,
-    id: &str,
-    decision: impl FnOnce(Group<'_>) -> Option<Handover>,
-) -> Result<Option<Handover>, String> {
-    let _deciding = mirror.groups.deciding.lock().await;
-    let (image, context) = (mirror.shard().image(), &mirror.context);
-    let here = context
-        .coordinators
-        .read(id, |groups| side_of(context, groups, id))
-        .map_err(|error| error.to_string())?;
-    let Some(handover) = decision(Group {
-        image: &image,
-        mirror: &mirror.name,
-        id,
-        here: &here,
-    }) else {
+        (None, _) => &PartitionSet::new(),
+    };
+    let answer = SourceAnswer {
+        group,
+        asked_at,
+        failing,
+    };
+    let Some(handover) = decide(mirror, id, occasion, Some(&answer)).await? else {
         return Ok(None);
     };
-    // After a crash between the two steps, the group's home must be the source: then they are repeated.
-    let is_moving = handover.home != image.home_of(&mirror.name, id);
-    if is_moving && handover.home == Some(GroupHome::Source) {
-        reports::record_home(mirror, id, handover.home).await?;
+    let mut strangers = mirror.groups.strangers.borrow_mut();
+    if handover.home.is_none() && occasion == Occasion::Use && strangers.len() < STRANGERS_MAX {
+        strangers.insert(id.to_owned());
     }
-    commit(context, id, &handover.commit)
-        .await
-        .map_err(|error| format!("the offsets of {id} cannot be committed: {error}"))?;
-    if is_moving && handover.home != Some(GroupHome::Source) {
-        reports::record_home(mirror, id, handover.home).await?;
-        tracing::info!(
-            mirror = mirror.name,
-            group = id,
-            has_moved = handover.home.is_some(),
-            "the group's offsets are no longer copied"
-        );
-    }
-    Ok(Some(handover))
-}
-
-fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide {
-    let fetch = OffsetFetch {
-        group_id: id.to_owned(),
-        member: None,
-        topics: None,
-        require_stable: false,
-    };
-    let topics = groups
-        .fetch_offsets(&fetch, topic_ids(&context.shard))
-        .into_iter()
-        .map(|topic| {
-            let offsets = topic.partitions.into_iter().filter_map(|(index, found)| {
-                found.ok()?.map(|one| (index, (one.offset, one.metadata)))
-            });
-            (topic.name, offsets.collect())
-        });
-    GroupSide {
-        has_members: groups.has_members(id),
-        offsets: topics.collect(),
-        ..GroupSide::default()
-    }
-}
-
-async fn commit(context: &Context, id: &str, offsets: &Offsets) -> Result<(), GroupError> {
-    if offsets.is_empty() {
-        return Ok(());
-    }
-    let id_of = topic_ids(&context.shard);
-    let topics = offsets.iter().map(|(name, offsets)| {
-        // The source's epochs mean nothing here.
-        let partitions = offsets
-            .iter()
-            .map(|(partition, (offset, metadata))| CommitPartition {
-                partition: *partition,
-                offset: *offset,
-                leader_epoch: -1,
-                metadata: Some(metadata.clone()),
-            });
-        CommitTopic {
-            name: name.clone(),
-            topic_id: id_of(name),
-            partitions: partitions.collect(),
-        }
-    });
-    let (sender, reply) = oneshot::channel();
-    let request = Request::OffsetCommit(OffsetCommit::anonymous(id, topics.collect()));
-    context
-        .coordinators
-        .request(request, move |reply| drop(sender.send(reply)));
-    let Ok(Reply::OffsetCommit(topics)) = reply.await else {
-        return Err(GroupError::UnknownServerError);
-    };
-    topics?
-        .iter()
-        .flat_map(|topic| &topic.partitions)
-        .find_map(|(_, error)| *error)
-        .map_or(Ok(()), Err)
+    Ok(handover.waits_for)
 }
 
 /// Copies offsets until the mirror is deleted.
@@ -345,7 +265,7 @@ pub(super) async fn copy_all(mirror: &Rc<Mirror>) {
     let mut ids = BTreeSet::from_iter(image.mirrored_groups(&mirror.name).map(|(id, _)| id));
     for id in ids.iter().filter(|id| is_here(id)) {
         // A failure is found again below.
-        decide(mirror, id, |group| group.decide_alone()).await.ok();
+        decide(mirror, id, Occasion::Routine, None).await.ok();
     }
     let listed = async { within(SOURCE_TIME, mirror.source()?.groups()).await }.await;
     mirror.groups.strangers.take();
@@ -359,21 +279,22 @@ pub(super) async fn copy_all(mirror: &Rc<Mirror>) {
     }
     let listed = BTreeMap::from_iter(listed.iter().map(|group| (group.id.as_str(), group)));
     ids.extend(listed.keys());
+    ids.retain(|id| is_here(id));
+    let failing = match ids.is_empty() {
+        true => PartitionSet::new(),
+        false => reports::failing_partitions(mirror).await,
+    };
     let problem = RefCell::new(None);
-    let copying = stream::iter(ids.into_iter().filter(|id| is_here(id))).for_each_concurrent(
-        AT_ONCE,
-        async |id| {
-            let asking = async {
-                let found = at_source(mirror, id, listed.get(id).copied()).await;
-                found.inspect_err(|reason| {
-                    drop(problem.replace(Some(format!("group {id}: {reason}"))))
-                })
-            };
-            if let Err(reason) = hand_over(mirror, id, Occasion::Routine, asking).await {
-                problem.replace(Some(reason));
-            }
-        },
-    );
+    let copying = stream::iter(ids).for_each_concurrent(AT_ONCE, async |id| {
+        let asking = async {
+            let found = at_source(mirror, id, listed.get(id).copied()).await;
+            found.inspect_err(|reason| drop(problem.replace(Some(format!("group {id}: {reason}")))))
+        };
+        if let Err(reason) = hand_over(mirror, id, Occasion::Routine, Some(&failing), asking).await
+        {
+            problem.replace(Some(reason));
+        }
+    });
     copying.await;
     mirror.groups.problem.replace(problem.take());
 }
@@ -395,31 +316,4 @@ pub(super) fn reports(mirror: &Mirror) -> Vec<GroupReport> {
         has_members.is_ok()
     });
     reports
-}
-
-/// The offsets in these topics, of all groups that this broker coordinates.
-pub(super) fn offsets_in(
-    context: &Context,
-    topics: &[String],
-) -> Result<Vec<GroupOffsets>, GroupError> {
-    let all = context.coordinators.read_all(|groups| {
-        let each = groups
-            .list_groups(&[], &[])
-            .into_iter()
-            .filter_map(|listed| {
-                let GroupSide {
-                    has_members,
-                    mut offsets,
-                    ..
-                } = side_of(context, groups, &listed.group_id);
-                offsets.retain(|topic, _| topics.contains(topic));
-                (!offsets.is_empty()).then_some(GroupOffsets {
-                    group: listed.group_id,
-                    has_members,
-                    offsets,
-                })
-            });
-        each.collect::<Vec<_>>()
-    });
-    Ok(all?.into_iter().flatten().collect())
 }

@@ -14,6 +14,7 @@ use klamm_data_plane::tasks;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Fence, GroupHome, MetadataRecord, MirrorPhase, Refusal};
 use klamm_mirror::Query;
+use klamm_mirror::handover::PartitionSet;
 use klamm_mirror::promotion::{Conditions, QUIET};
 use klamm_mirror::report::{BrokerReport, Depth, PartitionReport, Reports, Subject};
 use klamm_mirror::status::Inputs;
@@ -175,6 +176,15 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], depth: Depth)
     reports
 }
 
+/// The partitions that are failing or stopped, as far as their leaders answer.
+pub(super) async fn failing_partitions(mirror: &Rc<Mirror>) -> PartitionSet {
+    let answers = ask_all::<PartitionSet>(mirror, &Subject::Failing, ANSWER_TIME.0).await;
+    answers
+        .into_iter()
+        .flat_map(|(_, failing)| failing.unwrap_or_default())
+        .collect()
+}
+
 /// Has the controller record where a group runs, and waits until this broker knows it.
 pub(super) async fn record_home(
     mirror: &Rc<Mirror>,
@@ -228,6 +238,14 @@ async fn answer(mirror: &Rc<Mirror>, subject: Subject) -> Result<Bytes, String> 
             });
             recorded.await.map_err(|error| error.to_string())?;
             encoded(&context.controller.applied_offset().get())
+        }
+        Subject::Failing => {
+            let mut failing = mirror.leading.all();
+            failing.retain(|led| {
+                led.state.borrow().problem.is_some()
+                    && led.phase().is_some_and(MirrorPhase::is_mirror)
+            });
+            encoded(&Vec::from_iter(failing.iter().map(|led| &led.key)))
         }
         Subject::Take(group) => encoded(&groups::take(mirror, &group).await?),
         Subject::Offsets(topics) => {
@@ -375,6 +393,7 @@ pub(super) fn of_partition(
         epoch: led.epoch.0,
         end: driver.staged_offset().get(),
         committed: driver.committed_offset().get(),
+        source_start: state.progress.source_start.map(Offset::get),
         source_end: state.progress.source_end.map(Offset::get),
         sealed_at: source_end.filter(|_| state.is_confirmed).map(Offset::get),
         complete_at: state.progress.complete_at.map(|at| at.millis()),

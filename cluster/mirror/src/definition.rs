@@ -39,6 +39,8 @@ pub struct Definition {
     pub settings: Configs,
     /// Whether an operator has paused the mirror.
     pub is_paused: bool,
+    /// Whether the source is a Klamm cluster that has taken topics over from this one.
+    pub is_standby: bool,
     /// The ACLs that the mirror has created. It removes no others.
     pub copied_acls: BTreeSet<AclEntry>,
     /// The settings of topics that `resync` has deleted, until they are created again.
@@ -51,6 +53,18 @@ impl Definition {
         ["retention.ms", "retention.bytes"]
             .iter()
             .any(|name| self.settings.contains_key(*name))
+    }
+
+    /// These options, with everything that the running mirror has noted in `current`.
+    #[must_use]
+    pub fn with_state_of(self, current: Self) -> Self {
+        Self {
+            is_paused: current.is_paused,
+            is_standby: current.is_standby,
+            copied_acls: current.copied_acls,
+            resynced: current.resynced,
+            ..self
+        }
     }
 
     /// Compiles the regular expressions.

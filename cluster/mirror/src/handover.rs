@@ -1,15 +1,60 @@
 //! Decides when the offsets of a group are copied, and when the group moves.
 //!
 //! A group has one home. While that is the source, members that want to join here wait until the group is
-//! empty there. Offsets are not capped at the mirror's end, because that would repeat records.
+//! empty there.
+//!
+//! Invariant: no group skips a record that this cluster has. So a group starts here only with offsets that
+//! lie within the copy: see [`Group::fit_into_copy`].
+
+mod history;
+mod limits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_metadata::{GroupHome, MetadataImage, MirrorLink};
+use klamm_metadata::{GroupHome, MetadataImage, MirrorLink, MirrorPhase};
 use klamm_model::PartitionIndex;
+
+pub use self::history::{History, LastChange};
 
 /// The offset and the metadata of each partition, by topic.
 pub type Offsets = BTreeMap<String, BTreeMap<i32, (i64, String)>>;
+
+/// Partitions, each as its topic and number.
+pub type PartitionSet = BTreeSet<(String, i32)>;
+
+/// One element of [`Offsets`].
+#[derive(Clone, Copy, Debug)]
+struct Position<'a> {
+    topic: &'a str,
+    partition: i32,
+    offset: i64,
+    metadata: &'a str,
+}
+
+impl Position<'_> {
+    /// The offset of the same partition in other offsets.
+    fn offset_in(&self, offsets: &Offsets) -> Option<i64> {
+        Some(offsets.get(self.topic)?.get(&self.partition)?.0)
+    }
+
+    fn insert_into(self, offsets: &mut Offsets) {
+        let partitions = offsets.entry(self.topic.to_owned()).or_default();
+        partitions.insert(self.partition, (self.offset, self.metadata.to_owned()));
+    }
+}
+
+fn positions(offsets: &Offsets) -> impl Iterator<Item = Position<'_>> {
+    offsets.iter().flat_map(|(topic, partitions)| {
+        partitions
+            .iter()
+            .map(|(partition, (offset, metadata))| Position {
+                topic,
+                partition: *partition,
+                offset: *offset,
+                metadata,
+            })
+    })
+}
 
 /// A group in one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,6 +96,8 @@ pub enum Occasion {
 pub struct Handover {
     /// The offsets to commit here first.
     pub commit: Offsets,
+    /// The copied offsets that clients may use from now on. They have yet to be [checked](Group::fit_into_copy).
+    pub unchecked: Offsets,
     /// The home afterwards; `None` if the mirror does not know the group.
     pub home: Option<GroupHome>,
     /// Why the client has to wait.
@@ -68,96 +115,163 @@ pub struct Group<'a> {
     pub id: &'a str,
     /// Its state in this cluster.
     pub here: &'a GroupSide,
+    /// The mirror's partitions that are failing or stopped. The source may have other records at their offsets.
+    pub failing: &'a PartitionSet,
+    /// Where the group has last committed, if it has moved here.
+    pub last_change: LastChange,
+}
+
+/// How the source's offsets of a group differ from those here.
+#[derive(Default)]
+struct Differences {
+    /// The source's offsets that can be copied.
+    changed: Offsets,
+    /// Those of them for which there is no offset here.
+    missing: Offsets,
+    /// Whether an offset here is higher.
+    is_ahead_here: bool,
+    /// A failing partition whose offset is left out.
+    left_out: Option<String>,
 }
 
 impl Group<'_> {
     /// The decision that needs no source, if there is one: the group runs here already, or one of its topics
     /// was promoted by force.
-    pub fn decide_alone(&self) -> Option<Handover> {
-        let is_forced = self
-            .here
-            .offsets
-            .keys()
-            .any(|topic| self.link(topic).is_some_and(is_forced));
-        let is_mirrored = self.image.home_of(self.mirror, self.id) == Some(GroupHome::Source);
-        (is_mirrored && (is_forced || self.here.has_members)).then(|| Handover {
-            commit: if self.here.has_members {
-                Offsets::new()
-            } else {
-                self.capped()
-            },
-            home: Some(GroupHome::Here),
-            waits_for: None,
+    pub fn decide_alone(&self, occasion: Occasion) -> Option<Handover> {
+        if self.home() != Some(GroupHome::Source) {
+            return None;
+        }
+        if self.here.has_members {
+            return Some(Handover::at(GroupHome::Here));
+        }
+        if !self.reads_forced_topic() {
+            return None;
+        }
+        let commit = self.beyond_forced_ends();
+        // Its other topics may be forced later. Their offsets are lowered only while its home is the source.
+        Some(match occasion == Occasion::Routine && self.needs_source() {
+            true => Handover::copying(commit),
+            false => self.arriving(commit),
         })
     }
 
     /// The decision with the group's state at the source, or the reason why that is unknown.
     pub fn decide(&self, source: Result<&GroupSide, &str>, occasion: Occasion) -> Handover {
-        let home = self.image.home_of(self.mirror, self.id);
-        let staying = Handover {
-            home,
-            ..Handover::default()
+        let source = match source {
+            Ok(source) => source,
+            Err(reason) => return self.decide_without_answer(reason, occasion),
         };
-        let moved = Handover {
-            home: Some(GroupHome::Here),
-            ..Handover::default()
-        };
-        let source = match (source, occasion, home) {
-            (Ok(source), ..) => source,
-            (Err(_), Occasion::Take, _) => return moved,
-            (Err(_), Occasion::Use, Some(GroupHome::Source)) if !self.needs_source() => {
-                return moved;
-            }
-            (Err(reason), Occasion::Use, Some(GroupHome::Source)) => {
-                return Handover {
-                    waits_for: Some(format!("the source cannot be asked: {reason}")),
-                    ..staying
-                };
-            }
-            (Err(_), ..) => return staying,
-        };
-        let (commit, is_ahead_here, is_new_here) = self.differences(source);
+        let differences = self.differences(source);
         let topics = source.topics();
         let reads_mirror = topics.iter().any(|topic| self.is_mirror(topic));
-        let copied = |home| Handover {
-            commit: commit.clone(),
-            home: Some(home),
-            waits_for: None,
-        };
-        let waiting = |reason| Handover {
-            waits_for: Some(reason),
-            ..copied(GroupHome::Source)
-        };
-        let is_in_use_here = self.here.has_members || is_ahead_here;
-        match (home, occasion) {
-            (None, Occasion::Routine | Occasion::Use) if !reads_mirror => staying,
-            (None, _) if is_in_use_here => moved,
-            (None | Some(GroupHome::Source), Occasion::Take) => copied(GroupHome::Here),
-            (Some(_), Occasion::Routine) if topics.is_empty() && !source.has_members => {
-                Handover::default()
-            }
-            (None | Some(GroupHome::Source), Occasion::Routine) => copied(GroupHome::Source),
-            (None | Some(GroupHome::Source), Occasion::Use) => match topics
-                .iter()
-                .find(|topic| self.image.topic(topic).is_none())
+        // Copied offsets outlive a deleted group. If it is created again, they must not count as progress here.
+        let is_gone = topics.is_empty()
+            && !source.has_members
+            && !self.here.offsets.keys().any(|topic| self.is_mirror(topic));
+        match (self.home(), occasion) {
+            (None, Occasion::Routine | Occasion::Use) if !reads_mirror => Handover::default(),
+            (None, _)
+                if self.here.has_members
+                    || differences.is_ahead_here
+                    || self.has_read_after_force() =>
             {
-                _ if source.has_members => {
-                    waiting("the group has members at the source".to_owned())
-                }
-                Some(topic) => waiting(format!("the group reads {topic}, which is not mirrored")),
-                None => copied(GroupHome::Here),
-            },
-            // A group returns only if none of its progress here is lost.
+                Handover::at(GroupHome::Here)
+            }
+            (Some(_), Occasion::Routine) if is_gone => Handover::default(),
             (Some(GroupHome::Here), Occasion::Routine)
-                if reads_mirror
-                    && !is_in_use_here
-                    && !commit.is_empty()
-                    && (source.has_members || is_new_here) =>
+                if reads_mirror && !self.here.has_members =>
             {
-                copied(GroupHome::Source)
+                self.decide_return(source, differences)
             }
-            (Some(GroupHome::Here), _) => staying,
+            (Some(GroupHome::Here), _) => Handover::at(GroupHome::Here),
+            (None | Some(GroupHome::Source), Occasion::Routine) => {
+                Handover::copying(differences.changed)
+            }
+            (None | Some(GroupHome::Source), Occasion::Take) => self.arriving(differences.changed),
+            (None | Some(GroupHome::Source), Occasion::Use) => {
+                match self.reason_to_wait(source, &differences) {
+                    None => self.arriving(differences.changed),
+                    waits_for => Handover {
+                        waits_for,
+                        ..Handover::copying(differences.changed)
+                    },
+                }
+            }
         }
+    }
+
+    fn decide_without_answer(&self, reason: &str, occasion: Occasion) -> Handover {
+        match (self.home(), occasion) {
+            (Some(GroupHome::Source), Occasion::Use) if self.needs_source() => Handover {
+                waits_for: Some(format!("the source cannot be asked: {reason}")),
+                ..Handover::at(GroupHome::Source)
+            },
+            (Some(GroupHome::Source), Occasion::Use | Occasion::Take) => {
+                self.arriving(Offsets::new())
+            }
+            (home, _) => Handover {
+                home,
+                ..Handover::default()
+            },
+        }
+    }
+
+    fn reason_to_wait(&self, source: &GroupSide, differences: &Differences) -> Option<String> {
+        if source.has_members {
+            return Some("the group has members at the source".to_owned());
+        }
+        if let Some(topic) = source
+            .topics()
+            .into_iter()
+            .find(|topic| self.image.topic(topic).is_none())
+        {
+            return Some(format!("the group reads {topic}, which is not mirrored"));
+        }
+        let partition = differences.left_out.as_ref()?;
+        Some(format!(
+            "the group reads {partition}, which is not being copied"
+        ))
+    }
+
+    /// For a group that has moved here, and has no members. It returns only if none of its progress here is lost.
+    fn decide_return(&self, source: &GroupSide, differences: Differences) -> Handover {
+        let Differences {
+            changed,
+            missing,
+            is_ahead_here,
+            ..
+        } = differences;
+        let runs_at_source = match self.last_change {
+            LastChange::OnlyAtSource => true,
+            LastChange::AtSource => !is_ahead_here,
+            // Higher offsets at the source alone prove nothing: an operator may have rewound the group here.
+            LastChange::Here => !is_ahead_here && (source.has_members || changed == missing),
+        };
+        if runs_at_source && !changed.is_empty() && !self.has_read_after_force() {
+            return Handover::copying(changed);
+        }
+        // After `resync`, the group would begin that topic as `auto.offset.reset` says.
+        Handover {
+            commit: missing.clone(),
+            unchecked: missing,
+            ..Handover::at(GroupHome::Here)
+        }
+    }
+
+    /// The group moves here, with the offsets that were copied earlier and those in `commit`.
+    fn arriving(&self, commit: Offsets) -> Handover {
+        let mut unchecked = self.here.offsets.clone();
+        unchecked.retain(|topic, _| self.link(topic).is_some());
+        positions(&commit).for_each(|position| position.insert_into(&mut unchecked));
+        Handover {
+            commit,
+            unchecked,
+            ..Handover::at(GroupHome::Here)
+        }
+    }
+
+    fn home(&self) -> Option<GroupHome> {
+        self.image.home_of(self.mirror, self.id)
     }
 
     fn link(&self, topic: &str) -> Option<&MirrorLink> {
@@ -180,53 +294,78 @@ impl Group<'_> {
         }
     }
 
-    /// The source's offsets that differ from those here, whether one of those here is higher, and whether
-    /// there are none here.
-    fn differences(&self, source: &GroupSide) -> (Offsets, bool, bool) {
-        let (mut differing, mut is_ahead, mut is_new) = (Offsets::new(), false, true);
-        for (topic, offsets) in &source.offsets {
-            let Some(link) = self
-                .link(topic)
-                .filter(|link| !is_forced(link) && !link.translates)
-            else {
+    fn differences(&self, source: &GroupSide) -> Differences {
+        let mut differences = Differences::default();
+        for mut theirs in positions(&source.offsets) {
+            let Some(link) = self.link(theirs.topic) else {
                 continue;
             };
-            for (index, theirs) in offsets {
-                let ours = self
-                    .here
-                    .offsets
-                    .get(topic)
-                    .and_then(|offsets| offsets.get(index));
-                is_ahead |= ours.is_some_and(|ours| ours.0 > theirs.0);
-                is_new &= ours.is_none();
-                if ours != Some(theirs) && link.partition(PartitionIndex(*index)).is_some() {
-                    differing
-                        .entry(topic.clone())
-                        .or_default()
-                        .insert(*index, theirs.clone());
-                }
+            let is_translated = link.phase == MirrorPhase::Stopped && link.translates;
+            if is_forced(link)
+                || is_translated
+                || link.partition(PartitionIndex(theirs.partition)).is_none()
+            {
+                continue;
             }
+            let ours = self
+                .here
+                .offsets
+                .get(theirs.topic)
+                .and_then(|offsets| offsets.get(&theirs.partition));
+            if let Some(end) = self.shared_end(theirs) {
+                theirs.offset = theirs
+                    .offset
+                    .min(ours.map_or(end, |(offset, _)| end.max(*offset)));
+            }
+            match ours {
+                None => theirs.insert_into(&mut differences.missing),
+                Some((offset, metadata))
+                    if *offset == theirs.offset && metadata == theirs.metadata =>
+                {
+                    continue;
+                }
+                Some((offset, _))
+                    if *offset < theirs.offset
+                        && self
+                            .failing
+                            .contains(&(theirs.topic.to_owned(), theirs.partition)) =>
+                {
+                    differences.left_out = Some(format!("{}-{}", theirs.topic, theirs.partition));
+                    continue;
+                }
+                Some((offset, _)) => differences.is_ahead_here |= *offset > theirs.offset,
+            }
+            theirs.insert_into(&mut differences.changed);
         }
-        (differing, is_ahead, is_new)
+        differences
     }
 
-    /// The offsets that are beyond the end of a forced promotion. Those offsets get new records.
-    fn capped(&self) -> Offsets {
-        let mut capped = Offsets::new();
-        for (topic, offsets) in &self.here.offsets {
-            for (index, (offset, metadata)) in offsets {
-                let end = self
-                    .link(topic)
-                    .and_then(|link| link.partition(PartitionIndex(*index))?.end);
-                if let Some(end) = end.filter(|end| end.get() < *offset) {
-                    capped
-                        .entry(topic.clone())
-                        .or_default()
-                        .insert(*index, (end.get(), metadata.clone()));
-                }
-            }
+    fn reads_forced_topic(&self) -> bool {
+        self.here
+            .offsets
+            .keys()
+            .any(|topic| self.link(topic).is_some_and(is_forced))
+    }
+
+    /// For a group whose offsets here are its own. They would be lowered if its home became the source.
+    fn has_read_after_force(&self) -> bool {
+        !self.beyond_forced_ends().is_empty()
+    }
+}
+
+impl Handover {
+    fn at(home: GroupHome) -> Self {
+        Self {
+            home: Some(home),
+            ..Self::default()
         }
-        capped
+    }
+
+    fn copying(commit: Offsets) -> Self {
+        Self {
+            commit,
+            ..Self::at(GroupHome::Source)
+        }
     }
 }
 

@@ -11,6 +11,8 @@ use crate::fence::MARKER_BYTES;
 /// How far a partition is behind its source.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
+    /// The source's log start in the last response.
+    pub source_start: Option<Offset>,
     /// The source's high watermark in the last response.
     pub source_end: Option<Offset>,
     /// The latest time whose records are all here.

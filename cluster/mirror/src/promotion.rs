@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use klamm_metadata::{Fence, GroupHome, TopicImage};
-use klamm_model::{Offset, Timestamp};
+use klamm_metadata::{Fence, GroupHome, MirrorLink, TopicImage};
+use klamm_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::report::{GroupReport, PartitionReport, Reports};
 use crate::some_of;
@@ -129,6 +129,31 @@ impl Conditions {
         }
         obstacles
     }
+}
+
+/// Names the groups with unread records that the source has, and that `--since` has left out.
+pub fn unread_before_start(
+    topic: &TopicImage,
+    link: &MirrorLink,
+    reports: &Reports,
+) -> Option<String> {
+    let is_left_out = |(name, index): &(String, i32)| {
+        let source_start = reports
+            .leader(name, *index)
+            .and_then(|leader| leader.source_start);
+        let start = link
+            .partition(PartitionIndex(*index))
+            .map(|linked| linked.start.get());
+        name == topic.name.as_str() && source_start.is_some() && source_start < start
+    };
+    let groups = reports
+        .groups()
+        .filter(|group| group.before_start.iter().any(is_left_out));
+    let groups = Vec::from_iter(groups.map(|group| &group.group));
+    (!groups.is_empty()).then(|| format!(
+            "groups have unread records before the start of the copy, which `resync` copies and `take` gives up: {}",
+        some_of(groups)
+    ))
 }
 
 /// Why a step cannot end now.

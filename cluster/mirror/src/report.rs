@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::handover::Offsets;
+use crate::handover::{Offsets, PartitionSet};
 
 /// A request about a mirror.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -31,6 +31,8 @@ pub enum Subject {
     Offsets(Vec<String>),
     /// A leader maps offsets of its partition to those that `revert --translate` has given the records.
     Translate(String, i32, Vec<i64>),
+    /// The [`PartitionSet`] of those that are led there, and are failing or stopped.
+    Failing,
 }
 
 /// What a broker does for a report.
@@ -95,6 +97,8 @@ pub struct PartitionReport {
     pub end: i64,
     /// The offset below which a majority has synced the log.
     pub committed: i64,
+    /// The source's log start.
+    pub source_start: Option<i64>,
     /// The source's high watermark.
     pub source_end: Option<i64>,
     /// The source's log end, if it was asked for this report and its log continues this one.
@@ -145,6 +149,8 @@ pub struct GroupReport {
     pub copied_at: Option<i64>,
     /// Why the last member that wanted to join has to wait.
     pub waits_for: Option<String>,
+    /// The partitions whose copy begins after its offset, while its home is the source.
+    pub before_start: PartitionSet,
 }
 
 /// The offsets of a group in this cluster.

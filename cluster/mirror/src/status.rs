@@ -10,7 +10,7 @@ use klamm_model::Offset;
 
 use crate::Definition;
 use crate::fence::{SIZE_SETTING, is_size_fence};
-use crate::promotion::Conditions;
+use crate::promotion::{Conditions, unread_before_start};
 use crate::report::{GroupReport, PartitionReport, Reports};
 
 /// The names of the fences, in commands and responses.
@@ -93,8 +93,11 @@ impl Inputs<'_> {
             TopicState::Paused => vec!["the mirror is paused".to_owned()],
             _ if link.phase == MirrorPhase::Stopped => vec![link.note.clone()],
             _ if link.phase == MirrorPhase::Following => {
-                self.conditions
-                    .obstacles(topic, &groups_at_source, self.reports)
+                let mut obstacles =
+                    self.conditions
+                        .obstacles(topic, &groups_at_source, self.reports);
+                obstacles.extend(unread_before_start(topic, link, self.reports));
+                obstacles
             }
             _ => Vec::new(),
         };

@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::forcing::ForcedTopic;
-use klamm_mirror::promotion::{Conditions, QUIET};
+use klamm_mirror::promotion::{Conditions, QUIET, unread_before_start};
 use klamm_mirror::report::Depth;
 use klamm_mirror::some_of;
 use klamm_mirror::status::{FENCES, Inputs};
@@ -104,16 +104,7 @@ impl Order<'_> {
                 }
             }
         }
-        let reports = reports::gather(
-            self.mirror,
-            &fences::names(topics),
-            if fence == Fence::Switch {
-                Depth::Known
-            } else {
-                Depth::Groups
-            },
-        )
-        .await;
+        let reports = reports::gather(self.mirror, &fences::names(topics), Depth::Groups).await;
         let (shard, plan) = (self.mirror.shard(), self.mirror.plan());
         let conditions = Conditions {
             quiet: self.command.quiet_ms.map_or(QUIET, Duration::from_millis),
@@ -186,6 +177,8 @@ impl Order<'_> {
                 source_ends: &source_ends,
             };
             missing.extend(forced.missing_records(now));
+            let unread = unread_before_start(&linked.topic, &linked.link, &reports);
+            missing.extend(unread.map(|groups| format!("{}: {groups}", linked.topic.name)));
             if forced.is_source_in_use() {
                 in_use.push(linked.name());
             }

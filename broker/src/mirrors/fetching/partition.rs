@@ -235,6 +235,7 @@ impl FollowedPartition {
         let mut state = self.led.state.borrow_mut();
         (state.is_confirmed, state.damages) = (true, 0);
         state.aborted.extend(next.aborted);
+        state.progress.source_start = fetched.log_start;
         let Some(source_end) = fetched.high_watermark else {
             return Ok(0.0);
         };

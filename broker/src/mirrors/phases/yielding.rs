@@ -96,7 +96,13 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
             .iter()
             .map(|topic| adopted(mirror, decider.image, topic, yielding))
             .collect();
-        decider.replace_links(&changes)
+        let mut decision = decider.replace_links(&changes)?;
+        decision.records.extend(
+            mirror
+                .edited(decider, |definition| definition.is_standby = true)?
+                .records,
+        );
+        Ok(decision)
     });
     if let Err(error) = begun.await {
         tracing::warn!(mirror = mirror.name, %error, "a switch cannot begin at the moment");
@@ -192,5 +198,7 @@ impl Step<'_> {
 
 fn own_again(link: &mut MirrorLink, note: &str) {
     (link.phase, link.note) = (MirrorPhase::Promoted, note.to_owned());
-    (link.fence, link.fence_state) = (Fence::None, FenceState::Absent);
+    // The other cluster still follows this one, as after a switch to here.
+    link.fence = Fence::Switch;
+    link.fence_state = FenceState::Set;
 }

@@ -5,7 +5,7 @@ use klamm_metadata::{MetadataRecord, MirrorPhase};
 
 use super::Occasion::{Routine, Take, Use};
 use super::*;
-use crate::testing::image;
+use crate::testing::{image, reports};
 
 fn side(has_members: bool, topic: &str, offset: Option<i64>) -> GroupSide {
     let offsets = offset.map(|offset| {
@@ -32,8 +32,31 @@ fn active(offset: i64) -> GroupSide {
 /// The offset that is committed, the new home, and whether the client waits.
 type Outcome = (Option<i64>, Option<GroupHome>, bool);
 
+/// The state of this cluster. The copy of `orders` ends at offset 100.
+struct Situation {
+    image: MetadataImage,
+    failing: PartitionSet,
+    last_change: LastChange,
+}
+
+fn situation(phase: MirrorPhase, is_forced: bool) -> Situation {
+    Situation {
+        image: image(phase, is_forced),
+        failing: PartitionSet::new(),
+        last_change: LastChange::Here,
+    }
+}
+
+fn following() -> Situation {
+    situation(MirrorPhase::Following, false)
+}
+
 fn check_in(
-    mut image: MetadataImage,
+    Situation {
+        mut image,
+        failing,
+        last_change,
+    }: Situation,
     home: Option<GroupHome>,
     here: GroupSide,
     source: Option<GroupSide>,
@@ -51,10 +74,17 @@ fn check_in(
         mirror: "old",
         id: "g",
         here: &here,
+        failing: &failing,
+        last_change,
     };
     let decided = group
-        .decide_alone()
+        .decide_alone(occasion)
         .unwrap_or_else(|| group.decide(source.as_ref().ok_or("down"), occasion));
+    let decided = group.fit_into_copy(
+        decided,
+        occasion,
+        &reports(|report| report.source_start = Some(0)),
+    );
     (
         decided.commit.get("orders").map(|offsets| offsets[&0].0),
         decided.home,
@@ -68,13 +98,7 @@ fn check(
     source: Option<GroupSide>,
     occasion: Occasion,
 ) -> Outcome {
-    check_in(
-        image(MirrorPhase::Following, false),
-        home,
-        here,
-        source,
-        occasion,
-    )
+    check_in(following(), home, here, source, occasion)
 }
 
 #[test]
@@ -121,7 +145,12 @@ fn groups_of_other_topics_are_left_alone_or_wait() {
         (None, Some(Source), true)
     );
     assert_eq!(
-        check(Some(Source), idle(20), Some(GroupSide::default()), Routine),
+        check(
+            Some(Source),
+            GroupSide::default(),
+            Some(GroupSide::default()),
+            Routine
+        ),
         (None, None, false)
     );
 }
@@ -152,7 +181,7 @@ fn progress_in_this_cluster_is_never_overwritten() {
 
 #[test]
 fn after_a_promotion_the_source_is_not_needed() {
-    let promoted = |is_forced| image(MirrorPhase::Promoted, is_forced);
+    let promoted = |is_forced| situation(MirrorPhase::Promoted, is_forced);
     assert_eq!(
         check_in(promoted(false), Some(Source), idle(90), None, Use),
         (None, Some(Here), false)
@@ -176,5 +205,117 @@ fn after_a_promotion_the_source_is_not_needed() {
             Routine
         ),
         (None, Some(Here), false)
+    );
+}
+
+#[test]
+fn a_group_that_is_deleted_at_the_source_keeps_its_home_while_it_has_copied_offsets() {
+    assert_eq!(
+        check(Some(Source), idle(20), Some(GroupSide::default()), Routine),
+        (None, Some(Source), false)
+    );
+}
+
+#[test]
+fn a_group_never_starts_beyond_the_end_of_the_copy() {
+    assert_eq!(
+        check(Some(Source), idle(20), Some(idle(130)), Use),
+        (Some(130), Some(Source), true)
+    );
+    assert_eq!(
+        check(Some(Source), idle(20), Some(idle(130)), Take),
+        (Some(100), Some(Here), false)
+    );
+    assert_eq!(
+        check(Some(Source), idle(130), None, Take),
+        (Some(100), Some(Here), false)
+    );
+    let promoted = situation(MirrorPhase::Promoted, false);
+    assert_eq!(
+        check_in(promoted, Some(Source), idle(90), Some(idle(130)), Use),
+        (Some(100), Some(Here), false)
+    );
+}
+
+#[test]
+fn a_group_with_unread_records_before_the_copy_waits_until_it_is_taken() {
+    let check = |occasion| {
+        let mut situation = following();
+        let mut link = MirrorLink::clone(situation.image.link_of("orders").unwrap());
+        link.partitions[0].start = klamm_model::Offset::new(50);
+        let id = situation.image.topic("orders").unwrap().id;
+        situation
+            .image
+            .apply(&MetadataRecord::link(id, Some(&link.into())))
+            .unwrap();
+        check_in(situation, Some(Source), idle(10), Some(idle(10)), occasion)
+    };
+    assert_eq!(check(Use), (None, Some(Source), true));
+    assert_eq!(check(Take), (Some(50), Some(Here), false));
+}
+
+#[test]
+fn offsets_do_not_advance_in_a_partition_that_may_have_diverged() {
+    let check = |offset, occasion| {
+        let failing = PartitionSet::from([("orders".to_owned(), 0)]);
+        check_in(
+            Situation {
+                failing,
+                ..following()
+            },
+            Some(Source),
+            idle(20),
+            Some(idle(offset)),
+            occasion,
+        )
+    };
+    assert_eq!(check(90, Routine), (None, Some(Source), false));
+    assert_eq!(check(90, Use), (None, Some(Source), true));
+    assert_eq!(check(10, Routine), (Some(10), Some(Source), false));
+}
+
+#[test]
+fn a_group_without_members_returns_when_it_commits_at_the_source() {
+    // Each pair has the offset here, and that at the source.
+    let home_after = |seen: &[(i64, i64)]| {
+        let mut history = History::default();
+        history.note_arrival();
+        for (here, source) in seen {
+            history.observe(&idle(*here).offsets, &idle(*source).offsets);
+        }
+        let (here, source) = seen[seen.len() - 1];
+        let situation = Situation {
+            last_change: history.last_change.unwrap(),
+            ..following()
+        };
+        check_in(
+            situation,
+            Some(Here),
+            idle(here),
+            Some(idle(source)),
+            Routine,
+        )
+        .1
+    };
+    assert_eq!(home_after(&[(20, 10), (20, 30)]), Some(Source));
+    assert_eq!(
+        home_after(&[(20, 20), (20, 5)]),
+        Some(Source),
+        "a rewind at the source"
+    );
+    assert_eq!(
+        home_after(&[(20, 20), (5, 20)]),
+        Some(Here),
+        "a rewind here"
+    );
+    assert_eq!(
+        home_after(&[(20, 10), (5, 20)]),
+        Some(Here),
+        "a rewind that the source has yet to copy"
+    );
+    assert_eq!(
+        home_after(&[(50, 10), (50, 20)]),
+        Some(Here),
+        "a forgotten consumer"
     );
 }

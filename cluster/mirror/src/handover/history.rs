@@ -1,0 +1,63 @@
+//! Finds out on which side a group has last committed. A job that only assigns partitions has no members that
+//! would tell, and Kafka does not name the time of a commit.
+
+use super::{Offsets, positions};
+
+/// Where the offsets of a group have last changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LastChange {
+    /// In this cluster.
+    Here,
+    /// At the source.
+    AtSource,
+    /// At the source, which had all of the group's progress before. So lower offsets there are a rewind.
+    OnlyAtSource,
+}
+
+/// The offsets of a group on both sides, when they were last seen. It is lost when the coordinator changes.
+#[derive(Debug, Default)]
+pub struct History {
+    here: Option<Offsets>,
+    source: Option<Offsets>,
+    /// `None` until a change has been seen.
+    pub last_change: Option<LastChange>,
+}
+
+impl History {
+    /// Notes the current offsets. Returns whether those at the source have changed.
+    pub fn observe(&mut self, here: &Offsets, source: &Offsets) -> bool {
+        let here_before = self.here.replace(here.clone());
+        let here_before = here_before.as_ref().unwrap_or(here);
+        let source_before = self.source.replace(source.clone());
+        let source_before = source_before.as_ref().unwrap_or(source);
+        let has_changed_here = here_before != here;
+        let has_changed_at_source = source_before != source;
+        // The source may be a Klamm cluster that is still copying the offsets from before a rewind here.
+        if has_changed_here && (!has_changed_at_source || is_ahead(here_before, here)) {
+            self.last_change = Some(LastChange::Here);
+        } else if has_changed_at_source {
+            let had_all_progress = !has_changed_here && !is_ahead(here, source_before);
+            self.last_change = Some(if had_all_progress {
+                LastChange::OnlyAtSource
+            } else {
+                LastChange::AtSource
+            });
+        }
+        has_changed_at_source
+    }
+
+    /// Notes that the group has moved here.
+    pub fn note_arrival(&mut self) {
+        self.here = None;
+        self.last_change = Some(LastChange::Here);
+    }
+}
+
+/// Whether any offset is higher than that of its partition in `others`.
+fn is_ahead(offsets: &Offsets, others: &Offsets) -> bool {
+    positions(offsets).any(|position| {
+        position
+            .offset_in(others)
+            .is_some_and(|other| position.offset > other)
+    })
+}

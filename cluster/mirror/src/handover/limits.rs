@@ -1,0 +1,143 @@
+//! Keeps copied offsets within the records that both sides share.
+//!
+//! While a group's home is the source, its offsets may be ahead of the copy: lowering them would repeat records
+//! after an orderly move. But an offset beyond the end of a promotion belongs to another record here.
+
+use klamm_metadata::{Fence, GroupHome, MirrorPhase};
+use klamm_model::PartitionIndex;
+
+use super::{Group, Handover, Occasion, Offsets, PartitionSet, Position, is_forced, positions};
+use crate::report::Reports;
+
+impl Group<'_> {
+    /// The topics on which [`fit_into_copy`](Self::fit_into_copy) needs reports.
+    pub fn topics_to_check(&self, handover: &Handover) -> Vec<String> {
+        handover
+            .unchecked
+            .keys()
+            .filter(|topic| self.is_mirror(topic))
+            .cloned()
+            .collect()
+    }
+
+    /// Completes a decision. A client waits until the copy has the records at its offsets. If an operator or a
+    /// forced promotion moves the group, each offset becomes the nearest one within the copy.
+    pub fn fit_into_copy(
+        &self,
+        mut handover: Handover,
+        occasion: Occasion,
+        reports: &Reports,
+    ) -> Handover {
+        let may_wait = occasion == Occasion::Use && !self.reads_forced_topic();
+        let unchecked = std::mem::take(&mut handover.unchecked);
+        let mut commit = handover.commit.clone();
+        for position in positions(&unchecked) {
+            let reason = match self.nearest_offset(position, reports) {
+                None => format!(
+                    "{}-{} has no leader that answers",
+                    position.topic, position.partition
+                ),
+                Some(NearestOffset {
+                    shortfall: Some(reason),
+                    ..
+                }) if may_wait => reason,
+                Some(NearestOffset { offset, .. }) => {
+                    if offset != position.offset {
+                        Position { offset, ..position }.insert_into(&mut commit);
+                    }
+                    continue;
+                }
+            };
+            return match self.home() {
+                Some(GroupHome::Here) => Handover::at(GroupHome::Here),
+                _ => Handover {
+                    waits_for: Some(reason),
+                    ..Handover::copying(handover.commit)
+                },
+            };
+        }
+        Handover { commit, ..handover }
+    }
+
+    /// `None` if the end of the copy is not known.
+    fn nearest_offset(&self, position: Position<'_>, reports: &Reports) -> Option<NearestOffset> {
+        let Position {
+            topic,
+            partition,
+            offset,
+            ..
+        } = position;
+        // Below the start, a consumer with `auto.offset.reset=latest` would skip the whole copy.
+        let start = self.start_of_copy(position);
+        if !self.is_mirror(topic) {
+            return Some(NearestOffset {
+                offset: offset.max(start),
+                shortfall: None,
+            });
+        }
+        let leader = reports.leader(topic, partition)?;
+        let shortfall = if offset > leader.end {
+            Some(format!(
+                "the copy of {topic}-{partition} has not reached the group's offset {offset}"
+            ))
+        } else if offset < start
+            && leader
+                .source_start
+                .is_none_or(|source_start| source_start < start)
+        {
+            Some(format!(
+                "the copy of {topic}-{partition} begins at {start}, after the group's offset {offset}"
+            ))
+        } else {
+            None
+        };
+        Some(NearestOffset {
+            offset: offset.min(leader.end).max(start),
+            shortfall,
+        })
+    }
+
+    /// The partitions in which these offsets are older than the first record of the copy.
+    pub fn before_start(&self, offsets: &Offsets) -> PartitionSet {
+        let older =
+            positions(offsets).filter(|position| position.offset < self.start_of_copy(*position));
+        older
+            .map(|position| (position.topic.to_owned(), position.partition))
+            .collect()
+    }
+
+    fn start_of_copy(&self, position: Position<'_>) -> i64 {
+        let linked = self
+            .link(position.topic)
+            .and_then(|link| link.partition(PartitionIndex(position.partition)));
+        linked.map_or(0, |linked| linked.start.get())
+    }
+
+    /// The offset from which each side has its own records; `None` while one of them follows the other.
+    pub(super) fn shared_end(&self, position: Position<'_>) -> Option<i64> {
+        let link = self.link(position.topic)?;
+        let is_followed = link.fence == Fence::Switch || link.phase == MirrorPhase::Yielding;
+        let end = link.partition(PartitionIndex(position.partition))?.end?;
+        (!link.phase.is_mirror() && !is_followed).then_some(end.get())
+    }
+
+    /// The end of each forced partition in which the group's offset is higher.
+    pub(super) fn beyond_forced_ends(&self) -> Offsets {
+        let mut lowered = Offsets::new();
+        for position in positions(&self.here.offsets) {
+            let end = self
+                .shared_end(position)
+                .filter(|_| self.link(position.topic).is_some_and(is_forced));
+            if let Some(offset) = end.filter(|end| *end < position.offset) {
+                Position { offset, ..position }.insert_into(&mut lowered);
+            }
+        }
+        lowered
+    }
+}
+
+struct NearestOffset {
+    offset: i64,
+    /// Which records the source has for the group, and the copy lacks.
+    shortfall: Option<String>,
+}

@@ -115,6 +115,7 @@ macro_rules! versions {
 }
 
 versions! {
+    AlterShareGroupOffsets AlterShareGroupOffsetsRequest 0..=0;
     ApiVersions ApiVersionsRequest 0..=0;
     CreateAcls CreateAclsRequest 1..=1;
     DeleteAcls DeleteAclsRequest 1..=1;
@@ -124,10 +125,12 @@ versions! {
     DescribeGroups DescribeGroupsRequest 0..=2;
     DescribeLogDirs DescribeLogDirsRequest 1..=1;
     DescribeProducers DescribeProducersRequest 0..=0;
+    DescribeShareGroupOffsets DescribeShareGroupOffsetsRequest 0..=0;
     DescribeUserScramCredentials DescribeUserScramCredentialsRequest 0..=0;
     Fetch FetchRequest 4..=11;
     FindCoordinator FindCoordinatorRequest 1..=2;
     IncrementalAlterConfigs IncrementalAlterConfigsRequest 0..=0;
+    ListConfigResources ListConfigResourcesRequest 1..=1;
     ListGroups ListGroupsRequest 0..=5;
     ListOffsets ListOffsetsRequest 1..=5;
     ListTransactions ListTransactionsRequest 0..=0;

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use klamm_mirror::copying::{AclEntry, SourceQuota, SourceSettings};
 use klamm_mirror::fence::BACKUP_SETTING;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::config_codes::{BROKER_RESOURCE, SET_ON_TOPIC, TOPIC_RESOURCE, operation_for};
+use klamm_protocol::config_codes::{
+    BROKER_RESOURCE, GROUP_RESOURCE, SET_ON_GROUP, SET_ON_TOPIC, TOPIC_RESOURCE, operation_for,
+};
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
@@ -17,6 +19,7 @@ use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use klamm_protocol::messages::text_of;
 
 use crate::error::printable;
@@ -43,7 +46,7 @@ fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceE
     let own = result
         .configs
         .iter()
-        .filter(|one| one.config_source == SET_ON_TOPIC);
+        .filter(|one| [SET_ON_TOPIC, SET_ON_GROUP].contains(&one.config_source));
     Ok(SourceSettings {
         values: values.collect(),
         own: own.map(|one| printable(&one.name)).collect(),
@@ -67,18 +70,45 @@ impl Source {
         broker: Option<&Address>,
         topics: &[String],
     ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
+        self.settings_of_kind(TOPIC_RESOURCE, broker, topics).await
+    }
+
+    /// The effective settings of each group. Kafka has them since 4.0.
+    pub async fn group_settings(
+        &self,
+        groups: &[String],
+    ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
+        self.settings_of_kind(GROUP_RESOURCE, None, groups).await
+    }
+
+    /// The groups that have settings of their own, also if they have never run. Kafka lists them since 4.1.
+    pub async fn configured_groups(&self) -> Result<Vec<String>, SourceError> {
+        let request =
+            |_| ListConfigResourcesRequest::default().with_resource_types(vec![GROUP_RESOURCE]);
+        let response = self.call_any(request).await?;
+        SourceError::check(response.error_code, None)?;
+        Ok(response
+            .config_resources
+            .iter()
+            .map(|group| group.resource_name.to_string())
+            .collect())
+    }
+
+    async fn settings_of_kind(
+        &self,
+        kind: i8,
+        broker: Option<&Address>,
+        names: &[String],
+    ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
         let mut all = BTreeMap::from_iter(
-            topics
+            names
                 .iter()
                 .map(|name| (name.clone(), Err(SourceError::incomplete()))),
         );
-        for some in topics.chunks(TOPICS_AT_ONCE) {
+        for some in names.chunks(TOPICS_AT_ONCE) {
             let response = match broker {
-                Some(address) => {
-                    self.call(address, |_| describe(TOPIC_RESOURCE, some))
-                        .await?
-                }
-                None => self.call_any(|_| describe(TOPIC_RESOURCE, some)).await?,
+                Some(address) => self.call(address, |_| describe(kind, some)).await?,
+                None => self.call_any(|_| describe(kind, some)).await?,
             };
             for result in &response.results {
                 all.entry(result.resource_name.to_string())

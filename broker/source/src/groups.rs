@@ -1,8 +1,10 @@
 //! The groups of a source, and their offsets.
 
+mod share;
+
 use bytes::{Buf, Bytes};
 use futures_util::future::try_join_all;
-use klamm_mirror::handover::{GroupSide, Offsets};
+use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
 use klamm_model::{ByteReader, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
@@ -83,18 +85,23 @@ impl Source {
         let is_unknown = described.error_code == ErrorCode::GroupIdNotFound.code()
             || described.group_state.as_str() == "Dead";
         SourceError::check(if is_unknown { 0 } else { described.error_code }, None)?;
-        let has_members = match listed {
-            _ if !is_unknown => {
-                !described.members.is_empty() || described.group_state.as_str() != "Empty"
-            }
+        let mut has_members =
+            !described.members.is_empty() || described.group_state.as_str() != "Empty";
+        if is_unknown {
             // Only classic groups are described. The list has the state of all types.
-            Some(listed) => listed.has_members,
-            None => self
-                .groups_of(&coordinator)
-                .await?
-                .iter()
-                .any(|one| one.id == id && one.has_members),
-        };
+            let listed = match listed {
+                Some(listed) => Some(listed.clone()),
+                None => self
+                    .groups_of(&coordinator)
+                    .await?
+                    .into_iter()
+                    .find(|group| group.id == id),
+            };
+            if let Some(listed) = listed.as_ref().filter(|listed| listed.kind == "share") {
+                return self.share_group(listed).await;
+            }
+            has_members = listed.is_some_and(|listed| listed.has_members);
+        }
         let members = described.members.iter();
         let of_consumers = members
             .clone()
@@ -115,6 +122,7 @@ impl Source {
                 .flatten()
                 .collect(),
             offsets: self.committed(&coordinator, id, !has_members).await?,
+            ..GroupSide::default()
         })
     }
 
@@ -157,7 +165,15 @@ impl Source {
     }
 
     /// Commits offsets for a group without members.
-    pub async fn commit(&self, id: &str, offsets: &Offsets) -> Result<(), SourceError> {
+    pub async fn commit(
+        &self,
+        id: &str,
+        kind: OffsetKind,
+        offsets: &Offsets,
+    ) -> Result<(), SourceError> {
+        if kind == OffsetKind::ShareStart {
+            return self.set_share_starts(id, offsets).await;
+        }
         let topics = offsets.iter().map(|(topic, offsets)| {
             let partitions = offsets.iter().map(|(index, (offset, metadata))| {
                 let partition =

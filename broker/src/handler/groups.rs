@@ -34,10 +34,11 @@ pub(crate) type Failure = (i16, Option<StrBytes>);
 /// librdkafka gives up on a commit after a few such attempts.
 pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply) + 'static) {
     let purpose = match &request {
-        Request::Join(_) | Request::ConsumerHeartbeat(_) | Request::StreamsHeartbeat(_) => {
-            Some(Purpose::Join)
-        }
-        Request::OffsetCommit(_) => Some(Purpose::Commit),
+        Request::Join(_)
+        | Request::ConsumerHeartbeat(_)
+        | Request::ShareHeartbeat(_)
+        | Request::StreamsHeartbeat(_) => Some(Purpose::Join),
+        Request::OffsetCommit(_) | Request::Share { .. } => Some(Purpose::Commit),
         _ => None,
     };
     match purpose.and_then(|purpose| call.broker.mirrors.admission(request.group_id(), purpose)) {

@@ -273,7 +273,7 @@ pub(super) async fn copy_all(mirror: &Rc<Mirror>) {
         Ok(listed) => listed,
         Err(problem) => return drop(mirror.groups.problem.replace(Some(problem))),
     };
-    listed.retain(|group| plan.selector.has_group(&group.id) && group.kind != "share");
+    listed.retain(|group| plan.selector.has_group(&group.id));
     if !listed.is_empty() && image.topic(OFFSETS_TOPIC).is_none() {
         ensure_offsets_topic(&context.controller).await;
     }

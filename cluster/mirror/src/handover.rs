@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_metadata::{GroupHome, MetadataImage, MirrorLink, MirrorPhase};
 use klamm_model::PartitionIndex;
+use serde::{Deserialize, Serialize};
 
 pub use self::history::{History, LastChange};
 
@@ -56,6 +57,16 @@ fn positions(offsets: &Offsets) -> impl Iterator<Item = Position<'_>> {
     })
 }
 
+/// How a group stores its progress.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OffsetKind {
+    /// Classic, consumer and streams groups commit offsets.
+    #[default]
+    Committed,
+    /// A share group has a start offset, before which all records are done. Later ones are delivered again.
+    ShareStart,
+}
+
 /// A group in one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSide {
@@ -65,8 +76,12 @@ pub struct GroupSide {
     pub has_members: bool,
     /// The topics that are assigned to them.
     pub assigned: BTreeSet<String>,
-    /// Its committed offsets.
+    /// How it stores its offsets.
+    pub kind: OffsetKind,
+    /// Its offsets.
     pub offsets: Offsets,
+    /// The current ends of the partitions in which it waits for new records, and has no offset yet.
+    pub waiting_at: Offsets,
 }
 
 impl GroupSide {
@@ -296,7 +311,10 @@ impl Group<'_> {
 
     fn differences(&self, source: &GroupSide) -> Differences {
         let mut differences = Differences::default();
-        for mut theirs in positions(&source.offsets) {
+        // Only the first of those ends counts: the records behind it may be unfinished.
+        let waiting =
+            positions(&source.waiting_at).filter(|end| end.offset_in(&self.here.offsets).is_none());
+        for mut theirs in positions(&source.offsets).chain(waiting) {
             let Some(link) = self.link(theirs.topic) else {
                 continue;
             };

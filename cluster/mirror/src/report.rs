@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::handover::{Offsets, PartitionSet};
+use crate::handover::{OffsetKind, Offsets, PartitionSet};
 
 /// A request about a mirror.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -160,6 +160,9 @@ pub struct GroupOffsets {
     pub group: String,
     /// Whether it has members.
     pub has_members: bool,
+    /// How it stores its offsets.
+    #[serde(default)]
+    pub kind: OffsetKind,
     /// Its offsets.
     pub offsets: Offsets,
 }

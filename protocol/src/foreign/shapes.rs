@@ -3,12 +3,14 @@
 //! Source: the schemas of Kafka 4.4 (`clients/src/main/resources/common/message/*Response.json`).
 
 use kafka_protocol::messages::{
-    api_versions_response, create_acls_response, delete_acls_response, describe_acls_response,
-    describe_client_quotas_response, describe_configs_response, describe_groups_response,
-    describe_log_dirs_response, describe_producers_response,
+    alter_share_group_offsets_response, api_versions_response, create_acls_response,
+    delete_acls_response, describe_acls_response, describe_client_quotas_response,
+    describe_configs_response, describe_groups_response, describe_log_dirs_response,
+    describe_producers_response, describe_share_group_offsets_response,
     describe_user_scram_credentials_response, fetch_response, incremental_alter_configs_response,
-    list_groups_response, list_offsets_response, list_transactions_response, metadata_response,
-    offset_commit_response, offset_fetch_response, produce_response,
+    list_config_resources_response, list_groups_response, list_offsets_response,
+    list_transactions_response, metadata_response, offset_commit_response, offset_fetch_response,
+    produce_response,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -19,6 +21,7 @@ use crate::request::shape::{Field, between, field, list, structs};
 /// The fields of an API's response; none if it is never asked for.
 pub(super) fn fields(api: ApiKey) -> &'static [Field] {
     match api {
+        ApiKey::AlterShareGroupOffsets => ALTER_SHARE_OFFSETS,
         ApiKey::ApiVersions => API_VERSIONS,
         ApiKey::CreateAcls => CREATE_ACLS,
         ApiKey::DeleteAcls => DELETE_ACLS,
@@ -28,10 +31,12 @@ pub(super) fn fields(api: ApiKey) -> &'static [Field] {
         ApiKey::DescribeGroups => DESCRIBE_GROUPS,
         ApiKey::DescribeLogDirs => DESCRIBE_LOG_DIRS,
         ApiKey::DescribeProducers => DESCRIBE_PRODUCERS,
+        ApiKey::DescribeShareGroupOffsets => DESCRIBE_SHARE_OFFSETS,
         ApiKey::DescribeUserScramCredentials => DESCRIBE_USERS,
         ApiKey::Fetch => FETCH,
         ApiKey::FindCoordinator => FIND_COORDINATOR,
         ApiKey::IncrementalAlterConfigs => ALTER_CONFIGS,
+        ApiKey::ListConfigResources => LIST_CONFIG_RESOURCES,
         ApiKey::ListGroups => LIST_GROUPS,
         ApiKey::ListOffsets => LIST_OFFSETS,
         ApiKey::ListTransactions => LIST_TRANSACTIONS,
@@ -51,6 +56,7 @@ const TEXT: Field = field(0, Text);
 const INDEX: Field = field(0, Fixed(4));
 const BYTE: Field = field(0, Fixed(1));
 const LONG: Field = field(0, Fixed(8));
+const TOPIC_ID: Field = field(0, Fixed(16));
 const TEXTS: Field = field(0, list::<StrBytes>(&Text));
 
 const API_VERSIONS: &[Field] = &[
@@ -230,6 +236,68 @@ const OFFSET_COMMIT_TOPIC: &[Field] = &[
     field(
         0,
         structs::<offset_commit_response::OffsetCommitResponsePartition>(&[INDEX, ERROR]),
+    ),
+];
+
+const DESCRIBE_SHARE_OFFSETS: &[Field] = &[
+    THROTTLE,
+    field(
+        0,
+        structs::<describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup>(
+            SHARE_GROUP,
+        ),
+    ),
+];
+const SHARE_GROUP: &[Field] = &[
+    TEXT,
+    field(
+        0,
+        structs::<describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseTopic>(
+            SHARE_TOPIC,
+        ),
+    ),
+    ERROR,
+    TEXT,
+];
+const SHARE_TOPIC: &[Field] = &[
+    TEXT,
+    TOPIC_ID,
+    field(
+        0,
+        structs::<describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition>(
+            &[INDEX, LONG, INDEX, ERROR, TEXT],
+        ),
+    ),
+];
+
+const ALTER_SHARE_OFFSETS: &[Field] = &[
+    THROTTLE,
+    ERROR,
+    TEXT,
+    field(
+        0,
+        structs::<alter_share_group_offsets_response::AlterShareGroupOffsetsResponseTopic>(
+            ALTERED_SHARE_TOPIC,
+        ),
+    ),
+];
+const ALTERED_SHARE_TOPIC: &[Field] = &[
+    TEXT,
+    TOPIC_ID,
+    field(
+        0,
+        structs::<alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition>(&[
+            INDEX, ERROR, TEXT,
+        ]),
+    ),
+];
+
+const LIST_CONFIG_RESOURCES: &[Field] = &[
+    THROTTLE,
+    ERROR,
+    field(
+        0,
+        structs::<list_config_resources_response::ConfigResource>(&[TEXT, BYTE]),
     ),
 ];
 

@@ -77,7 +77,11 @@ pub(super) async fn decide(
     if is_moving && handover.home == Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;
     }
-    let committed = local::commit(context, id, &handover.commit).await;
+    let kind = match source {
+        Some(Ok(source)) if here.offsets.is_empty() => source.kind,
+        _ => here.kind,
+    };
+    let committed = local::commit(context, id, kind, &handover.commit).await;
     committed.map_err(|error| format!("the offsets of {id} cannot be committed: {error}"))?;
     if is_moving && handover.home != Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;

@@ -2,7 +2,7 @@
 
 use klamm_coordinator::request::{CommitPartition, CommitTopic, OffsetCommit, OffsetFetch};
 use klamm_coordinator::{GroupCoordinator, GroupError, Reply, Request};
-use klamm_mirror::handover::{GroupSide, Offsets};
+use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
 use klamm_mirror::report::GroupOffsets;
 use tokio::sync::oneshot;
 
@@ -10,6 +10,24 @@ use crate::coordinator::topic_ids;
 use crate::mirrors::Context;
 
 pub(super) fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide {
+    if let Some(deliveries) = groups.deliveries(id) {
+        let image = context.shard.image();
+        let mut offsets = Offsets::new();
+        for ((topic, index), state) in deliveries {
+            if let Some((topic, start)) = image.topic_by_id(*topic).zip(state.start) {
+                offsets
+                    .entry(topic.name.to_string())
+                    .or_default()
+                    .insert(*index, (start.get(), String::new()));
+            }
+        }
+        return GroupSide {
+            has_members: groups.has_members(id),
+            kind: OffsetKind::ShareStart,
+            offsets,
+            ..GroupSide::default()
+        };
+    }
     let fetch = OffsetFetch {
         group_id: id.to_owned(),
         member: None,
@@ -35,6 +53,7 @@ pub(super) fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) ->
 pub(super) async fn commit(
     context: &Context,
     id: &str,
+    kind: OffsetKind,
     offsets: &Offsets,
 ) -> Result<(), GroupError> {
     if offsets.is_empty() {
@@ -58,12 +77,18 @@ pub(super) async fn commit(
         }
     });
     let (sender, reply) = oneshot::channel();
-    let request = Request::OffsetCommit(OffsetCommit::anonymous(id, topics.collect()));
+    let commit = OffsetCommit::anonymous(id, topics.collect());
+    let request = match kind {
+        OffsetKind::Committed => Request::OffsetCommit(commit),
+        OffsetKind::ShareStart => commit.for_share_group(),
+    };
     context
         .coordinators
         .request(request, move |reply| drop(sender.send(reply)));
-    let Ok(Reply::OffsetCommit(topics)) = reply.await else {
-        return Err(GroupError::UnknownServerError);
+    let topics = match reply.await {
+        Ok(Reply::OffsetCommit(topics)) => topics,
+        Ok(Reply::Share(changed)) => return changed.map(drop),
+        _ => return Err(GroupError::UnknownServerError),
     };
     topics?
         .iter()
@@ -84,6 +109,7 @@ pub(in crate::mirrors) fn offsets_in(
             .filter_map(|listed| {
                 let GroupSide {
                     has_members,
+                    kind,
                     mut offsets,
                     ..
                 } = side_of(context, groups, &listed.group_id);
@@ -91,6 +117,7 @@ pub(in crate::mirrors) fn offsets_in(
                 (!offsets.is_empty()).then_some(GroupOffsets {
                     group: listed.group_id,
                     has_members,
+                    kind,
                     offsets,
                 })
             });

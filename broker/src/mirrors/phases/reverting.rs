@@ -287,7 +287,10 @@ async fn commit_all(source: &Source, groups: &[GroupOffsets]) -> Vec<(String, St
 /// Tries until the source has a coordinator for the group. The caller limits the time.
 async fn commit(source: &Source, offsets: &GroupOffsets) -> Result<(), SourceError> {
     loop {
-        match source.commit(&offsets.group, &offsets.offsets).await {
+        match source
+            .commit(&offsets.group, offsets.kind, &offsets.offsets)
+            .await
+        {
             Err(error)
                 if matches!(fences::delay(&error), Delay::Wait(_))
                     && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>

@@ -319,3 +319,21 @@ fn a_group_without_members_returns_when_it_commits_at_the_source() {
         "a forgotten consumer"
     );
 }
+
+#[test]
+fn a_share_group_without_offsets_starts_where_it_was_first_seen_waiting() {
+    let waiting = |end| GroupSide {
+        has_members: true,
+        assigned: ["orders".to_owned()].into(),
+        waiting_at: idle(end).offsets,
+        ..GroupSide::default()
+    };
+    assert_eq!(
+        check(None, GroupSide::default(), Some(waiting(70)), Routine),
+        (Some(70), Some(Source), false)
+    );
+    assert_eq!(
+        check(Some(Source), idle(70), Some(waiting(90)), Routine),
+        (None, Some(Source), false)
+    );
+}

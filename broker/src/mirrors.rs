@@ -1,13 +1,21 @@
 //! Mirrors: follow the topics of another cluster, and move them here or back.
 //!
-//! The decisions are in `klamm-mirror`, and the connections in `klamm-source`. Each mirror has four tasks
+//! The decisions are in `klamm-mirror`, and the connections in `klamm-source`. Each mirror has five tasks
 //! on every broker:
 //! - [`leading`] finds the partitions that are led here, and hands them to [`fetching`] or [`exporting`].
 //! - [`groups`] copies the offsets of the groups that are coordinated here.
-//! - [`copying`] copies topics, settings and ACLs, on the controller.
+//! - [`copying`] copies topics and their settings, and [`rules`] copies ACLs, both on the controller.
 //! - [`phases`] carries out operators' [`commands`], on the controller.
 //!
 //! Everything that must survive a crash is in the metadata, or follows from the end of a log.
+//!
+//! Invariants, which `tests/mirror/checks/operating.py` checks after each step:
+//! 1. Whatever fails, the source keeps working, or is fenced on the operator's order. `unfence` undoes every
+//!    change of its settings and ACLs. See [`fences`].
+//! 2. No group skips a record that this cluster has, and missing records are named before a forced promotion.
+//!    See [`klamm_mirror::handover`] and [`klamm_mirror::forcing`].
+//! 3. A mirror never widens a permission, and a removal reaches the standby. See [`klamm_mirror::acls`].
+//! 4. After any number of switches, a standby is as complete as a new one.
 
 mod changes;
 pub(crate) mod commands;
@@ -22,6 +30,8 @@ mod leading;
 mod phases;
 mod reading;
 pub(crate) mod reports;
+mod rounds;
+mod rules;
 pub(crate) mod survey;
 pub(crate) mod verification;
 
@@ -78,6 +88,7 @@ struct Mirror {
     lanes: forwarding::Lanes,
     groups: groups::Groups,
     copier: copying::Copier,
+    rules: rules::Rules,
     /// Wakes the task of [`phases`].
     phase_changed: Wakeup,
     /// See [`fences::lock`].
@@ -312,6 +323,7 @@ impl Mirror {
             lanes: forwarding::Lanes::default(),
             groups: groups::Groups::default(),
             copier: copying::Copier::default(),
+            rules: rules::Rules::default(),
             phase_changed: Wakeup::default(),
             changing_fences: Mutex::default(),
             counts: RefCell::default(),
@@ -319,6 +331,7 @@ impl Mirror {
         tasks::spawn(leading::run(mirror.clone()));
         tasks::spawn(groups::run(mirror.clone()));
         tasks::spawn(copying::run(mirror.clone()));
+        tasks::spawn(rules::run(mirror.clone()));
         tasks::spawn(phases::run(mirror.clone()));
         mirror
     }
@@ -328,7 +341,8 @@ impl Mirror {
         if before.stored != *stored {
             self.plan
                 .replace(Rc::new(Plan::of(&self.context, stored, Some(&before))));
-            self.copier.wanted.set();
+            self.copier.rounds.wanted.set();
+            self.rules.rounds.wanted.set();
             self.groups.wanted.set();
         }
     }

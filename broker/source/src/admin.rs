@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm_mirror::copying::{AclEntry, SourceQuota, SourceSettings};
+use klamm_mirror::acls::AclEntry;
+use klamm_mirror::copying::{SourceQuota, SourceSettings};
 use klamm_mirror::fence::BACKUP_SETTING;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::config_codes::{

@@ -3,7 +3,7 @@
 use klamm_admin_api::mirror::{LiftedFence, UnfenceError, UnfenceRequest};
 use klamm_metadata::image::SUCCESSOR_SETTING;
 use klamm_mirror::Definition;
-use klamm_mirror::copying::AclEntry;
+use klamm_mirror::acls::AclEntry;
 use klamm_mirror::fence::SIZE_SETTING;
 use klamm_protocol::ErrorCode;
 

@@ -113,6 +113,7 @@ fn notify_features(
                 credential: None,
                 ..
             } => revoke(shard, before, user),
+            MetadataRecord::RemoveAcl { acl } => broker.mirrors.acl_removed(acl),
             MetadataRecord::MirrorLink { topic, .. } => {
                 let topics = shard.topics.borrow();
                 shard.reconfigure(
@@ -151,7 +152,6 @@ fn notify_features(
             | MetadataRecord::Mirror { .. }
             | MetadataRecord::MirrorGroup { .. }
             | MetadataRecord::Acl { .. }
-            | MetadataRecord::RemoveAcl { .. }
             | MetadataRecord::ScramCredential { .. }
             | MetadataRecord::DelegationToken { .. }
             | MetadataRecord::AddressQuota { .. }

@@ -32,6 +32,12 @@ pub(crate) enum MirrorError {
     Metadata(ErrorCode),
 }
 
+impl From<klamm_source::SourceError> for MirrorError {
+    fn from(error: klamm_source::SourceError) -> Self {
+        Self::Source(error.to_string())
+    }
+}
+
 impl Context {
     /// Makes a change. It must not be cancelled.
     pub(super) async fn change<T>(

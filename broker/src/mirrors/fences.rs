@@ -1,15 +1,19 @@
 //! Closes the source's topics to producers, and opens them again.
 
+mod comparing;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 use klamm_metadata::image::SUCCESSOR_SETTING;
 use klamm_metadata::{Fence, FenceState, MirrorLink};
-use klamm_mirror::copying::{AclEntry, SourceSettings};
+use klamm_mirror::acls::AclEntry;
+use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::promotion::Delay;
 use klamm_source::{Address, SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
+pub(super) use self::comparing::compare;
 use super::{LinkedTopic, Mirror};
 
 /// A refusal of the source is final, unless clients would retry it.

@@ -315,7 +315,11 @@ async fn report(mirror: &Rc<Mirror>, topics: &[String], depth: Depth) -> BrokerR
     );
     if mirror.shard().is_controller() {
         (report.problems, report.late_records) = (
-            mirror.copier.problems(),
+            [
+                mirror.copier.rounds.problems(),
+                mirror.rules.rounds.problems(),
+            ]
+            .concat(),
             mirror.copier.late_records.borrow().clone(),
         );
     }

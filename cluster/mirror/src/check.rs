@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 
 use klamm_admin_api::mirror::{Finding, Verdict};
 
-use crate::copying::{AclEntry, SourceQuota, SourceSettings};
+use crate::acls::AclEntry;
+use crate::copying::{SourceQuota, SourceSettings};
 use crate::handover::GroupSide;
 use crate::some_of;
 

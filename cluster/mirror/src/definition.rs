@@ -7,7 +7,7 @@ use klamm_metadata::Configs;
 use regex::RegexSet;
 use serde::{Deserialize, Serialize};
 
-use crate::copying::AclEntry;
+use crate::acls::AclEntry;
 
 /// A mirror. It is stored as JSON, so its fields keep their names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,8 +41,10 @@ pub struct Definition {
     pub is_paused: bool,
     /// Whether the source is a Klamm cluster that has taken topics over from this one.
     pub is_standby: bool,
-    /// The ACLs that the mirror has created. It removes no others.
+    /// The ACLs that both sides had in the last round. The mirror removes no others.
     pub copied_acls: BTreeSet<AclEntry>,
+    /// Whether those were cut down to what is mirrored. Earlier versions copied them unchanged.
+    pub has_scoped_acls: bool,
     /// The settings of topics that `resync` has deleted, until they are created again.
     pub resynced: BTreeMap<String, Configs>,
 }
@@ -62,6 +64,7 @@ impl Definition {
             is_paused: current.is_paused,
             is_standby: current.is_standby,
             copied_acls: current.copied_acls,
+            has_scoped_acls: current.has_scoped_acls,
             resynced: current.resynced,
             ..self
         }
@@ -73,6 +76,8 @@ impl Definition {
             topics: compiled(&self.topics)?,
             exclude: compiled(&self.exclude)?,
             groups: compiled(&self.groups)?,
+            topic_prefixes: compiled(&open_ended(&self.topics))?,
+            group_prefixes: compiled(&open_ended(&self.groups))?,
         })
     }
 }
@@ -83,6 +88,9 @@ pub struct Selector {
     topics: RegexSet,
     exclude: RegexSet,
     groups: RegexSet,
+    /// Matches the texts that are selected however they continue.
+    topic_prefixes: RegexSet,
+    group_prefixes: RegexSet,
 }
 
 /// The topics that brokers keep for themselves.
@@ -102,18 +110,48 @@ impl Selector {
     pub fn has_topic(&self, name: &str) -> bool {
         let is_of_mirror_maker = name.ends_with(".internal")
             && (name.starts_with("mm2-") || name.ends_with(".checkpoints.internal"));
-        let is_reserved =
-            OF_BROKERS.iter().any(|start| name.starts_with(start)) || name.ends_with(".unmirrored");
-        !is_reserved
+        !Self::is_reserved(name)
             && !is_of_mirror_maker
             && self.topics.is_match(name)
             && !self.exclude.is_match(name)
+    }
+
+    /// Whether a topic belongs to the brokers, or to `resync`.
+    pub(crate) fn is_reserved(name: &str) -> bool {
+        OF_BROKERS.iter().any(|start| name.starts_with(start)) || name.ends_with(".unmirrored")
+    }
+
+    /// Whether all topics with this prefix are mirrored. In doubt, they are not.
+    pub(crate) fn has_all_topics(&self, prefix: &str) -> bool {
+        self.exclude.is_empty() && self.topic_prefixes.is_match(prefix)
+    }
+
+    /// The same for groups.
+    pub(crate) fn has_all_groups(&self, prefix: &str) -> bool {
+        self.group_prefixes.is_match(prefix)
     }
 
     /// Whether the offsets of a group are copied.
     pub fn has_group(&self, id: &str) -> bool {
         self.groups.is_match(id)
     }
+}
+
+/// The alternatives that are a plain name followed by `.*`. Patterns with brackets are not taken apart.
+fn open_ended(patterns: &[String]) -> Vec<String> {
+    let is_plain = |text: &str| {
+        text.replace("\\.", "")
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || "._-".contains(letter))
+    };
+    let simple = patterns
+        .iter()
+        .filter(|pattern| !pattern.contains(['(', '[']) && !pattern.contains("\\|"));
+    let alternatives = simple.flat_map(|pattern| pattern.split('|'));
+    alternatives
+        .filter(|pattern| pattern.strip_suffix(".*").is_some_and(is_plain))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn compiled(patterns: &[String]) -> Result<RegexSet, String> {

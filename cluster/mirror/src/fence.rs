@@ -45,8 +45,7 @@ impl SourceSettings {
 
     /// The limit that fences this topic. Klamm does not apply it to markers, so nothing has to pass there.
     pub fn size_fence(&self) -> usize {
-        let is_klamm = self.values.keys().any(|name| name.starts_with("klamm."));
-        if is_klamm { 0 } else { MARKER_BYTES }
+        if self.are_of_klamm() { 0 } else { MARKER_BYTES }
     }
 
     /// The limit in [`BACKUP_SETTING`].

@@ -5,7 +5,7 @@
 //! - [`forcing`] tells what a promotion without the source would lose.
 //! - [`fence`] has the settings that close a source to its producers.
 //! - [`handover`] decides when the offsets of a group are copied, and when it moves.
-//! - [`copying`] selects the settings and ACLs that are copied.
+//! - [`copying`] selects the settings that are copied, and [`acls`] the permissions.
 //! - [`comparison`] finds differences between the two sides.
 //! - [`translation`] maps the offsets of records that have gone back with new ones.
 //! - [`check`] tells what a move from a cluster would change.
@@ -13,6 +13,7 @@
 //! Not here: connections, which are in `klamm-source`, and the tasks that act, which are in the broker.
 #![forbid(unsafe_code)]
 
+pub mod acls;
 pub mod check;
 pub mod comparison;
 pub mod copying;

@@ -15,7 +15,7 @@ use klamm_source::{Landmark, PartitionKey};
 
 use super::{Order, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{HOLD_MS_MAX, REVERT};
-use crate::mirrors::{LinkedTopic, MirrorError, fences, reports, within};
+use crate::mirrors::{LinkedTopic, MirrorError, fences, reports, rules, within};
 
 /// How long a promotion may hold producers back, by default.
 const HOLD_MS: u64 = 10_000;
@@ -34,6 +34,14 @@ impl Order<'_> {
         let fence = fence.ok_or_else(|| {
             MirrorError::Request("the fence must be size, acl, switch or none".to_owned())
         })?;
+        if !self.command.force && !self.command.dry_run {
+            // Afterwards, a setting that was changed in the last seconds would never arrive. This may change links.
+            let following = self.topics_where(|link| link.phase == MirrorPhase::Following)?;
+            self.mirror
+                .copier
+                .refresh(fences::names(&following), SOURCE_TIME)
+                .await;
+        }
         let mut topics = self.topics()?;
         if topics.is_empty() {
             return Err(MirrorError::Conflict(format!(
@@ -74,6 +82,12 @@ impl Order<'_> {
         }
         if !topics.is_empty() {
             self.check_promotion(&topics, fence).await?;
+            if !self.command.dry_run {
+                let copied = rules::copy_now(self.mirror).await;
+                copied.map_err(|reason| {
+                    MirrorError::Source(format!("nothing was promoted: {reason}"))
+                })?;
+            }
         }
         let deadline = self.in_ms(hold_ms);
         self.begin(&topics, |link| {

@@ -1,14 +1,20 @@
 //! The commands that make a topic a mirror again: `revert` and `resync`.
 
+use std::collections::BTreeSet;
+
 use klamm_data_plane::entropy;
-use klamm_metadata::{Fence, FenceState, MirrorPhase};
+use klamm_metadata::acl::{PatternType, ResourceType};
+use klamm_metadata::{
+    Acl, Controller as Decider, Fence, FenceState, MetadataRecord, MirrorPhase, Refusal,
+};
+use klamm_mirror::acls::AclEntry;
 use klamm_mirror::promotion::all_replicas_answer;
 use klamm_mirror::report::Depth;
 use klamm_mirror::some_of;
 
 use super::{Order, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{adopted, commit_at_source};
-use crate::mirrors::{MirrorError, fences, reports, within};
+use crate::mirrors::{Mirror, MirrorError, fences, reports, within};
 
 impl Order<'_> {
     pub(super) async fn revert(&mut self) -> Result<(), MirrorError> {
@@ -111,6 +117,7 @@ impl Order<'_> {
             .await
             .map_err(MirrorError::Source)?;
         let (operation, mut changes) = (entropy::seed(), Vec::new());
+        let mut taken_over = BTreeSet::new();
         for (name, settings) in settings {
             let refused = |reason: &str| MirrorError::Conflict(format!("{name}: {reason}"));
             let (settings, link) = (
@@ -152,6 +159,11 @@ impl Order<'_> {
                     (MirrorPhase::Promoted, _)
                     | (MirrorPhase::Following | MirrorPhase::Stopped, true),
                 ) => {
+                    if settings.are_of_klamm()
+                        && link.is_none_or(|link| link.phase == MirrorPhase::Promoted)
+                    {
+                        taken_over.insert(name.clone());
+                    }
                     changes.push(adopted(mirror, &image, topic, |link| {
                         (link.phase, link.operation) = (MirrorPhase::Saving, operation)
                     }));
@@ -164,14 +176,52 @@ impl Order<'_> {
             }
         }
         self.change.topics.clone_from(names);
-        match self.command.dry_run {
-            true => Ok(()),
-            false => {
-                mirror
-                    .context
-                    .change(|decider| decider.replace_links(&changes))
-                    .await
-            }
+        if self.command.dry_run {
+            return Ok(());
+        }
+        mirror
+            .context
+            .change(|decider| {
+                let mut decision = decider.replace_links(&changes)?;
+                decision
+                    .records
+                    .extend(become_standby(mirror, decider, &taken_over)?);
+                Ok(decision)
+            })
+            .await
+    }
+}
+
+/// The records with which the ACLs of these topics follow the Klamm cluster that has taken them over.
+fn become_standby(
+    mirror: &Mirror,
+    decider: &mut Decider<'_>,
+    topics: &BTreeSet<String>,
+) -> Result<Vec<MetadataRecord>, Refusal> {
+    let mut records = Vec::new();
+    let mut shared = Vec::new();
+    for acl in decider
+        .image
+        .acls()
+        .iter()
+        .filter(|acl| topics.contains(&acl.name))
+    {
+        let entry = AclEntry::from(&**acl);
+        if entry == AclEntry::fence(&acl.name) {
+            // The other cluster's fence would keep producers out after a switch back.
+            records.push(MetadataRecord::RemoveAcl {
+                acl: Acl::clone(acl),
+            });
+        } else if acl.resource_type == ResourceType::Topic
+            && acl.pattern_type == PatternType::Literal
+        {
+            shared.push(entry);
         }
     }
+    let edited = mirror.edited(decider, |definition| {
+        definition.is_standby |= !topics.is_empty();
+        definition.copied_acls.extend(shared);
+    });
+    records.extend(edited?.records);
+    Ok(records)
 }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use klamm_data_plane::opening::topic_config;
-use klamm_metadata::MirrorPhase;
+use klamm_metadata::{Fence, MirrorPhase};
 use klamm_mirror::promotion::leaders;
 use klamm_mirror::report::Depth;
 use klamm_model::{Offset, Timestamp};
 use klamm_source::{Landmark, PartitionKey, Source};
 
-use super::{Failure, Round};
+use super::Round;
 use crate::mirrors::phases::REVERT;
 use crate::mirrors::reading::first_record_at_source;
-use crate::mirrors::{LinkedTopic, reports};
+use crate::mirrors::{LinkedTopic, MirrorError, reports};
 
 /// The longest time after which the metadata learns that a topic was complete.
 const COMPLETE_MS_MAX: u64 = 10 * 60 * 1_000;
@@ -43,9 +43,11 @@ impl SourceTail {
 impl Round<'_> {
     pub(super) async fn count_late_records(&self, topics: impl Iterator<Item = &LinkedTopic>) {
         let promoted = topics
-            // A revert that has not ended well has left records of this cluster there.
+            // After a switch or a failed revert, the source has records of this cluster.
             .filter(|one| {
-                one.link.phase == MirrorPhase::Promoted && !one.link.note.starts_with(REVERT)
+                one.link.phase == MirrorPhase::Promoted
+                    && !one.link.note.starts_with(REVERT)
+                    && one.link.fence != Fence::Switch
             })
             .flat_map(|one| {
                 (0..)
@@ -96,7 +98,7 @@ impl Round<'_> {
     }
 
     /// Records when topics were complete, so that new leaders know whether compaction may have overtaken them.
-    pub(super) async fn note_complete(&self) -> Result<(), Failure> {
+    pub(super) async fn note_complete(&self) -> Result<(), MirrorError> {
         let shard = self.mirror.shard();
         let (image, config, now) = (shard.image(), shard.config(), shard.clock.wall().millis());
         let is_due = |one: &LinkedTopic, complete_at: i64| {
@@ -134,6 +136,6 @@ impl Round<'_> {
             (link.complete_at, link.accepts_gap) =
                 (complete_at(one).map_or(link.complete_at, Timestamp), false);
         });
-        Ok(noted.await?)
+        noted.await
     }
 }

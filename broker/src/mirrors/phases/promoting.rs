@@ -8,7 +8,7 @@ use klamm_mirror::report::Depth;
 use klamm_model::{Offset, Timestamp};
 
 use super::{REVERT, Step, settle_fence};
-use crate::mirrors::{LinkedTopic, fences};
+use crate::mirrors::{LinkedTopic, fences, rules};
 
 /// How long a broker may take to append a batch that it has accepted before it knew the fence.
 const APPEND_TIME: Duration = Duration::from_millis(100);
@@ -43,6 +43,10 @@ impl Step<'_> {
             .await?;
             // 3. A broker may still append a batch that it has accepted before the fence.
             tokio::time::sleep(APPEND_TIME).await;
+            if fence == Fence::Switch {
+                // The source will copy this cluster's ACLs, and with them any that it has revoked meanwhile.
+                rules::copy_now(self.mirror).await.map_err(Delay::Wait)?;
+            }
             *is_fenced = true;
             if self.time_left() == Some(Duration::ZERO) {
                 return Err(Delay::Wait(

@@ -8,6 +8,7 @@ use futures_util::{StreamExt, stream};
 use klamm_data_plane::peer::Group;
 use klamm_metadata::controller::{DeletionRights, TopicRef};
 use klamm_metadata::{Fence, FenceState, GroupHome, MirrorPhase, ResourceKind};
+use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
 use klamm_mirror::promotion::{Delay, QUIET, closed, left_to_export};
 use klamm_mirror::report::{Depth, GroupOffsets, Subject};
 use klamm_mirror::some_of;
@@ -225,13 +226,16 @@ impl Step<'_> {
                 .reply
                 .into_iter()
                 .try_for_each(|deleted| deleted.outcome)?;
-            let settings = saved.iter().map(|one| {
-                (
-                    one.name(),
-                    image
-                        .configs(ResourceKind::Topic, one.topic.name.as_str())
-                        .clone(),
-                )
+            let settings = saved.iter().map(|linked| {
+                let mut kept = image
+                    .configs(ResourceKind::Topic, linked.topic.name.as_str())
+                    .clone();
+                // A fence of the other cluster ends with the topic.
+                let list = kept
+                    .remove(BACKUP_SETTING)
+                    .and_then(|list| with_backup(&list, None));
+                kept.extend(list.map(|list| (BACKUP_SETTING.to_owned(), list)));
+                (linked.name(), kept)
             });
             let mut decision = self
                 .mirror

@@ -19,7 +19,7 @@ use klamm_mirror::report::Depth;
 use klamm_model::{Offset, Term, Timestamp, TopicId};
 
 use super::Step;
-use crate::mirrors::{LinkedTopic, Mirror, fences};
+use crate::mirrors::{LinkedTopic, Mirror, fences, rules};
 
 /// How long open transactions and other brokers may take. The successor gives up earlier.
 const YIELD_MS: i64 = 60_000;
@@ -165,6 +165,8 @@ impl Step<'_> {
         self.topics
             .iter()
             .try_for_each(|one| closed(&one.topic, false, &reports).map(drop))?;
+        // This notes which ACLs the successor has, so that it can revoke them as soon as it has taken over.
+        rules::copy_now(self.mirror).await.map_err(Delay::Wait)?;
         self.relink(|_, link| link.phase = MirrorPhase::Yielded)
             .await
     }

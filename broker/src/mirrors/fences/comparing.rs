@@ -1,0 +1,63 @@
+//! Notices fences that are not as the metadata says.
+
+use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_source::Source;
+
+use super::confirm_at_all_brokers;
+use crate::mirrors::{LinkedTopic, Mirror, MirrorError};
+
+/// How long after its deadline the request of a failed promotion may still reach the source.
+const LATE_FENCE_MS: i64 = 2 * 60 * 1_000;
+
+/// `is_fenced` says whether the source has just shown a topic's fence of this kind.
+pub(in crate::mirrors) async fn compare(
+    mirror: &Mirror,
+    source: &Source,
+    fence: Fence,
+    topics: &[LinkedTopic],
+    is_fenced: impl Fn(&str) -> bool,
+) -> Result<(), MirrorError> {
+    let context = &mirror.context;
+    let now = context.shard.clock.wall();
+    let has_just_failed = |link: &MirrorLink| {
+        link.note.starts_with("promote") && now < link.deadline.plus_millis(LATE_FENCE_MS)
+    };
+    let mut lifted = Vec::new();
+    let mut late = Vec::new();
+    for linked in topics.iter().filter(|linked| linked.link.fence == fence) {
+        let link = &linked.link;
+        match (
+            link.phase,
+            link.fence_state,
+            is_fenced(linked.topic.name.as_str()),
+        ) {
+            (MirrorPhase::Promoted, FenceState::Set, false) => lifted.push(linked.clone()),
+            (MirrorPhase::Following, FenceState::Absent, true) if has_just_failed(link) => {
+                late.push(linked.clone())
+            }
+            _ => {}
+        }
+    }
+    // What the source has shown may be older than the links, so its brokers are asked again.
+    let cluster_id = context.shard.cluster_id();
+    let is_confirmed = async |topics: &[LinkedTopic], state| {
+        !topics.is_empty()
+            && confirm_at_all_brokers(source, &cluster_id, topics, state)
+                .await
+                .is_ok()
+    };
+    if is_confirmed(&late, FenceState::Set).await {
+        // This starts the step that lifts it.
+        context
+            .relink(&late, |_, link| link.fence_state = FenceState::Unknown)
+            .await?;
+    }
+    if is_confirmed(&lifted, FenceState::Absent).await {
+        let noted = context.relink(&lifted, |_, link| {
+            link.fence = Fence::None;
+            link.fence_state = FenceState::Absent;
+        });
+        noted.await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,143 @@
+//! Copies the source's rules for its clients, on the controller: ACLs and quotas.
+
+mod acls;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_metadata::Acl;
+use klamm_metadata::controller::{QuotaAlteration, QuotaOp};
+use klamm_model::Instant;
+use klamm_source::Source;
+
+use super::rounds::Rounds;
+use super::{Mirror, MirrorError};
+
+/// How often the rules are compared, and how soon again after a failure.
+const INTERVAL: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How often to look whether the mirror has new topics or groups, which need their rules at once.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a command waits for a round.
+const ROUND_TIME: Duration = Duration::from_secs(4);
+/// The quotas that mean the same here.
+const COPIED_QUOTAS: [&str; 2] = ["producer_byte_rate", "consumer_byte_rate"];
+
+#[derive(Default)]
+pub(super) struct Rules {
+    pub(super) rounds: Rounds,
+    /// The ACLs that were removed here lately, and when. Every broker notes them, to be ready as controller.
+    removed_acls: RefCell<BTreeMap<Acl, Instant>>,
+}
+
+/// The numbers whose change starts a round.
+#[derive(PartialEq, Eq)]
+struct Extent {
+    following_topics: usize,
+    groups: usize,
+}
+
+/// `None` unless this broker is the controller.
+fn extent(mirror: &Mirror) -> Option<Extent> {
+    let image = mirror.shard().image();
+    mirror.shard().is_controller().then(|| Extent {
+        following_topics: image
+            .links()
+            .filter(|(_, link)| link.mirror == mirror.name && link.phase.fetches())
+            .count(),
+        groups: image.mirrored_groups(&mirror.name).count(),
+    })
+}
+
+/// Copies until the mirror is deleted.
+pub(super) async fn run(mirror: Rc<Mirror>) {
+    let rounds = &mirror.rules.rounds;
+    let clock = mirror.shard().clock;
+    while !mirror.is_deleted.get() {
+        let known = extent(&mirror);
+        mirror.rules.forget_old_removals(clock.now());
+        let copied = rounds
+            .run(&mirror.name, async |problems| {
+                copy_all(&mirror, problems).await
+            })
+            .await;
+        let due = clock.now()
+            + if copied.is_ok() {
+                INTERVAL
+            } else {
+                RETRY_INTERVAL
+            };
+        while clock.now() < due && !mirror.is_deleted.get() {
+            let is_wanted = tokio::time::timeout(LOOK_INTERVAL, rounds.wanted.wait())
+                .await
+                .is_ok();
+            if is_wanted || extent(&mirror) != known {
+                break;
+            }
+        }
+    }
+}
+
+/// Waits for a new round. A topic changes sides only after that: later, a revoked permission would stay.
+pub(super) async fn copy_now(mirror: &Mirror) -> Result<(), String> {
+    match mirror.rules.rounds.request(ROUND_TIME).await {
+        Some(copied) => copied,
+        None if mirror.plan().definition.acls => Err(format!(
+            "the ACLs were not copied within {ROUND_TIME:?}: try again, or see --no-acls"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Fails only if the ACLs are not copied.
+async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(), String> {
+    // The task that copies topics reports why there is no source.
+    let (Some(extent), Ok(source)) = (extent(mirror), mirror.source()) else {
+        return Ok(());
+    };
+    let plan = mirror.plan();
+    let copied = match plan.definition.acls {
+        true => acls::copy(mirror, &source, problems).await,
+        false => Ok(()),
+    };
+    if extent.following_topics > 0
+        && plan.definition.quotas
+        && let Err(reason) = copy_quotas(mirror, &source, problems).await
+    {
+        problems.push(format!("quotas are not copied: {reason}"));
+    }
+    copied.map_err(|reason| format!("ACLs are not copied, see --no-acls: {reason}"))
+}
+
+async fn copy_quotas(
+    mirror: &Mirror,
+    source: &Source,
+    problems: &mut Vec<String>,
+) -> Result<(), MirrorError> {
+    let alterations = source.quotas().await?.into_iter().filter_map(|quota| {
+        let rates = quota
+            .limits
+            .into_iter()
+            .filter(|(key, _)| COPIED_QUOTAS.contains(&key.as_str()));
+        let ops: Vec<_> = rates
+            .map(|(key, limit)| QuotaOp {
+                key,
+                value: Some(limit),
+            })
+            .collect();
+        (!ops.is_empty()).then_some(QuotaAlteration {
+            entity: quota.entity.into_iter().collect(),
+            ops,
+        })
+    });
+    let alterations: Vec<_> = alterations.collect();
+    let altered = mirror
+        .context
+        .change(|decider| Ok(decider.alter_client_quotas(&alterations, false)))
+        .await?;
+    let refusals = altered.into_iter().filter_map(|(_, outcome)| outcome.err());
+    problems.extend(refusals.map(|refusal| format!("a quota is not copied: {refusal}")));
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! Copies ACLs. [`klamm_mirror::acls`] decides which.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_metadata::controller::Decision;
+use klamm_metadata::{Acl, Fence};
+use klamm_mirror::acls::{AclChanges, AclEntry, AclScope};
+use klamm_mirror::report::{GroupOffsets, Subject};
+use klamm_model::Instant;
+use klamm_protocol::ErrorCode;
+use klamm_source::{Source, SourceError};
+
+use super::Rules;
+use crate::mirrors::{Mirror, MirrorError, Mirrors, fences, reports};
+
+/// How long a cluster that follows this one may take to remove its copy of an ACL: a few of its rounds.
+const REMOVAL_TIME: Duration = Duration::from_secs(120);
+/// How long a broker may take to name its groups.
+const GROUPS_TIME: Duration = Duration::from_secs(1);
+
+impl Mirrors {
+    /// Somebody has removed an ACL of this cluster.
+    pub(crate) fn acl_removed(&self, acl: &Acl) {
+        for mirror in self.all() {
+            mirror
+                .rules
+                .removed_acls
+                .borrow_mut()
+                .insert(acl.clone(), mirror.shard().clock.now());
+        }
+    }
+}
+
+impl Rules {
+    pub(super) fn forget_old_removals(&self, now: Instant) {
+        self.removed_acls
+            .borrow_mut()
+            .retain(|_, at| now.since(*at) < REMOVAL_TIME);
+    }
+}
+
+pub(super) async fn copy(
+    mirror: &Rc<Mirror>,
+    source: &Source,
+    problems: &mut Vec<String>,
+) -> Result<(), MirrorError> {
+    let Some(followed) = mirror.copier.followed_topics().await else {
+        return Err(MirrorError::Source(
+            "the source's topics are not known yet".to_owned(),
+        ));
+    };
+    let plan = mirror.plan();
+    let image = mirror.shard().image();
+    let topics = mirror.topics(&image);
+    let scope = AclScope::new(
+        &image,
+        &mirror.name,
+        &plan.definition,
+        &plan.selector,
+        &followed,
+    );
+    if !scope.is_active() && topics.iter().all(|linked| linked.link.fence != Fence::Acl) {
+        return Ok(());
+    }
+    let listed = match source.acls(None).await {
+        // Trying again would not help, so this does not hold up a promotion.
+        Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _)) => {
+            problems.push(format!("ACLs are not copied, see --no-acls: {error}"));
+            return Ok(());
+        }
+        listed => listed?,
+    };
+    let Some(listed) = listed else { return Ok(()) };
+    let all = BTreeSet::from_iter(&listed);
+    fences::compare(mirror, source, Fence::Acl, &topics, |topic| {
+        all.contains(&AclEntry::fence(topic))
+    })
+    .await?;
+    if !scope.is_active() {
+        return Ok(());
+    }
+    if mirror.shard().authorizer().is_none() && !listed.is_empty() {
+        problems.push(
+            "the source has ACLs, which have no effect here without an authorizer: see `klamm secure`".to_owned(),
+        );
+    }
+    let own_groups = readers_of(mirror, &scope.own_topics).await;
+    let changed = mirror.context.change(|decider| {
+        let image = decider.image;
+        let removed = mirror.rules.removed_acls.borrow();
+        let mut changes = AclChanges::default();
+        let edited = mirror.edited(decider, |definition| {
+            let mut scope =
+                AclScope::new(image, &mirror.name, definition, &plan.selector, &followed);
+            scope.add_own_groups(&own_groups);
+            changes = AclChanges::of(&scope, &listed, |acl| removed.contains_key(acl));
+            definition.copied_acls = std::mem::take(&mut changes.shared);
+            definition.has_scoped_acls = true;
+        })?;
+        let records = changes.records().chain(edited.records).collect();
+        Ok(Decision {
+            records,
+            reply: changes,
+        })
+    });
+    let changes = changed.await?;
+    // These removals are the source's, so it may grant the same again at once.
+    mirror
+        .rules
+        .removed_acls
+        .borrow_mut()
+        .retain(|acl, _| !changes.removed.contains(acl));
+    problems.extend(changes.problems);
+    Ok(())
+}
+
+/// The groups with offsets in these topics. Those of a broker that is down have other coordinators.
+async fn readers_of(mirror: &Rc<Mirror>, topics: &BTreeSet<&str>) -> Vec<String> {
+    if topics.is_empty() {
+        return Vec::new();
+    }
+    let subject = Subject::Offsets(topics.iter().map(ToString::to_string).collect());
+    let answers = reports::ask_all::<Vec<GroupOffsets>>(mirror, &subject, GROUPS_TIME).await;
+    let groups = answers
+        .into_iter()
+        .flat_map(|(_, groups)| groups.unwrap_or_default());
+    groups.map(|offsets| offsets.group).collect()
+}

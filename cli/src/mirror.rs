@@ -110,8 +110,8 @@ struct Options {
     /// The same for the groups whose offsets are copied [default: all]
     #[arg(long, value_name = "PATTERN")]
     groups: Option<Vec<String>>,
-    /// Copy only the records from a time on, such as 2026-11-25T10:00:00Z or 2h. Compacted topics are
-    /// always copied whole
+    /// Copy only the records from a time on, such as 2026-11-25T10:00:00Z or 2h. Compacted topics, and
+    /// records that a group has not read, are always copied
     #[arg(long, value_name = "TIME", value_parser = position::time)]
     since: Option<i64>,
     /// Pass the writes of this cluster's producers on to the source

@@ -127,8 +127,11 @@ impl Round<'_> {
         let topics = self.selected_topics().await?;
         let settings = self.read_settings(&topics).await?;
         let sorted = self.sort(topics, settings);
-        for new in sorted.new.chunks(TOPICS_AT_ONCE) {
-            self.create(new).await?;
+        if !sorted.new.is_empty() {
+            let beginning = self.beginning().await?;
+            for new in sorted.new.chunks(TOPICS_AT_ONCE) {
+                self.create(new, beginning.as_ref()).await?;
+            }
         }
         let mut described = Vec::new();
         let mut fenced = BTreeSet::new();

@@ -39,8 +39,47 @@ pub(in crate::mirrors) fn new_topic(
     }
 }
 
+/// Where the copy of a topic begins, with `--since`.
+pub(super) struct CopyStart {
+    time: Timestamp,
+    /// The lowest offset of any group in each partition. Unread records are copied, however old they are.
+    first_unread: BTreeMap<PartitionKey, Offset>,
+}
+
 impl Round<'_> {
-    pub(super) async fn create(&mut self, topics: &[FoundTopic]) -> Result<(), MirrorError> {
+    /// `None` without `--since`.
+    pub(super) async fn beginning(&self) -> Result<Option<CopyStart>, SourceError> {
+        let Some(since) = self.plan.definition.since else {
+            return Ok(None);
+        };
+        let mut listed = self.source.groups().await?;
+        listed.retain(|group| self.plan.selector.has_group(&group.id));
+        let asking = listed
+            .iter()
+            .map(|group| self.source.group(&group.id, Some(group)));
+        let mut answers = stream::iter(asking).buffered(READS_AT_ONCE);
+        let mut first_unread = BTreeMap::new();
+        while let Some(group) = answers.next().await {
+            // A group that cannot be read now must not hold up all topics. It becomes an obstacle later.
+            for (topic, offsets) in group.unwrap_or_default().offsets {
+                for (index, (offset, _)) in offsets {
+                    let offset = Offset::checked(offset).unwrap_or_default();
+                    let lowest = first_unread.entry((topic.clone(), index)).or_insert(offset);
+                    *lowest = offset.min(*lowest);
+                }
+            }
+        }
+        Ok(Some(CopyStart {
+            time: Timestamp(since),
+            first_unread,
+        }))
+    }
+
+    pub(super) async fn create(
+        &mut self,
+        topics: &[FoundTopic],
+        beginning: Option<&CopyStart>,
+    ) -> Result<(), MirrorError> {
         let (definition, defaults, now) = (
             &self.plan.definition,
             self.defaults(),
@@ -54,12 +93,12 @@ impl Round<'_> {
         } in topics
         {
             // A compacted topic would lack the keys that were not written since.
-            let since = definition.since.filter(|_| {
+            let beginning = beginning.filter(|_| {
                 !settings
                     .get("cleanup.policy")
                     .is_some_and(|policy| policy.contains("compact"))
             });
-            let partitions = match self.partitions(name, topic, 0, since).await {
+            let partitions = match self.partitions(name, topic, 0, beginning).await {
                 Ok(partitions) => partitions,
                 Err(error) => {
                     self.problems.push(format!("topic {name}: {error}"));
@@ -115,7 +154,7 @@ impl Round<'_> {
         name: &str,
         topic: &SourceTopic,
         first: usize,
-        since: Option<i64>,
+        beginning: Option<&CopyStart>,
     ) -> Result<Vec<LinkedPartition>, MirrorError> {
         let keys: Vec<PartitionKey> = (0..)
             .zip(&topic.leaders)
@@ -124,13 +163,19 @@ impl Round<'_> {
             .collect();
         // The end first: a record that arrives between the two lookups must not be skipped.
         let ends = self.source.offsets(&keys, Landmark::End).await;
-        let starts = self
-            .source
-            .offsets(
-                &keys,
-                since.map_or(Landmark::Start, |time| Landmark::Time(Timestamp(time))),
-            )
-            .await;
+        let mut starts = self.source.offsets(&keys, Landmark::Start).await;
+        if let Some(beginning) = beginning {
+            let by_time = self
+                .source
+                .offsets(&keys, Landmark::Time(beginning.time))
+                .await;
+            for (at, by_time) in by_time.into_iter().enumerate() {
+                let by_time = by_time?.or(ends[at].clone()?).unwrap_or_default();
+                let unread = beginning.first_unread.get(&keys[at]).copied();
+                let log_start = starts[at].clone()?.unwrap_or_default();
+                starts[at] = Ok(Some(unread.unwrap_or(by_time).min(by_time).max(log_start)));
+            }
+        }
         let each = keys
             .iter()
             .zip(&topic.leaders[first..])

@@ -1,6 +1,7 @@
-//! Copies the source's rules for its clients, on the controller: ACLs and quotas.
+//! Copies the source's rules for its clients, on the controller: ACLs, quotas and the settings of groups.
 
 mod acls;
+mod group_settings;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -107,6 +108,11 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
         && let Err(reason) = copy_quotas(mirror, &source, problems).await
     {
         problems.push(format!("quotas are not copied: {reason}"));
+    }
+    if (extent.following_topics > 0 || plan.definition.is_standby)
+        && let Err(reason) = group_settings::copy(mirror, &source, problems).await
+    {
+        problems.push(format!("the settings of groups are not copied: {reason}"));
     }
     copied.map_err(|reason| format!("ACLs are not copied, see --no-acls: {reason}"))
 }

@@ -69,6 +69,23 @@ impl SourceSettings {
     }
 }
 
+/// The changes that follow the source's changes of a group's settings, from `before` to `now`. `None` removes a
+/// setting. A value that was set here stays, until the source changes one that it has had before.
+pub fn group_changes(
+    here: &Configs,
+    before: &Configs,
+    now: &Configs,
+) -> Vec<(String, Option<String>)> {
+    let names = BTreeSet::from_iter(before.keys().chain(now.keys()));
+    let changed = names.into_iter().filter(|name| {
+        let is_own = !before.contains_key(*name) && here.contains_key(*name);
+        !is_own && now.get(*name) != before.get(*name) && now.get(*name) != here.get(*name)
+    });
+    changed
+        .map(|name| (name.clone(), now.get(name).cloned()))
+        .collect()
+}
+
 /// The quotas of one user, client id or address at the source.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SourceQuota {

@@ -45,6 +45,8 @@ pub struct Definition {
     pub copied_acls: BTreeSet<AclEntry>,
     /// Whether those were cut down to what is mirrored. Earlier versions copied them unchanged.
     pub has_scoped_acls: bool,
+    /// The settings that the source's groups had in the last round.
+    pub group_settings: BTreeMap<String, Configs>,
     /// The settings of topics that `resync` has deleted, until they are created again.
     pub resynced: BTreeMap<String, Configs>,
 }
@@ -65,6 +67,7 @@ impl Definition {
             is_standby: current.is_standby,
             copied_acls: current.copied_acls,
             has_scoped_acls: current.has_scoped_acls,
+            group_settings: current.group_settings,
             resynced: current.resynced,
             ..self
         }

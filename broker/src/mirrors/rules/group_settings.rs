@@ -1,0 +1,136 @@
+//! Copies the settings of consumer, share and streams groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_metadata::controller::{AlterResource, ConfigChange, Decision};
+use klamm_metadata::{
+    Configs, Controller as Decider, GroupHome, MetadataRecord, Refusal, ResourceKind,
+};
+use klamm_mirror::copying::group_changes;
+use klamm_protocol::config_codes::operation_for;
+use klamm_source::{Source, SourceError};
+
+use crate::mirrors::{Mirror, MirrorError};
+
+pub(super) async fn copy(
+    mirror: &Mirror,
+    source: &Source,
+    problems: &mut Vec<String>,
+) -> Result<(), MirrorError> {
+    let at_source = read(mirror, source, problems).await?;
+    let plan = mirror.plan();
+    let mut noted = plan.definition.group_settings.clone();
+    if at_source.is_empty() {
+        return Ok(());
+    }
+    let changed = mirror.context.change(|decider| {
+        let image = decider.image;
+        let is_following = mirror
+            .topics(image)
+            .iter()
+            .any(|linked| linked.link.phase.fetches());
+        let mut records = Vec::new();
+        for (id, now) in at_source {
+            let before = noted.get(&id).cloned().unwrap_or_default();
+            // A primary only takes notes for the next switch. And operators clean up after a group has moved.
+            let has_left = image.home_of(&mirror.name, &id) == Some(GroupHome::Here)
+                && !plan.definition.is_standby;
+            if is_following && (before.is_empty() || !has_left) {
+                let changes = group_changes(image.configs(ResourceKind::Group, &id), &before, &now);
+                let refusal = alter(decider, &id, changes, &mut records).err();
+                if let Some(refusal) = refusal {
+                    problems.push(format!(
+                        "a setting of the group {id} is not copied: {refusal}"
+                    ));
+                    continue;
+                }
+            }
+            noted.insert(id, now);
+        }
+        noted.retain(|_, settings| !settings.is_empty());
+        records.extend(
+            mirror
+                .edited(decider, |definition| definition.group_settings = noted)?
+                .records,
+        );
+        Ok(Decision { records, reply: () })
+    });
+    changed.await
+}
+
+/// The own settings of the mirror's groups, and of those that have not run yet.
+async fn read(
+    mirror: &Mirror,
+    source: &Source,
+    problems: &mut Vec<String>,
+) -> Result<BTreeMap<String, Configs>, SourceError> {
+    let listed = source.groups().await?;
+    let image = mirror.shard().image();
+    let plan = mirror.plan();
+    let mut ids = match source.configured_groups().await {
+        Ok(configured) => BTreeSet::from_iter(configured),
+        Err(SourceError::Unsupported(_) | SourceError::Refused(..)) => {
+            let modern = listed
+                .iter()
+                .filter(|group| !["", "classic"].contains(&group.kind.as_str()));
+            modern.map(|group| group.id.clone()).collect()
+        }
+        Err(error) => return Err(error),
+    };
+    // These read other topics. A group of this cluster may have the same id.
+    for stranger in listed.iter().filter(|group| {
+        image.home_of(&mirror.name, &group.id).is_none() && !plan.definition.is_standby
+    }) {
+        ids.remove(&stranger.id);
+    }
+    ids.extend(plan.definition.group_settings.keys().cloned());
+    ids.retain(|id| plan.selector.has_group(id));
+    let mut read = BTreeMap::new();
+    for (id, settings) in source.group_settings(&Vec::from_iter(ids)).await? {
+        match settings {
+            Ok(mut settings) => {
+                settings
+                    .values
+                    .retain(|name, _| settings.own.contains(name));
+                read.insert(id, settings.values);
+            }
+            Err(error) => problems.push(format!(
+                "the settings of the group {id} are not copied: {error}"
+            )),
+        }
+    }
+    Ok(read)
+}
+
+/// Adds the records for all changes that this cluster accepts. Fails if it refuses any.
+fn alter(
+    decider: &Decider<'_>,
+    id: &str,
+    changes: Vec<(String, Option<String>)>,
+    records: &mut Vec<MetadataRecord>,
+) -> Result<(), Refusal> {
+    let attempt = |changes: &[ConfigChange]| {
+        let resource = AlterResource {
+            kind: ResourceKind::Group as i8,
+            name: id.to_owned(),
+            changes: changes.to_vec(),
+        };
+        let Decision { records, reply } = decider.incremental_alter_configs(&[resource], false);
+        reply
+            .into_iter()
+            .try_for_each(|(.., outcome)| outcome)
+            .map(|()| records)
+    };
+    let mut changes = Vec::from_iter(changes.into_iter().map(|(key, value)| ConfigChange {
+        key,
+        operation: operation_for(value.as_ref()),
+        value,
+    }));
+    let checked = attempt(&changes).map(drop);
+    if checked.is_err() {
+        // One timeout that is out of bounds here must not cost the group its `share.auto.offset.reset`.
+        changes.retain(|change| attempt(std::slice::from_ref(change)).is_ok());
+    }
+    records.extend(attempt(&changes)?);
+    checked
+}

@@ -32,9 +32,7 @@ pub enum SourceError {
     )]
     Throttled,
     /// The source has records, and leaves them out of its responses.
-    #[error(
-        "the source sends no records from offset {0} on, although it has some: check its log and its tiered store"
-    )]
+    #[error("the source sends no records from offset {0} on: check its log and its tiered store")]
     NoRecords(Offset),
     /// The source has answered with an error, and perhaps a message.
     #[error("the source answers {}{}", .0.name(), explained(*.0, .1.as_deref()))]

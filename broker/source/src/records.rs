@@ -1,12 +1,8 @@
 //! Reads and writes the records of a source, and looks up offsets.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use klamm_mirror::following::{OFFSET_MAX, SourceBatches};
+use klamm_mirror::following::OFFSET_MAX;
 use klamm_model::{LeaderEpoch, Offset, Timestamp};
-use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm_protocol::client::fetch_response::{FetchResponse, PartitionData};
 use klamm_protocol::client::produce_request::{
     PartitionProduceData, ProduceRequest, TopicProduceData,
 };
@@ -17,12 +13,10 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 
 use crate::layout::{ByPartition, by_topic};
-use crate::{Connection, PartitionKey, Source, SourceError};
+use crate::{Connection, FetchOrder, FetchedPartition, PartitionKey, Source, SourceError};
 
 /// How long the source may wait for its replicas.
 const PRODUCE_MS: i32 = 10_000;
-/// The longest pause that a source can ask for.
-const THROTTLE_MS_MAX: i32 = 60_000;
 /// How long the source may take for records that it is known to have. Before 3.8, Kafka cancels a read from its
 /// tiered store after this time, and answers without records.
 pub const SLOW_READ_MS: i32 = 20_000;
@@ -44,36 +38,6 @@ pub enum Landmark {
     LogEnd,
 }
 
-/// What to fetch from one broker.
-#[derive(Clone, Debug, Default)]
-pub struct FetchOrder {
-    /// Each partition with its offset, and the epoch of its leader.
-    pub partitions: Vec<(PartitionKey, Offset, LeaderEpoch)>,
-    /// The limit for one partition. The first batch of the response may exceed it.
-    pub partition_bytes: i32,
-    /// The limit for all.
-    pub bytes: i32,
-    /// How long the broker may wait for records.
-    pub wait_ms: i32,
-    /// Whether to stop at open transactions, and to list the aborted ones.
-    pub is_committed: bool,
-}
-
-/// The records of one partition.
-#[derive(Debug)]
-pub struct FetchedPartition {
-    /// `None` while the leader does not know it.
-    pub high_watermark: Option<Offset>,
-    /// `None` if the source does not tell it.
-    pub log_start: Option<Offset>,
-    /// The batches.
-    pub found: SourceBatches,
-    /// Their size in the response.
-    pub bytes: usize,
-    /// The producer and the first offset of each aborted transaction.
-    pub aborted: Vec<(i64, i64)>,
-}
-
 /// A batch that the source has acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub struct AppendedBatch {
@@ -83,77 +47,8 @@ pub struct AppendedBatch {
     pub log_append_time: Timestamp,
 }
 
-fn offset_of(number: i64) -> Option<Offset> {
+pub(crate) fn offset_of(number: i64) -> Option<Offset> {
     Offset::checked(number).filter(|_| number < OFFSET_MAX)
-}
-
-impl FetchedPartition {
-    fn of(partition: PartitionData) -> Result<Self, SourceError> {
-        SourceError::check(partition.error_code, None)?;
-        let records = partition.records.unwrap_or_default();
-        let aborted = partition.aborted_transactions.iter().flatten();
-        Ok(Self {
-            high_watermark: offset_of(partition.high_watermark),
-            log_start: offset_of(partition.log_start_offset),
-            aborted: aborted
-                .map(|one| (one.producer_id.0, one.first_offset))
-                .collect(),
-            bytes: records.len(),
-            found: SourceBatches::parse(records),
-        })
-    }
-}
-
-impl Connection {
-    /// Fetches as a consumer. Also returns for how long the broker asks to be left alone.
-    pub async fn fetch(
-        &mut self,
-        order: &FetchOrder,
-    ) -> Result<(ByPartition<FetchedPartition>, Duration), SourceError> {
-        let partitions = order
-            .partitions
-            .iter()
-            .map(|((topic, index), offset, epoch)| {
-                let partition = FetchPartition::default()
-                    .with_partition(*index)
-                    .with_fetch_offset(offset.get());
-                (
-                    topic.as_str(),
-                    partition
-                        .with_current_leader_epoch(epoch.0)
-                        .with_partition_max_bytes(order.partition_bytes),
-                )
-            });
-        let topics = by_topic(partitions).into_iter().map(|(name, partitions)| {
-            FetchTopic::default()
-                .with_topic(name)
-                .with_partitions(partitions)
-        });
-        let request = FetchRequest::default()
-            .with_max_wait_ms(order.wait_ms)
-            .with_min_bytes(1)
-            .with_max_bytes(order.bytes)
-            .with_isolation_level(order.is_committed.into())
-            .with_topics(topics.collect());
-        let read = |response: FetchResponse| {
-            SourceError::check(response.error_code, None)?;
-            let partitions = response.responses.into_iter().flat_map(|topic| {
-                let partitions = topic.partitions.into_iter();
-                partitions.map(move |one| {
-                    (
-                        (topic.topic.to_string(), one.partition_index),
-                        FetchedPartition::of(one),
-                    )
-                })
-            });
-            let pause_ms = response
-                .throttle_time_ms
-                .clamp(0, THROTTLE_MS_MAX)
-                .unsigned_abs();
-            Ok((partitions.collect(), Duration::from_millis(pause_ms.into())))
-        };
-        self.call_and_read(&[], |_| request, read).await?
-    }
 }
 
 impl Source {
@@ -176,15 +71,14 @@ impl Source {
                 is_committed,
             };
             for _ in 0..THROTTLED_READS_MAX {
-                let (fetched, pause) = self
+                let reply = self
                     .with_connection(address, async |connection| connection.fetch(&order).await)
                     .await?;
-                if pause.is_zero() {
-                    return Ok(fetched);
+                if !reply.pause.is_zero() {
+                    tokio::time::sleep(reply.pause).await;
                 }
-                tokio::time::sleep(pause).await;
-                if !fetched.is_empty() {
-                    return Ok(fetched);
+                if !reply.is_withheld() {
+                    return Ok(reply.partitions);
                 }
                 order.bytes = (order.bytes / 2).max(1);
             }

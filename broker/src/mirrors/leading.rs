@@ -17,7 +17,7 @@ use klamm_mirror::{Progress, Writers};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
-use klamm_source::PartitionKey;
+use klamm_source::{PartitionKey, SourceError};
 
 use super::fetching::{self, Fetchers};
 use super::{Mirror, exporting, pause};
@@ -27,6 +27,8 @@ use crate::controller::catching_up::catch_up;
 const RETRY: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(2));
 /// The longest sleep of the task.
 const IDLE: Duration = Duration::from_secs(5);
+/// A partition is failing after this time without progress. It is longer than the slowest read.
+const STALL_TIME: Duration = Duration::from_secs(25);
 
 #[derive(Default)]
 pub(super) struct LedPartitions {
@@ -65,7 +67,10 @@ pub(super) struct LedState {
     pub(super) last: Option<BatchHeader>,
     /// Whether the source's log is known to begin with this one.
     pub(super) is_confirmed: bool,
-    pub(super) is_backlog: bool,
+    /// When the fetcher last got records, or learned that there are none. `None` while there is no fetcher.
+    pub(super) progress_at: Option<Instant>,
+    /// The cause, if that is long ago.
+    pub(super) stall: Stall,
     /// When the log start last followed the source's.
     pub(super) trimmed_at: Option<Instant>,
     pub(super) aborted: Vec<OpenTransaction>,
@@ -75,6 +80,40 @@ pub(super) struct LedState {
     pub(super) translation: Translation,
     /// Whether the partition has stopped with [`Setback::ForeignWrites`].
     pub(super) has_met_foreign_writes: bool,
+}
+
+/// What a partition waits for, although no request fails.
+#[derive(Clone, Copy, Default)]
+pub(super) enum Stall {
+    /// It has not been in a request since it has moved to another fetcher.
+    #[default]
+    Queue,
+    /// Its replicas or its disk are behind.
+    Replicas,
+    /// The source is asked for this offset.
+    NoRecords(Offset),
+    /// The source withholds its responses.
+    Quota,
+}
+
+impl LedState {
+    /// Why nothing is copied: the last error, or the cause of a long time without progress.
+    pub(super) fn problem(&self, now: Instant) -> Option<String> {
+        let is_stalled = self
+            .progress_at
+            .is_some_and(|at| now.since(at) > STALL_TIME);
+        let stall = is_stalled.then(|| match self.stall {
+            Stall::Queue => {
+                "it waits behind other backlogs: see klamm.mirror.bytes.per.second".to_owned()
+            }
+            Stall::Replicas => {
+                "the replicas here take no more records: see `klamm cluster status`".to_owned()
+            }
+            Stall::NoRecords(offset) => SourceError::NoRecords(offset).to_string(),
+            Stall::Quota => SourceError::Throttled.to_string(),
+        });
+        self.problem.clone().or(stall)
+    }
 }
 
 /// Why a partition makes no progress.
@@ -87,8 +126,8 @@ pub(super) enum Setback {
     ForeignWrites,
 }
 
-impl From<klamm_source::SourceError> for Setback {
-    fn from(error: klamm_source::SourceError) -> Self {
+impl From<SourceError> for Setback {
+    fn from(error: SourceError) -> Self {
         Self::Passing(error.kind(), error.to_string())
     }
 }
@@ -166,6 +205,7 @@ impl LedPartition {
         mirror.leading.changed.set();
         let (mut state, partition) = (self.state.borrow_mut(), self.partition.id());
         state.is_confirmed = false;
+        state.progress_at = None;
         state.has_met_foreign_writes = matches!(setback, Some(Setback::ForeignWrites));
         match setback {
             None => {}

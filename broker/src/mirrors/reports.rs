@@ -401,7 +401,7 @@ pub(super) fn of_partition(
         source_end: state.progress.source_end.map(Offset::get),
         sealed_at: source_end.filter(|_| state.is_confirmed).map(Offset::get),
         complete_at: state.progress.complete_at.map(|at| at.millis()),
-        problem: state.problem.clone(),
+        problem: state.problem(now),
         is_stopped: led.is_stopped(),
         forwarding: state.writers.forwarding,
         open_transactions: driver

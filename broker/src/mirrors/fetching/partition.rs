@@ -16,6 +16,7 @@ use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
 use klamm_source::{FetchedPartition, Landmark, Route, Source, SourceError};
 
+use super::Pace;
 use crate::mirrors::leading::{LedPartition, Setback};
 use crate::mirrors::{Mirror, reading};
 
@@ -34,8 +35,15 @@ const DAMAGES_MAX: u32 = 3;
 pub(super) struct FollowedPartition {
     pub(super) led: Rc<LedPartition>,
     pub(super) route: Route,
-    /// The end up to which the log was confirmed on this connection.
-    pub(super) confirmed: Option<Offset>,
+    pub(super) pace: Pace,
+    /// When the last request that the source has answered was sent.
+    pub(super) asked_at: Instant,
+    /// When the partition last had new records.
+    pub(super) active_at: Instant,
+    /// Whether the source has sent nothing when the partition was last the first of a request for backlogs.
+    pub(super) has_missed_turn: bool,
+    /// The end up to which the source's log is known to be the same.
+    confirmed: Option<Offset>,
     /// The source's log start, if that is beyond the end.
     source_start: Option<Offset>,
     /// Before this time, the disk cannot take more.
@@ -43,13 +51,31 @@ pub(super) struct FollowedPartition {
 }
 
 impl FollowedPartition {
-    pub(super) fn new(led: Rc<LedPartition>, route: Route) -> Self {
+    pub(super) fn new(led: Rc<LedPartition>, route: Route, now: Instant) -> Self {
+        led.state.borrow_mut().progress_at = Some(now);
         Self {
             led,
             route,
+            pace: Pace::Live,
+            asked_at: now,
+            active_at: now,
+            has_missed_turn: false,
             confirmed: None,
             source_start: None,
             ready_at: None,
+        }
+    }
+
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.confirmed.is_some()
+    }
+
+    /// A broker may restart with a shorter log. Only a connection that was already open at its last response is
+    /// sure to lead to the same process.
+    pub(super) fn forget_confirmation_before(&mut self, opened_at: Instant) {
+        if self.asked_at < opened_at {
+            self.confirmed = None;
+            self.led.state.borrow_mut().is_confirmed = false;
         }
     }
 
@@ -156,6 +182,8 @@ impl FollowedPartition {
     ) -> Result<(), Setback> {
         let start = source.offset(&self.led.key, Landmark::Start).await?;
         if start > tail.fetch_offset() {
+            // The source may have no records left, for which a backlog would wait long.
+            self.pace = Pace::Live;
             // There is nothing left to compare.
             (self.confirmed, self.source_start) = (
                 Some(tail.end),
@@ -197,6 +225,15 @@ impl FollowedPartition {
             });
         }
         if !next.is_confirmed {
+            // The batch may be in the source's tiered store.
+            let is_left_out = fetched
+                .high_watermark
+                .is_some_and(|shown| shown > tail.fetch_offset());
+            self.pace = if is_left_out {
+                Pace::Backlog
+            } else {
+                Pace::Live
+            };
             // A new leader may not know its high watermark yet.
             return match fetched.high_watermark.is_some_and(|shown| shown < tail.end) {
                 true => self.check_end(source, tail).await.map(|()| 0.0),
@@ -246,7 +283,17 @@ impl FollowedPartition {
             .progress
             .complete_at
             .is_none_or(|at| clock.wall().millis() - at.millis() > BACKLOG_MS);
-        state.is_backlog = end < source_end && (state.is_backlog || is_late);
+        if has_records {
+            self.active_at = clock.now();
+        }
+        if has_records || end >= source_end {
+            state.progress_at = Some(clock.now());
+        }
+        self.pace = match self.pace {
+            pace if end < source_end && (pace == Pace::Backlog || is_late) => Pace::Backlog,
+            Pace::Idle if !has_records => Pace::Idle,
+            _ => Pace::Live,
+        };
         Ok(share)
     }
 

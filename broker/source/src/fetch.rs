@@ -1,0 +1,171 @@
+//! One Fetch request and its response, with or without a session.
+
+mod session;
+
+use std::time::Duration;
+
+use klamm_mirror::following::SourceBatches;
+use klamm_model::{LeaderEpoch, Offset};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::client::fetch_response::{FetchResponse, PartitionData};
+
+pub use self::session::FetchSession;
+use crate::layout::{ByPartition, by_topic};
+use crate::records::offset_of;
+use crate::{Connection, PartitionKey, SourceError};
+
+/// The longest pause that a source can ask for.
+const THROTTLE_MS_MAX: i32 = 60_000;
+/// The first version with sessions.
+const SESSIONS_FROM: i16 = 7;
+
+/// What to fetch from one broker.
+#[derive(Clone, Debug, Default)]
+pub struct FetchOrder {
+    /// Each partition with its offset, and the epoch of its leader.
+    pub partitions: Vec<(PartitionKey, Offset, LeaderEpoch)>,
+    /// The limit for one partition. The first batch of the response may exceed it.
+    pub partition_bytes: i32,
+    /// The limit for all.
+    pub bytes: i32,
+    /// How long the broker may wait for records.
+    pub wait_ms: i32,
+    /// Whether to stop at open transactions, and to list the aborted ones.
+    pub is_committed: bool,
+}
+
+/// The records of one partition.
+#[derive(Debug, Default)]
+pub struct FetchedPartition {
+    /// `None` while the leader does not know it.
+    pub high_watermark: Option<Offset>,
+    /// `None` if the source does not tell it.
+    pub log_start: Option<Offset>,
+    /// The batches.
+    pub found: SourceBatches,
+    /// Their size in the response.
+    pub bytes: usize,
+    /// The producer and the first offset of each aborted transaction.
+    pub aborted: Vec<(i64, i64)>,
+}
+
+/// The response of one broker.
+#[derive(Debug, Default)]
+pub struct FetchReply {
+    /// The result for each partition.
+    pub partitions: ByPartition<FetchedPartition>,
+    /// For how long the broker asks to be left alone.
+    pub pause: Duration,
+    /// Zero if the broker keeps no session.
+    session_id: i32,
+}
+
+impl Connection {
+    /// Fetches as a consumer. The broker fills its response in the order of the partitions.
+    pub async fn fetch(&mut self, order: &FetchOrder) -> Result<FetchReply, SourceError> {
+        self.send_fetch(order.request(&order.partitions)).await
+    }
+
+    /// The same, but only the partitions that have changed cross the network. The reply has all of them.
+    pub async fn fetch_in(
+        &mut self,
+        session: &mut FetchSession,
+        order: &FetchOrder,
+    ) -> Result<FetchReply, SourceError> {
+        if self.version::<FetchRequest>()? < SESSIONS_FROM {
+            return self.fetch(order).await;
+        }
+        let mut reply = match self.send_fetch(session.request(order)).await {
+            // The broker has given the session's place to another client.
+            Err(SourceError::Refused(
+                ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch,
+                _,
+            )) => {
+                *session = FetchSession::default();
+                self.send_fetch(session.request(order)).await?
+            }
+            reply => reply?,
+        };
+        session.complete(&mut reply);
+        Ok(reply)
+    }
+
+    async fn send_fetch(&mut self, request: FetchRequest) -> Result<FetchReply, SourceError> {
+        self.call_and_read(&[], |_| request, FetchReply::of).await?
+    }
+}
+
+impl FetchOrder {
+    /// The request for some of the partitions.
+    fn request<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a (PartitionKey, Offset, LeaderEpoch)>,
+    ) -> FetchRequest {
+        let partitions = partitions
+            .into_iter()
+            .map(|((topic, index), offset, epoch)| {
+                let partition = FetchPartition::default()
+                    .with_partition(*index)
+                    .with_fetch_offset(offset.get())
+                    .with_current_leader_epoch(epoch.0)
+                    .with_partition_max_bytes(self.partition_bytes);
+                (topic.as_str(), partition)
+            });
+        let topics = by_topic(partitions).into_iter().map(|(name, partitions)| {
+            FetchTopic::default()
+                .with_topic(name)
+                .with_partitions(partitions)
+        });
+        FetchRequest::default()
+            .with_max_wait_ms(self.wait_ms)
+            .with_min_bytes(1)
+            .with_max_bytes(self.bytes)
+            .with_isolation_level(self.is_committed.into())
+            .with_topics(topics.collect())
+    }
+}
+
+impl FetchReply {
+    /// Whether a quota has emptied the response. It then says nothing about any partition.
+    pub fn is_withheld(&self) -> bool {
+        self.partitions.is_empty() && !self.pause.is_zero()
+    }
+
+    fn of(response: FetchResponse) -> Result<Self, SourceError> {
+        SourceError::check(response.error_code, None)?;
+        let mut partitions = ByPartition::new();
+        for topic in response.responses {
+            for partition in topic.partitions {
+                let key = (topic.topic.to_string(), partition.partition_index);
+                partitions.insert(key, FetchedPartition::of(partition));
+            }
+        }
+        let pause_ms = response
+            .throttle_time_ms
+            .clamp(0, THROTTLE_MS_MAX)
+            .unsigned_abs();
+        Ok(Self {
+            partitions,
+            pause: Duration::from_millis(pause_ms.into()),
+            session_id: response.session_id,
+        })
+    }
+}
+
+impl FetchedPartition {
+    fn of(partition: PartitionData) -> Result<Self, SourceError> {
+        SourceError::check(partition.error_code, None)?;
+        let records = partition.records.unwrap_or_default();
+        let aborted = partition.aborted_transactions.iter().flatten();
+        Ok(Self {
+            high_watermark: offset_of(partition.high_watermark),
+            log_start: offset_of(partition.log_start_offset),
+            aborted: aborted
+                .map(|one| (one.producer_id.0, one.first_offset))
+                .collect(),
+            bytes: records.len(),
+            found: SourceBatches::parse(records),
+        })
+    }
+}

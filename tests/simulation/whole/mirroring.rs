@@ -49,6 +49,10 @@ impl World {
     /// many of them were written through this cluster, and the faults and moves.
     pub(super) async fn run_with_moves(self: Rc<Self>) -> (usize, Tally) {
         let run = MirrorRun::begin(&self, false).await;
+        if self.one_in(2) {
+            run.source.limit_size(2_000_000);
+        }
+        let settings_before = run.source.own_settings();
         for index in [0, 1] {
             let produce = async move |client| {
                 producer::run(client, 1 + index as u32, Partition::new(TOPIC, index)).await
@@ -81,7 +85,10 @@ impl World {
         sleep(Duration::from_secs(10)).await;
         run.promote().await;
         self.await_clients().await;
-        (run.check_acknowledged().await, self.tally.borrow().clone())
+        let written = run.check_acknowledged().await;
+        run.command("unfence").await;
+        assert_eq!(run.source.own_settings(), settings_before);
+        (written, self.tally.borrow().clone())
     }
 
     /// All machines lose power as soon as the topic is promoted. No record of the source may be missing.
@@ -367,8 +374,12 @@ impl MirrorRun {
 
     async fn check_acknowledged(&self) -> usize {
         let status = self
-            .until("the source is fenced", |status| {
-                status.state == TopicState::Promoted && status.fence.is_some()
+            .until("the source is fenced, or in use again", |status| {
+                let is_in_use = status
+                    .reason
+                    .as_ref()
+                    .is_some_and(|reason| reason.contains("stays open"));
+                status.state == TopicState::Promoted && (status.fence.is_some() || is_in_use)
             })
             .await;
         let mut found = BTreeMap::new();

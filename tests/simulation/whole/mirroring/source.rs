@@ -1,9 +1,12 @@
 //! A model of a Kafka cluster with one broker and one topic, as the source of a mirror.
 //!
-//! It removes duplicates and accepts any first sequence number, as Kafka does. It throttles, cuts responses
-//! short, and can compact and truncate its logs.
+//! It removes duplicates and accepts any first sequence number, as Kafka does. It can compact and truncate its
+//! logs, and [answers fetches](fetching) in all the ways that Kafka does.
+
+mod fetching;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
@@ -11,7 +14,6 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult,
 };
-use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -25,7 +27,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use klamm_data_plane::channel::{Listener, Stream};
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
 use klamm_protocol::ErrorCode;
-use tokio::time::sleep;
+use klamm_protocol::config_codes::SET_ON_TOPIC;
 
 use super::super::clients::connection::Connection;
 use super::super::network::{CLIENT_PORT, OUTSIDE};
@@ -35,12 +37,18 @@ use super::super::world::World;
 pub(super) const TOPIC: &str = "copied";
 /// The epoch of its leaders.
 pub(super) const EPOCH: i32 = 40;
+const SIZE_LIMIT: &str = "max.message.bytes";
+const DEFAULT_SIZE_LIMIT: &str = "1048588";
+/// The size of a transaction marker in Kafka's log.
+const MARKER_BYTES: usize = 78;
 
 #[derive(Default)]
 pub(super) struct Source {
     pub(super) logs: [RefCell<Vec<RecordBatch>>; 2],
     pub(super) is_compacted: Cell<bool>,
-    is_fenced: Cell<bool>,
+    /// The settings of the topic itself.
+    own_settings: RefCell<BTreeMap<String, String>>,
+    sessions: fetching::Sessions,
 }
 
 fn topic() -> TopicName {
@@ -55,8 +63,27 @@ impl Source {
             .map_or(Offset::ZERO, RecordBatch::next_offset)
     }
 
+    fn size_limit(&self) -> usize {
+        let own = self.own_settings.borrow();
+        own.get(SIZE_LIMIT)
+            .map_or(DEFAULT_SIZE_LIMIT, String::as_str)
+            .parse()
+            .expect("the limit is a number")
+    }
+
+    /// Gives the topic a size limit of its own.
+    pub(super) fn limit_size(&self, bytes: usize) {
+        self.own_settings
+            .borrow_mut()
+            .insert(SIZE_LIMIT.to_owned(), bytes.to_string());
+    }
+
+    pub(super) fn own_settings(&self) -> BTreeMap<String, String> {
+        self.own_settings.borrow().clone()
+    }
+
     pub(super) fn append(&self, index: i32, mut batch: RecordBatch) -> Result<Offset, ErrorCode> {
-        if self.is_fenced.get() {
+        if batch.header().size_bytes() > self.size_limit() {
             return Err(ErrorCode::MessageTooLarge);
         }
         let (end, header) = (self.end(index), *batch.header());
@@ -171,17 +198,19 @@ impl Source {
         } else {
             "delete"
         };
-        let settings = [
-            (
-                "max.message.bytes",
-                if self.is_fenced.get() { "0" } else { "1048588" },
-            ),
+        let defaults = [
+            (SIZE_LIMIT, DEFAULT_SIZE_LIMIT),
             ("cleanup.policy", policy),
+            ("follower.replication.throttled.replicas", ""),
         ];
-        let settings = settings.map(|(name, value)| {
-            DescribeConfigsResourceResult::default()
-                .with_name(name.into())
-                .with_value(Some(value.into()))
+        let settings = defaults.map(|(name, default)| {
+            let entry = DescribeConfigsResourceResult::default().with_name(name.into());
+            match self.own_settings.borrow().get(name) {
+                Some(own) => entry
+                    .with_value(Some(own.clone().into()))
+                    .with_config_source(SET_ON_TOPIC),
+                None => entry.with_value(Some(default.into())),
+            }
         });
         DescribeConfigsResponse::default().with_results(vec![
             DescribeConfigsResult::default()
@@ -195,9 +224,19 @@ impl Source {
         world: &World,
         request: &IncrementalAlterConfigsRequest,
     ) -> IncrementalAlterConfigsResponse {
-        self.is_fenced
-            .set(request.resources[0].configs[0].value.as_deref() == Some("0"));
-        world.note(format!("source: fenced {}", self.is_fenced.get()));
+        let change = &request.resources[0].configs[0];
+        match &change.value {
+            Some(value) => self
+                .own_settings
+                .borrow_mut()
+                .insert(change.name.to_string(), value.to_string()),
+            None => self.own_settings.borrow_mut().remove(change.name.as_str()),
+        };
+        world.note(format!("source: {:?}", self.own_settings()));
+        assert!(
+            self.size_limit() >= MARKER_BYTES,
+            "Kafka would drop markers, and its transactions would hang"
+        );
         IncrementalAlterConfigsResponse::default()
             .with_responses(vec![AlterConfigsResourceResponse::default()])
     }
@@ -242,53 +281,6 @@ impl Source {
                 .with_name(topic())
                 .with_partition_responses(results.collect()),
         ])
-    }
-
-    async fn fetch(&self, world: &World, request: &FetchRequest) -> FetchResponse {
-        let wanted = &request.topics[0].partitions;
-        if wanted
-            .iter()
-            .all(|one| one.fetch_offset == self.end(one.partition).get())
-        {
-            sleep(world.millis(0, request.max_wait_ms as u64 / 4)).await;
-        }
-        let partitions = wanted.iter().map(|one| {
-            let (log, end) = (
-                self.logs[one.partition as usize].borrow(),
-                self.end(one.partition).get(),
-            );
-            let batches = log
-                .iter()
-                .filter(|batch| batch.next_offset().get() > one.fetch_offset)
-                .take(1 + world.below(20) as usize);
-            let mut records: Vec<u8> = batches.clone().flat_map(RecordBatch::to_bytes).collect();
-            records.truncate(
-                records.len()
-                    - if batches.count() > 1 && world.one_in(4) {
-                        7
-                    } else {
-                        0
-                    },
-            );
-            let error = if one.fetch_offset > end {
-                ErrorCode::OffsetOutOfRange
-            } else {
-                ErrorCode::None
-            };
-            let partition = PartitionData::default()
-                .with_partition_index(one.partition)
-                .with_error_code(error.code());
-            partition
-                .with_high_watermark(end)
-                .with_log_start_offset(0)
-                .with_records(Some(records.into()))
-        });
-        let response = FetchResponse::default().with_responses(vec![
-            FetchableTopicResponse::default()
-                .with_topic(topic())
-                .with_partitions(partitions.collect()),
-        ]);
-        response.with_throttle_time_ms(if world.one_in(30) { 300 } else { 0 })
     }
 }
 

@@ -16,6 +16,7 @@ JAVA = ["java", "-Xmx512M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 SOON = {
     "offsets.topic.num.partitions": 3,
     "transaction.state.log.num.partitions": 1,
+    "share.coordinator.state.topic.num.partitions": 1,
     "group.initial.rebalance.delay.ms": 0,
     "log.cleaner.backoff.ms": 200,
     "log.cleaner.dedupe.buffer.size": 4 << 20,
@@ -82,6 +83,8 @@ class Kafka:
             "offsets.topic.replication.factor": size,
             "transaction.state.log.replication.factor": size,
             "transaction.state.log.min.isr": 1,
+            "share.coordinator.state.topic.replication.factor": size,
+            "share.coordinator.state.topic.min.isr": 1,
             "min.insync.replicas": min(size, 2),
         }
         common |= self._with_zookeeper(directory, class_path) if version == "2.8" else self._with_quorum()

@@ -31,6 +31,9 @@ for variable in [name for name in os.environ if name.startswith("AWS_")]:
     del os.environ[variable]
 os.environ |= {"AWS_EC2_METADATA_DISABLED": "true", "NO_PROXY": "*", "no_proxy": "*"}
 
+# Kafka's numbers for the settings of a topic, and of a group.
+SET_ON_RESOURCE = (1, 8)
+
 
 class Record(NamedTuple):
     partition: int
@@ -115,10 +118,15 @@ class Side:
         (described,) = self.admin.describe_configs([ConfigResource("topic", topic)]).values()
         return {name: entry.value for name, entry in described.result().items()}
 
-    def configure(self, topic, name, value):
+    def own_settings(self, name, kind="topic"):
+        """Those that are set on the topic or group itself."""
+        (described,) = self.admin.describe_configs([ConfigResource(kind, name)]).values()
+        return {key: entry.value for key, entry in described.result().items() if entry.source in SET_ON_RESOURCE}
+
+    def configure(self, resource, name, value, kind="topic"):
         entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
         (altered,) = self.admin.incremental_alter_configs(
-            [ConfigResource("topic", topic, incremental_configs=[entry])]
+            [ConfigResource(kind, resource, incremental_configs=[entry])]
         ).values()
         altered.result()
 

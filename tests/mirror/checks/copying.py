@@ -239,3 +239,17 @@ def test_revert_translates_offsets_after_transactions():
         assert source.values("a") == ["old", "plain", "one", "two", "three"]
         assert source.committed("g") == {"a": 3}
         klamm.wait_for_topic("a", state="stopped")
+
+
+def test_a_compacted_topic_is_verified_up_to_its_open_transaction():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        source.create("changelog", cleanup_policy="compact")
+        source.write("changelog", ["committed"], key=str)
+        producer = source.producer(transactional_id="app", transaction_timeout_ms=600_000)
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        source.write("changelog", ["open"], key=str, producer=producer)
+        klamm.follow(source)
+        klamm.wait_for_topic("changelog", obstacles="open transactions")
+        assert '"records":1' in klamm.mirror("verify", "old", "--output", "json")

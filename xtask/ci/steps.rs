@@ -263,8 +263,7 @@ const DOWNLOAD_KAFKA: &str = "mvn -q -B -f tests/conformance/clients/maven/pom.x
 const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
 const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
 
-const MIRRORS_OF_KLAMM: &str =
-    "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands";
+const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked";
 
 const PIPELINE_IN_PYTHON: &str = "python3 tests/pipeline records. boto3 security. functions.";
 

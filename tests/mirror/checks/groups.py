@@ -1,0 +1,119 @@
+"""No group skips a record that Klamm has, and a standby keeps copying offsets."""
+
+import contextlib
+import os
+import time
+
+from confluent_kafka import ShareConsumer
+from testbed import Testbed
+
+from runner.programs import eventually
+
+EARLIEST = {"share.auto.offset.reset": "earliest"}
+
+
+def work_until(side, last):
+    """Runs a member of the share group `workers` until it has got the job `last`. Returns its jobs."""
+    done = []
+    with contextlib.closing(ShareConsumer(side.client | {"group.id": "workers"})) as worker:
+        worker.subscribe(["jobs"])
+
+        def has_last():
+            done.extend(int(job.value()) for job in worker.poll(0.5) if not job.error())
+            return last in done
+
+        eventually(f"job {last} is delivered", has_last)
+        worker.commit_sync()
+    return sorted(done)
+
+
+def test_a_share_group_moves_from_kafka_and_back_with_its_backlog_and_settings():
+    with Testbed() as bed:
+        kafka, klamm = bed.kafka(), bed.klamm()
+        kafka.create("jobs")
+        for group in ["workers", "never-started"]:
+            kafka.configure(group, "share.auto.offset.reset", "earliest", kind="group")
+        for jobs in [range(5), range(5, 10)]:
+            kafka.write("jobs", jobs)
+            work_until(kafka, jobs[-1])
+        kafka.write("jobs", range(10, 20))
+        klamm.follow(kafka)
+        klamm.wait_for("the group is known", lambda status: status["groups"])
+        klamm.promote()
+        assert klamm.own_settings("workers", "group") == klamm.own_settings("never-started", "group") == EARLIEST
+        # The start offset that Kafka tells is from before the last acknowledgement.
+        assert work_until(klamm, 19) in [list(range(first, 20)) for first in range(5, 11)]
+
+        klamm.write("jobs", range(20, 30))
+        klamm.mirror("revert", "old")
+        assert work_until(kafka, 29) == list(range(20, 30))
+
+
+def test_offsets_beyond_the_copy_are_lowered_in_any_order_of_commands():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm(1, {"klamm.mirror.bytes.per.second": 1000})
+        for topic in ["orders", "payments"]:
+            west.create(topic)
+        west.write("payments", (os.urandom(5000).hex() for _ in range(1000)))
+        groups = ["one-topic", "two-topics", "taken"]
+        west.commit("two-topics", "orders", 0)
+        for group in groups:
+            west.commit(group, "payments", 1000)
+        east.follow(west)
+        eventually("offsets are copied", lambda: all(east.committed(group).get("payments") for group in groups))
+        west.cluster.kill()
+
+        east.mirror("take", "old", "taken")
+        east.mirror("promote", "old", "orders", "--force")
+        assert east.committed("two-topics")["payments"] == 1000
+        east.mirror("promote", "old", "payments", "--force")
+        east.mirror("delete", "old")
+        (first_new,) = east.write("payments", ["new"])
+        assert first_new < 1000
+        assert all(0 < east.committed(group)["payments"] <= first_new for group in groups)
+
+
+def test_a_job_without_members_is_copied_after_each_switch():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        west.create("orders")
+        west.write("orders", range(10))
+        west.commit("job", "orders", 0)
+        east.follow(west)
+        west.follow(east, "--skip-existing")
+
+        def wait_for_offset(side, offset):
+            eventually(f"offset {offset} is copied", lambda: side.committed("job") == {"orders": offset})
+
+        wait_for_offset(east, 0)
+        for offset, primary, standby in [(1, east, west), (2, west, east), (3, east, west)]:
+            primary.promote("--fence", "switch")
+            standby.wait_for_topic("orders", state="following")
+            # A new coordinator has not seen where the job has last committed.
+            if offset == 3:
+                standby.cluster.kill()
+            primary.commit("job", "orders", offset)
+            if offset == 3:
+                standby.brokers[0].start()
+                standby.wait_for_topic("orders", state="following")
+            wait_for_offset(standby, offset)
+
+
+def test_since_leaves_out_no_unread_record_without_saying_so():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        source.create("orders")
+        producer = source.producer()
+        for hours in [6, 5, 4, 0]:
+            producer.produce("orders", str(hours), timestamp=int(time.time() - hours * 3600) * 1000)
+            assert producer.flush(60) == 0
+        source.commit("daily", "orders", 2)
+        klamm.follow(source, "--since", "2h")
+        eventually("the unread records are copied", lambda: klamm.values("orders") == ["4", "0"])
+
+        source.commit("rewound", "orders", 0)
+        klamm.wait_for_topic("orders", obstacles="gives up: rewound")
+        assert "unread records" in klamm.refusal("promote", "old", "--quiet", "0s")
+        klamm.mirror("take", "old", "rewound")
+        klamm.promote()
+        assert klamm.committed("rewound") == {"orders": 2}

@@ -1,0 +1,69 @@
+"""A mirror never widens a permission, and a removal reaches the standby."""
+
+from testbed import Testbed
+
+from runner.programs import eventually
+
+SECURED = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
+
+
+def change(side, verb, user, *resource):
+    side.cluster.klamm("acl", verb, "--user", user, *resource, "--allow", "read")
+
+
+def may_read(side, user, *resource):
+    checked = side.cluster.try_klamm("acl", "check", "--user", user, "--operation", "read", *resource)
+    assert checked.returncode in (0, 1), checked.stderr
+    return checked.returncode == 0
+
+
+def test_a_wildcard_opens_only_what_is_mirrored():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(1, SECURED), bed.klamm(1, SECURED)
+        source.create("clicks")
+        source.commit("funnels", "clicks", 0)
+        klamm.create("salaries")
+        klamm.commit("payroll", "salaries", 0)
+        for kind in ["--topic", "--group"]:
+            change(source, "add", "analytics", kind, "*")
+        klamm.follow(source)
+        eventually("the topic's ACL is copied", lambda: may_read(klamm, "analytics", "--topic", "clicks"))
+        eventually("the group's ACL is copied", lambda: may_read(klamm, "analytics", "--group", "funnels"))
+        assert not may_read(klamm, "analytics", "--topic", "salaries")
+        assert not may_read(klamm, "analytics", "--group", "payroll")
+        klamm.wait_for("the status says so", lambda status: "only to the mirrored topics" in str(status["problems"]))
+
+
+def test_a_revoked_acl_never_returns():
+    with Testbed() as bed:
+        west, east = bed.klamm(1, SECURED), bed.klamm(1, SECURED)
+        west.create("orders")
+        orders = ["--topic", "orders"]
+        users = ["before", "between", "disaster", "stays"]
+        for user in users:
+            change(west, "add", user, *orders)
+        east.follow(west)
+        west.follow(east, "--skip-existing")
+
+        def readers(side):
+            return [user for user in users if may_read(side, user, *orders)]
+
+        eventually("the ACLs are copied", lambda: readers(east) == users)
+        change(west, "remove", "before", *orders)
+        east.promote("--fence", "switch")
+        change(east, "remove", "between", *orders)
+        west.promote("--fence", "switch")
+        east.wait_for_topic("orders", state="following")
+        assert readers(west) == readers(east) == ["disaster", "stays"]
+
+        west.cluster.kill()
+        east.mirror("promote", "old", "--force")
+        change(east, "remove", "disaster", *orders)
+        west.brokers[0].start()
+        east.wait_for_topic("orders", fence="size")
+        west.mirror("resync", "old", "orders", "--execute")
+        west.promote("--fence", "switch")
+        assert readers(west) == readers(east) == ["stays"]

@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-import kafkas
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import OffsetSpec
 from probe import Probe
@@ -177,8 +176,6 @@ def pause_at_promotion(bed: Testbed, source: Side) -> float:
 
 
 def main() -> None:
-    # As Kafka's start script has it.
-    kafkas.JAVA[:] = ["java", "-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"]
     with Testbed() as bed:
         source = bed.kafka(settings={"log.index.size.max.bytes": 10 << 20, "log.segment.delete.delay.ms": 0})
         other, own = (measure(bed, source, tool) for tool in ["mirror-maker", "klamm"])

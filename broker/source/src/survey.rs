@@ -1,15 +1,20 @@
 //! Reads everything that `klamm migrate check` judges. It changes nothing at the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt};
-use klamm_admin_api::mirror::{CheckRequest, Finding};
+use klamm_admin_api::mirror::{CheckRequest, Finding, SourceAccess};
 use klamm_data_plane::clock::Clock;
 use klamm_mirror::Definition;
-use klamm_mirror::check::{self, Answer, GroupSurvey, Survey, TopicSurvey};
+use klamm_mirror::check::{self, Answer, Content, GroupSurvey, Login, Survey, TopicSurvey};
 use klamm_model::Offset;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::config_codes::BROKER_RESOURCE;
+use klamm_protocol::messages::describe_configs_request::{
+    DescribeConfigsRequest, DescribeConfigsResource,
+};
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_protocol::messages::describe_producers_request::{
     DescribeProducersRequest, TopicRequest,
@@ -17,11 +22,15 @@ use klamm_protocol::messages::describe_producers_request::{
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::messages::text_of;
 use tokio::time::Instant;
 
+use crate::connection::CLIENT_ID;
 use crate::error::printable;
 use crate::layout::by_topic;
-use crate::{Environment, Landmark, Layout, PartitionKey, Source, SourceError, TokenIssuer};
+use crate::{
+    Address, Environment, Landmark, Layout, PartitionKey, Source, SourceError, TokenIssuer,
+};
 
 /// The requests that run at the same time.
 const AT_ONCE: usize = 8;
@@ -56,11 +65,35 @@ pub fn check(
         .build();
     Ok(runtime.map_err(|error| error.to_string())?.block_on(async {
         let mut layout = told(source.layout_with(None, true).await)?;
+        let names = layout.topics.keys();
+        let unselected_topics = names
+            .filter(|name| !selector.has_topic(name))
+            .cloned()
+            .collect();
         layout.topics.retain(|name, _| selector.has_topic(name));
-        Ok(check::findings(
-            &source.survey(&layout, request.metrics).await,
-        ))
+        let login = login_of(&request.source);
+        let survey = source
+            .survey(&layout, unselected_topics, login, request.metrics)
+            .await;
+        Ok(check::findings(&survey))
     }))
+}
+
+fn login_of(access: &SourceAccess) -> Login {
+    match (access.mechanism.as_deref(), &access.user) {
+        (Some("AWS_MSK_IAM"), _) => Login::Iam,
+        (Some("OAUTHBEARER"), _) => Login::Derived,
+        (Some(_), Some(user)) if !access.is_delegation_token => Login::User(user.clone()),
+        (None, _) if access.certificate.is_none() => Login::User("ANONYMOUS".to_owned()),
+        _ => Login::Derived,
+    }
+}
+
+/// The facts about a partition that its first batch shows.
+#[derive(Clone, Default)]
+struct PartitionSample {
+    has_old_format: bool,
+    contents: BTreeSet<Content>,
 }
 
 fn told<T>(result: Result<T, SourceError>) -> Answer<T> {
@@ -83,7 +116,13 @@ fn per_topic<T>(
 }
 
 impl Source {
-    async fn survey(&self, layout: &Layout, metrics: Option<String>) -> Survey {
+    async fn survey(
+        &self,
+        layout: &Layout,
+        unselected_topics: Vec<String>,
+        login: Login,
+        metrics: Option<String>,
+    ) -> Survey {
         let connections =
             join_all(layout.brokers.values().map(|address| self.connect(address))).await;
         let reached = layout
@@ -95,8 +134,24 @@ impl Source {
             Some(((id, address), _)) => told(self.broker_settings(*id, address).await),
             None => Err("no broker is reached".to_owned()),
         };
+        let hidden_settings = match reached {
+            Some(((id, address), _)) => told(self.hidden_settings(*id, address).await),
+            None => Err("no broker is reached".to_owned()),
+        };
+        // A refused probe appears in the source's authorizer log, so it is sent only if needed.
+        let is_probe_allowed = match &hidden_settings {
+            Ok(names) if names.contains(check::OPEN_DEFAULT_SETTING) => {
+                self.is_probe_allowed().await
+            }
+            _ => None,
+        };
         let brokers = layout.brokers.values().zip(&connections);
         Survey {
+            login,
+            client_id: CLIENT_ID,
+            hidden_settings,
+            is_probe_allowed,
+            unselected_topics,
             brokers: brokers
                 .map(|(address, opened)| {
                     (
@@ -114,11 +169,70 @@ impl Source {
             topics: self.survey_topics(layout).await,
             groups: told(self.survey_groups().await),
             transactional_ids: told(self.transactional_ids(layout).await),
-            acls: told(self.acls(None).await).map(Option::unwrap_or_default),
+            acls: told(self.acls(None).await),
             users: told(self.count_users().await),
             quotas: told(self.quotas().await),
             metrics,
         }
+    }
+
+    /// The names of a broker's settings whose values it withholds.
+    async fn hidden_settings(
+        &self,
+        id: i32,
+        address: &Address,
+    ) -> Result<BTreeSet<String>, SourceError> {
+        let broker = DescribeConfigsResource::default()
+            .with_resource_type(BROKER_RESOURCE)
+            .with_resource_name(text_of(&id.to_string()))
+            .with_configuration_keys(None);
+        let request = DescribeConfigsRequest::default().with_resources(vec![broker]);
+        let response = self.call(address, |_| request).await?;
+        let result = response
+            .results
+            .first()
+            .ok_or_else(SourceError::incomplete)?;
+        SourceError::check(result.error_code, result.error_message.as_deref())?;
+        let hidden = result
+            .configs
+            .iter()
+            .filter(|setting| setting.value.is_none());
+        Ok(hidden.map(|setting| printable(&setting.name)).collect())
+    }
+
+    /// Kafka authorizes a request before it looks for the topic. Unlike Metadata, DescribeConfigs
+    /// cannot create a topic.
+    async fn is_probe_allowed(&self) -> Option<bool> {
+        let answers = self
+            .settings(None, &[check::PROBE_TOPIC.to_owned()])
+            .await
+            .ok()?;
+        match answers
+            .get(check::PROBE_TOPIC)?
+            .as_ref()
+            .map_err(SourceError::code)
+        {
+            Ok(_) | Err(Some(ErrorCode::UnknownTopicOrPartition)) => Some(true),
+            Err(Some(ErrorCode::TopicAuthorizationFailed)) => Some(false),
+            Err(_) => None,
+        }
+    }
+
+    async fn sample(
+        &self,
+        key: &PartitionKey,
+        start: Offset,
+        end: Offset,
+    ) -> Result<PartitionSample, SourceError> {
+        // `read` waits for records, which an empty partition would never return.
+        if start >= end {
+            return Ok(PartitionSample::default());
+        }
+        let found = self.read(key, start, 1, false).await?.found;
+        Ok(PartitionSample {
+            has_old_format: found.converted > 0,
+            contents: found.batches.iter().flat_map(Content::recognize).collect(),
+        })
     }
 
     async fn survey_topics(&self, layout: &Layout) -> Vec<TopicSurvey> {
@@ -133,17 +247,15 @@ impl Source {
                 .map(|(index, _)| ((*name).clone(), index))
         });
         let (keys, begun) = (Vec::from_iter(keys), Instant::now());
-        let ends_before = per_topic(&keys, self.offsets(&keys, Landmark::End).await);
+        let ends_before = self.offsets(&keys, Landmark::End).await;
         let starts = self.offsets(&keys, Landmark::Start).await;
-        let firsts = keys.iter().zip(starts).map(async |(key, start)| {
-            Ok(self
-                .read(key, start?.unwrap_or_default(), 1, false)
-                .await?
-                .found
-                .converted
-                > 0)
+        let bounds = starts.into_iter().zip(ends_before.clone());
+        let firsts = keys.iter().zip(bounds).map(async |(key, (start, end))| {
+            self.sample(key, start?.unwrap_or_default(), end?.unwrap_or_default())
+                .await
         });
-        let old_formats = per_topic(
+        let ends_before = per_topic(&keys, ends_before);
+        let samples = per_topic(
             &keys,
             stream::iter(firsts).buffered(AT_ONCE).collect().await,
         );
@@ -175,7 +287,15 @@ impl Source {
                     .map_err(Clone::clone)
                     .and_then(|all| all[name].clone()),
             ),
-            has_old_format: old_formats[name].clone().map(|each| each.contains(&true)),
+            has_old_format: samples[name]
+                .clone()
+                .map(|partitions| partitions.iter().any(|sample| sample.has_old_format)),
+            contents: samples[name]
+                .iter()
+                .flatten()
+                .flat_map(|sample| &sample.contents)
+                .copied()
+                .collect(),
             bytes: sizes.as_ref().map_err(Clone::clone).map(|sizes| {
                 sizes
                     .get(name)
@@ -209,7 +329,7 @@ impl Source {
                 .await?;
             if response.results.is_empty() {
                 return Err(SourceError::Refused(
-                    klamm_protocol::ErrorCode::ClusterAuthorizationFailed,
+                    ErrorCode::ClusterAuthorizationFailed,
                     None,
                 ));
             }

@@ -3,6 +3,10 @@
 //! The rules for settings and requests come from Klamm's own tables.
 
 mod clients;
+mod open_default;
+mod sample;
+mod services;
+mod throttling;
 mod topics;
 
 use std::collections::BTreeSet;
@@ -14,32 +18,71 @@ use crate::copying::{SourceQuota, SourceSettings};
 use crate::handover::GroupSide;
 use crate::some_of;
 
+pub use open_default::{OPEN_DEFAULT_SETTING, PROBE_TOPIC};
+pub use sample::Content;
+
 /// A part of a survey, or the reason why it is missing.
 pub type Answer<T> = Result<T, String>;
 
 /// What was read from a cluster.
 #[derive(Clone, Debug)]
 pub struct Survey {
+    /// The login of the check, which the mirror is expected to use too.
+    pub login: Login,
+    /// The client id of mirrors.
+    pub client_id: &'static str,
     /// The address of each broker, and whether a login has succeeded there.
     pub brokers: Vec<(String, Answer<()>)>,
     /// Whether single settings can be changed, as from Kafka 2.3 on.
     pub can_fence: bool,
     /// The settings of one broker.
     pub broker_settings: Answer<SourceSettings>,
+    /// The settings that this broker lists without their values.
+    pub hidden_settings: Answer<BTreeSet<String>>,
+    /// Whether the user is authorized for [`PROBE_TOPIC`]; `None` without a clear answer.
+    pub is_probe_allowed: Option<bool>,
+    /// The topics that the user may see, but that are not selected.
+    pub unselected_topics: Vec<String>,
     /// The selected topics.
     pub topics: Vec<TopicSurvey>,
     /// All groups.
     pub groups: Answer<Vec<GroupSurvey>>,
     /// All transactional ids.
     pub transactional_ids: Answer<Vec<String>>,
-    /// All ACLs.
-    pub acls: Answer<Vec<AclEntry>>,
+    /// All ACLs; `None` if the source does not support them.
+    pub acls: Answer<Option<Vec<AclEntry>>>,
     /// The number of users with a password.
     pub users: Answer<usize>,
     /// All quotas.
     pub quotas: Answer<Vec<SourceQuota>>,
     /// A scrape of the brokers' metrics.
     pub metrics: Option<String>,
+}
+
+/// The identity of the check at the source. Kafka has no request that returns it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Login {
+    /// The user of a password, or `ANONYMOUS`.
+    User(String),
+    /// An identity of AWS, to which MSK applies IAM policies instead of ACLs.
+    Iam,
+    /// The source derives the user from a certificate or a token.
+    Derived,
+}
+
+impl Survey {
+    fn is_on_aws(&self) -> bool {
+        self.login == Login::Iam
+            || self
+                .brokers
+                .iter()
+                .any(|(address, _)| address.contains(".amazonaws.com"))
+    }
+}
+
+/// Whether an `authorizer.class.name` is one of Kafka's, which decide by ACLs alone.
+fn is_kafka_authorizer(class: &str) -> bool {
+    class.starts_with("kafka.security.") || class.starts_with("org.apache.kafka.")
 }
 
 /// A topic of a [`Survey`].
@@ -55,6 +98,8 @@ pub struct TopicSurvey {
     pub settings: Answer<SourceSettings>,
     /// Whether a partition begins with format 0 or 1.
     pub has_old_format: Answer<bool>,
+    /// The kinds of records that were recognized in the first batches of its partitions.
+    pub contents: BTreeSet<Content>,
     /// The size of one replica of each partition.
     pub bytes: Answer<u64>,
     /// The records that it gets in a second.
@@ -129,8 +174,8 @@ impl Findings {
     }
 }
 
-const SUBJECTS: [&str; 7] = [
-    "access", "topics", "groups", "logins", "quotas", "clients", "capacity",
+const SUBJECTS: [&str; 9] = [
+    "access", "topics", "groups", "logins", "quotas", "schemas", "connect", "clients", "capacity",
 ];
 
 /// The findings about a cluster, the gravest first. A subject without any is `ok`.
@@ -141,11 +186,22 @@ pub fn findings(survey: &Survey) -> Vec<Finding> {
     topics::capacity(survey, &mut all);
     clients::groups(survey, &mut all);
     clients::logins(survey, &mut all);
+    open_default::report(survey, &mut all);
     clients::quotas(survey, &mut all);
+    throttling::report(survey, &mut all);
+    services::schema_registries(survey, &mut all);
+    services::connect_workers(survey, &mut all);
     clients::versions(survey, &mut all);
     for subject in SUBJECTS {
         if all.0.iter().all(|finding| finding.subject != subject) {
-            all.add(Verdict::Ok, subject, "nothing differs".to_owned(), "");
+            let finding = match subject {
+                // These services can run without leaving a trace that the check can see.
+                "schemas" | "connect" => {
+                    "no sign in the names and first batches that could be read"
+                }
+                _ => "nothing differs",
+            };
+            all.add(Verdict::Ok, subject, finding.to_owned(), "");
         }
     }
     all.0.sort_by_key(|finding| {

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use klamm_admin_api::mirror::Verdict::{self, Blocks, Differs, Unknown};
+use klamm_metadata::acl::{PatternType, ResourceType};
 use klamm_protocol::APIS;
 
-use super::{Findings, GroupSurvey, Survey};
+use super::{Findings, GroupSurvey, Survey, is_kafka_authorizer};
 use crate::some_of;
 
 pub(super) fn groups(survey: &Survey, all: &mut Findings) {
@@ -47,8 +48,9 @@ pub(super) fn groups(survey: &Survey, all: &mut Findings) {
     all.about(
         place,
         those(|group| group.kind == "share"),
-        "the progress of share groups is not copied",
-        "let them finish, or reset their offsets on Klamm",
+        "share groups continue at their start offsets, so records that were acknowledged beyond \
+         them are delivered again",
+        "let them catch up before they move; the mirror copies their offsets and settings",
     );
     all.about(
         (Verdict::Ok, "groups"),
@@ -56,11 +58,11 @@ pub(super) fn groups(survey: &Survey, all: &mut Findings) {
         "groups of KIP-848 move like classic ones",
         "",
     );
-    let stateful = those(|group| group.kind == "streams" || group.protocol == "connect");
+    let stateful = those(|group| group.kind == "streams");
     all.about(
         place,
         stateful,
-        "Streams and Connect move together with their internal topics",
+        "Streams applications move together with their internal topics",
         "stop them, promote those topics, and start them on Klamm",
     );
     let selected = BTreeSet::from_iter(survey.topics.iter().map(|topic| topic.name.as_str()));
@@ -134,10 +136,7 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
             "give their clients SCRAM, OAUTHBEARER or certificates",
         );
         let authorizer = settings.get("authorizer.class.name").unwrap_or_default();
-        if !authorizer.is_empty()
-            && !authorizer.starts_with("kafka.security.")
-            && !authorizer.starts_with("org.apache.kafka.")
-        {
+        if !authorizer.is_empty() && !is_kafka_authorizer(authorizer) {
             all.add(
                 Differs,
                 "logins",
@@ -146,11 +145,7 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
             );
         }
     }
-    if survey
-        .brokers
-        .iter()
-        .any(|(address, _)| address.contains(".amazonaws.com:"))
-    {
+    if survey.is_on_aws() {
         all.add(
             Differs,
             "logins",
@@ -171,7 +166,7 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
             "use `klamm secure users`, or `klamm user set`",
         );
     }
-    if let Some(acls) = all.known(
+    if let Some(Some(acls)) = all.known(
         "logins",
         "ACLs",
         &survey.acls,
@@ -179,12 +174,23 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
     ) {
         let of_cluster = acls
             .iter()
-            .filter(|acl| acl.resource_type == klamm_metadata::acl::ResourceType::Cluster as i8);
+            .filter(|acl| acl.resource_type == ResourceType::Cluster as i8);
         all.about(
             (Differs, "logins"),
             of_cluster.map(|acl| acl.principal.as_str()),
             "ACLs for the cluster are not copied",
             "add those that are needed with `klamm acl add`",
+        );
+        let for_many_topics = acls.iter().filter(|acl| {
+            acl.resource_type == ResourceType::Topic as i8
+                && (acl.name == "*" || acl.pattern_type == PatternType::Prefixed as i8)
+        });
+        all.about(
+            (Differs, "logins"),
+            for_many_topics.map(|acl| acl.principal.as_str()),
+            "ACLs for a prefix or for all topics become one ACL for each mirrored topic, unless the \
+             mirror selects all such names and Klamm has no such topic of its own",
+            "after the move, add those that new topics need with `klamm acl add`",
         );
     }
 }

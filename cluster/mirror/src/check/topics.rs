@@ -102,6 +102,19 @@ pub(super) fn access(survey: &Survey, all: &mut Findings) {
                 .is_some_and(|bits| bits & (1 << operation as i32) == 0)
         })
     };
+    // Empty partitions are not fetched, so only the authorized operations show this refusal.
+    let unreadable = topics(survey, |topic| {
+        let lacks_read = topic
+            .operations
+            .is_some_and(|bits| bits & (1 << Operation::Read as i32) == 0);
+        lacks_read && topic.has_old_format.is_ok()
+    });
+    all.about(
+        (Blocks, "access"),
+        unreadable,
+        "this user may not read records",
+        "allow Read on the topics",
+    );
     let place = (Differs, "access");
     all.about(
         place,

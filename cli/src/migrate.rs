@@ -1,26 +1,29 @@
 //! `klamm migrate check`: what a move from another cluster would change.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use klamm_admin_api::mirror::{CheckRequest, Finding, Verdict};
+use klamm_admin_api::mirror::{CheckRequest, Finding, IamPolicy, SurveyRequest, Verdict};
 use klamm_admin_api::to_json;
 
 use crate::error::{CliError, FAILED, PARTLY, UNREACHABLE};
 use crate::files;
 use crate::mirror::SourceOptions;
-use crate::output::{Output, Printer, printable};
+use crate::output::{Output, Printer, printable, quoted};
 
 const EXAMPLES: &str = "Examples:\n  \
     klamm migrate check --from old:9092\n  \
-    klamm migrate check --from-config old.properties --topics 'orders.*'\n\n\
+    klamm migrate check --from-config old.properties --topics 'orders.*'\n  \
+    klamm migrate check --iam-policy billing=policy.json\n\n\
     The exit code is 1 if something blocks the move, and 4 if something could not be checked.";
 
-/// Surveys a cluster. The outer error is about the request, the inner one says why the cluster does not answer.
+/// Runs a part of the check. The outer error is about the request, the inner one says why the cluster does not answer.
 pub(crate) type SourceCheck = fn(CheckRequest) -> Result<Result<Vec<Finding>, String>, String>;
 
 /// The largest scrape.
 const METRICS_BYTES_MAX: u64 = 256 << 20;
+/// The largest policy file. IAM allows about 10 KiB, not counting white space.
+const POLICY_BYTES_MAX: u64 = 256 << 10;
 
 /// `klamm migrate`.
 #[derive(Debug, Args)]
@@ -48,6 +51,13 @@ struct Check {
     /// A Prometheus scrape of the source's brokers, in which to look for old clients
     #[arg(long, value_name = "FILE")]
     metrics: Option<PathBuf>,
+    /// An IAM policy for Amazon MSK, to be printed as `klamm acl add` commands for USER; repeatable,
+    /// and needs no source [default USER: the role or user in the file, or the file's name]
+    #[arg(long, value_name = "[USER=]FILE")]
+    iam_policy: Vec<String>,
+    /// The MSK cluster whose permissions are translated [default: the only one in the policies]
+    #[arg(long, value_name = "ARN", requires = "iam_policy")]
+    iam_cluster: Option<String>,
     /// Output for people (table), or one JSON object per line for programs (json)
     #[arg(short, long, value_enum, default_value = "table")]
     output: Output,
@@ -56,51 +66,24 @@ struct Check {
 }
 
 impl Migrate {
-    pub(crate) fn run(self, survey: SourceCheck) -> Result<(), CliError> {
-        let Command::Check(Check {
-            topics,
-            exclude,
-            metrics,
-            output,
-            source,
-        }) = self.command;
-        let (source, secrets) = source.require()?;
-        let metrics = metrics
-            .map(|path| files::read_bytes(&path, METRICS_BYTES_MAX))
-            .transpose()?;
-        let metrics = metrics
-            .map(|bytes| crate::text::decode(&bytes[..]))
-            .transpose()?;
-        let surveyed = survey(CheckRequest {
-            source,
-            secrets,
-            topics,
-            exclude,
-            metrics,
-        })
-        .map_err(CliError::Usage)?;
-        let findings = surveyed.map_err(|why| {
-            CliError::rejected(UNREACHABLE, format!("nothing was checked: {why}"))
-        })?;
-        let mut printer = Printer::new(output);
-        for one in &findings {
-            let (json, remedy) = (
-                to_json(one),
-                if one.remedy.is_empty() {
-                    String::new()
-                } else {
-                    format!("\n{:19}{}", "", printable(&one.remedy))
-                },
-            );
-            let verdict = json["verdict"].as_str().unwrap_or_default();
-            printer.say(
-                &json,
-                &format!(
-                    "{verdict:8} {:9} {}{remedy}",
-                    one.subject,
-                    printable(&one.finding)
-                ),
-            )?;
+    pub(crate) fn run(self, check: SourceCheck) -> Result<(), CliError> {
+        let Command::Check(options) = self.command;
+        // Policies come first, so that they are translated even if the source does not answer.
+        let requests = [options.iam_request()?, options.survey_request()?];
+        let mut printer = Printer::new(options.output);
+        let mut findings = Vec::new();
+        for request in requests.into_iter().flatten() {
+            let answer = check(request).map_err(|why| CliError::Usage(printable(&why)))?;
+            let unchecked = match findings.is_empty() {
+                true => "nothing was checked",
+                false => "the source was not checked",
+            };
+            let found = answer
+                .map_err(|why| CliError::rejected(UNREACHABLE, format!("{unchecked}: {why}")))?;
+            for finding in &found {
+                print_finding(&mut printer, finding)?;
+            }
+            findings.extend(found);
         }
         let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
         match (count(Verdict::Blocks), count(Verdict::Unknown)) {
@@ -117,4 +100,102 @@ impl Migrate {
             )),
         }
     }
+}
+
+impl Check {
+    fn iam_request(&self) -> Result<Option<CheckRequest>, CliError> {
+        if self.iam_policy.is_empty() {
+            return Ok(None);
+        }
+        let policies = self.iam_policy.iter().map(|argument| read_policy(argument));
+        Ok(Some(CheckRequest::Iam {
+            policies: policies.collect::<Result<_, _>>()?,
+            cluster: self.iam_cluster.clone(),
+        }))
+    }
+
+    fn survey_request(&self) -> Result<Option<CheckRequest>, CliError> {
+        let needs_source = self.iam_policy.is_empty() || self.metrics.is_some();
+        let access = match needs_source {
+            true => Some(self.source.require()?),
+            false => self.source.read()?,
+        };
+        let Some((source, secrets)) = access else {
+            return Ok(None);
+        };
+        let metrics = match &self.metrics {
+            Some(path) => Some(crate::text::decode(
+                &files::read_bytes(path, METRICS_BYTES_MAX)?[..],
+            )?),
+            None => None,
+        };
+        Ok(Some(CheckRequest::Survey(Box::new(SurveyRequest {
+            source,
+            secrets,
+            topics: self.topics.clone(),
+            exclude: self.exclude.clone(),
+            metrics,
+        }))))
+    }
+}
+
+/// Reads the file of `[USER=]FILE`.
+fn read_policy(argument: &str) -> Result<IamPolicy, CliError> {
+    // Both parts can contain `=`, as in `CN=alice=env=prod/a.json`. The longest existing path wins.
+    let mut user = None;
+    let mut path = argument;
+    for (at, _) in argument.match_indices('=') {
+        if Path::new(path).exists() {
+            break;
+        }
+        user = Some(&argument[..at]);
+        path = &argument[at + 1..];
+    }
+    if path.is_empty() {
+        return Err(CliError::Usage(
+            "--iam-policy needs a file, as in billing=policy.json".to_owned(),
+        ));
+    }
+    let bytes = files::read_bytes(Path::new(path), POLICY_BYTES_MAX + 1)?;
+    if bytes.len() as u64 > POLICY_BYTES_MAX {
+        return Err(CliError::Usage(format!(
+            "{}: larger than {} KiB, so it is not an IAM policy",
+            printable(path),
+            POLICY_BYTES_MAX >> 10
+        )));
+    }
+    Ok(IamPolicy {
+        user: user.map(str::to_owned),
+        path: path.to_owned(),
+        text: crate::text::decode(&bytes[..])?,
+    })
+}
+
+fn print_finding(printer: &mut Printer, finding: &Finding) -> Result<(), CliError> {
+    let mut json = to_json(finding);
+    let verdict = json["verdict"].as_str().unwrap_or_default();
+    let mut lines = vec![format!(
+        "{verdict:8} {:9} {}",
+        finding.subject,
+        printable(&finding.finding)
+    )];
+    if !finding.remedy.is_empty() {
+        lines.push(format!("{:19}{}", "", printable(&finding.remedy)));
+    }
+    if !finding.commands.is_empty() {
+        let commands: Vec<_> = finding
+            .commands
+            .iter()
+            .map(|words| shell_line(words))
+            .collect();
+        json["commands"] = to_json(&commands);
+        // Only commands begin a line with `klamm`, so `grep` can extract them.
+        lines.extend(commands);
+    }
+    printer.say(&json, &lines.join("\n"))
+}
+
+fn shell_line(words: &[String]) -> String {
+    let words: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+    words.join(" ")
 }

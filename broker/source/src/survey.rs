@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt};
-use klamm_admin_api::mirror::{CheckRequest, Finding, SourceAccess};
+use klamm_admin_api::mirror::{CheckRequest, Finding, SourceAccess, SurveyRequest};
 use klamm_data_plane::clock::Clock;
 use klamm_mirror::Definition;
 use klamm_mirror::check::{self, Answer, Content, GroupSurvey, Login, Survey, TopicSurvey};
@@ -39,10 +39,20 @@ const RATE_TIME: Duration = Duration::from_secs(1);
 /// Kafka's `transaction.max.timeout.ms`. A transaction that is silent for longer has lost its coordinator.
 const HANGING_MS: i64 = 15 * 60 * 1_000;
 
-/// Surveys a cluster, on a runtime of its own. The outer error is about the request, the inner one says why the
-/// cluster gives no answer.
-pub fn check(
-    request: CheckRequest,
+/// Runs a part of `klamm migrate check`. The outer error is about the request, the inner one says
+/// why the cluster gives no answer.
+pub fn check(request: CheckRequest, issuer: TokenIssuer) -> Result<Answer<Vec<Finding>>, String> {
+    match request {
+        CheckRequest::Survey(request) => check_cluster(*request, issuer),
+        CheckRequest::Iam { policies, cluster } => {
+            check::iam::findings(&policies, cluster.as_deref()).map(Ok)
+        }
+    }
+}
+
+/// Surveys a cluster, on a runtime of its own.
+fn check_cluster(
+    request: SurveyRequest,
     issuer: TokenIssuer,
 ) -> Result<Result<Vec<Finding>, String>, String> {
     let source = Source::new(

@@ -3,6 +3,7 @@
 //! The rules for settings and requests come from Klamm's own tables.
 
 mod clients;
+pub mod iam;
 mod open_default;
 mod sample;
 mod services;
@@ -132,6 +133,7 @@ impl Findings {
             subject,
             finding,
             remedy,
+            commands: Vec::new(),
         });
     }
 

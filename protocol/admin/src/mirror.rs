@@ -226,9 +226,31 @@ pub struct MirrorVerification {
     pub difference: Option<String>,
 }
 
-/// The options of `klamm migrate check`.
+/// A part of the work of `klamm migrate check`.
+#[derive(Clone, Debug)]
+pub enum CheckRequest {
+    /// Surveys a cluster.
+    Survey(Box<SurveyRequest>),
+    /// Translates IAM policies into ACLs, without contacting a cluster.
+    Iam {
+        policies: Vec<IamPolicy>,
+        /// The ARN of the MSK cluster. Without it, the policies may name only one.
+        cluster: Option<String>,
+    },
+}
+
+/// A file with an IAM policy.
+#[derive(Clone, Debug)]
+pub struct IamPolicy {
+    /// The Klamm user that gets the permissions, if the operator has named one.
+    pub user: Option<String>,
+    pub path: String,
+    pub text: String,
+}
+
+/// The cluster and the topics to survey.
 #[derive(Clone, Debug, Default)]
-pub struct CheckRequest {
+pub struct SurveyRequest {
     pub source: SourceAccess,
     pub secrets: SourceSecrets,
     pub topics: Vec<String>,
@@ -244,6 +266,9 @@ pub struct Finding {
     pub subject: &'static str,
     pub finding: String,
     pub remedy: String,
+    /// The words of each command that carries out the remedy. The command line quotes them.
+    #[serde(skip)]
+    pub commands: Vec<Vec<String>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -150,7 +150,7 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
             Differs,
             "logins",
             "IAM policies are not ACLs, and are not copied".to_owned(),
-            "write them as ACLs with `klamm acl add`",
+            "--iam-policy USER=FILE prints the equivalent `klamm acl add` commands",
         );
     }
     if let Some(count @ 1..) = all.known(

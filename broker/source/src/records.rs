@@ -1,5 +1,7 @@
 //! Reads and writes the records of a source, and looks up offsets.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use klamm_mirror::following::OFFSET_MAX;
 use klamm_model::{LeaderEpoch, Offset, Timestamp};
@@ -11,6 +13,7 @@ use klamm_protocol::messages::BrokerId;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use tokio::time::Instant;
 
 use crate::layout::{ByPartition, by_topic};
 use crate::{Connection, FetchOrder, FetchedPartition, PartitionKey, Source, SourceError};
@@ -20,8 +23,9 @@ const PRODUCE_MS: i32 = 10_000;
 /// How long the source may take for records that it is known to have. Before 3.8, Kafka cancels a read from its
 /// tiered store after this time, and answers without records.
 pub const SLOW_READ_MS: i32 = 20_000;
-/// How often a read is repeated with half the size, because a quota has left its response empty.
-const THROTTLED_READS_MAX: u32 = 8;
+/// How long a read is repeated, each time with half the size, because a quota leaves its responses empty. Kafka
+/// remembers earlier traffic for 11 s.
+const THROTTLED_TIME: Duration = Duration::from_secs(30);
 
 /// A place in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +74,8 @@ impl Source {
                 wait_ms: SLOW_READ_MS,
                 is_committed,
             };
-            for _ in 0..THROTTLED_READS_MAX {
+            let begun = Instant::now();
+            while begun.elapsed() < THROTTLED_TIME {
                 let reply = self
                     .with_connection(address, async |connection| connection.fetch(&order).await)
                     .await?;

@@ -99,12 +99,22 @@ impl Order<'_> {
         topics: &[LinkedTopic],
         edit: impl Fn(&mut MirrorLink),
     ) -> Result<(), MirrorError> {
+        self.begin_each(topics, |_, link| edit(link)).await
+    }
+
+    /// The same with a change that depends on the topic.
+    async fn begin_each(
+        &mut self,
+        topics: &[LinkedTopic],
+        edit: impl Fn(&LinkedTopic, &mut MirrorLink),
+    ) -> Result<(), MirrorError> {
         let operation = entropy::seed();
         let begun = self.mirror.context.relink(
             if self.command.dry_run { &[] } else { topics },
-            |_, link| {
-                (link.operation, link.note) = (operation, String::new());
-                edit(link);
+            |linked, link| {
+                link.operation = operation;
+                link.note.clear();
+                edit(linked, link);
             },
         );
         begun.await

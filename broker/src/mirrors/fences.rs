@@ -194,7 +194,7 @@ pub(super) async fn leaders(
         let found = found.map_err(|error| delay(&error))?;
         if found.leaders.len() != one.topic.partitions.len() {
             return Err(Delay::Abort(format!(
-                "{name} has {} partitions at the source, and {} here",
+                "{name} has {} partitions at the source, and {} here, but both sides need the same number",
                 found.leaders.len(),
                 one.topic.partitions.len()
             )));

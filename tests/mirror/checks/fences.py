@@ -5,6 +5,7 @@ import pty
 import subprocess
 
 from confluent_kafka import KafkaError
+from confluent_kafka.admin import NewPartitions
 from testbed import Testbed
 
 from runner.programs import binary, eventually, run
@@ -141,3 +142,26 @@ def test_a_topic_with_deleted_records_goes_back_translated():
         klamm.mirror("revert", "old", "--group", "app")
         assert source.values("repartition") == ["old", "read", "unread"]
         assert source.committed("app") == {"repartition": 2}
+
+
+def test_a_revert_takes_new_partitions_and_leaves_the_sources_own_records_and_groups():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        source.create("grown")
+        source.create("prices", cleanup_policy="compact")
+        source.commit("nightly", "grown", 0)
+        klamm.follow(source, "--groups", "billing")
+        klamm.promote()
+        for side in [klamm, source]:
+            side.admin.create_partitions([NewPartitions("grown", 2)])["grown"].result()
+        klamm.write("grown", range(20), key=str)
+        klamm.commit("nightly", "grown", 1)
+        klamm.mirror("revert", "old", "grown")
+        assert source.records("grown") == klamm.records("grown")
+        assert source.committed("nightly") == {"grown": 0}
+
+        klamm.write("prices", ["older"], key=lambda _: "tea")
+        klamm.mirror("unfence", "old")
+        source.write("prices", ["newer"], key=lambda _: "tea", enable_idempotence=False)
+        assert "somebody else has written" in klamm.refusal("revert", "old", "prices", "--translate")
+        assert source.values("prices") == ["newer"]

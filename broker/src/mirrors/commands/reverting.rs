@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use klamm_data_plane::entropy;
 use klamm_metadata::acl::{PatternType, ResourceType};
 use klamm_metadata::{
-    Acl, Controller as Decider, Fence, FenceState, MetadataRecord, MirrorPhase, Refusal,
+    Acl, Controller as Decider, Fence, FenceState, LinkedPartition, MetadataRecord, MirrorPhase,
+    Refusal,
 };
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::promotion::all_replicas_answer;
 use klamm_mirror::report::Depth;
 use klamm_mirror::some_of;
+use klamm_model::{Offset, Term};
 
 use super::{Order, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{adopted, commit_at_source};
@@ -98,8 +100,16 @@ impl Order<'_> {
                 .map_err(|delay| MirrorError::Conflict(delay.to_string()))?;
         }
         let translates = self.command.translate;
-        self.begin(&topics, |link| {
-            (link.phase, link.translates) = (MirrorPhase::CopyingBack, translates)
+        // All records of a partition that was added after the promotion go back.
+        let added = LinkedPartition {
+            start: Offset::ZERO,
+            term: Term::ZERO,
+            end: Some(Offset::ZERO),
+        };
+        self.begin_each(&topics, |linked, link| {
+            link.phase = MirrorPhase::CopyingBack;
+            link.translates = translates;
+            link.partitions.resize(linked.topic.partitions.len(), added);
         })
         .await
     }

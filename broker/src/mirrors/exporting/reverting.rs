@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use klamm_metadata::Fence;
 use klamm_mirror::comparison::{have_same_records, records_of};
 use klamm_mirror::following::are_same;
 use klamm_mirror::translation::{Anchor, Translation};
@@ -22,6 +23,8 @@ use crate::mirrors::reading::{Reader, Side};
 const SETTLING_TIME: Duration = Duration::from_secs(1);
 /// How often the end of the source may move before that is no longer taken for such a request.
 const SETTLING_ATTEMPTS: u32 = 5;
+/// More producer ids than a cluster ever assigns. It counts them from a random number of 51 bits.
+const OWN_PRODUCERS_MAX: i64 = 1 << 32;
 
 impl Export<'_> {
     pub(super) async fn copy_back(&self) -> Result<(), Setback> {
@@ -113,8 +116,9 @@ impl Export<'_> {
         let partition = &self.led.partition;
         // Kafka Streams deletes the records of its repartition topics as soon as it has read them.
         let mut from = added.start.max(partition.driver().earliest_offset());
-        let may_lack_records = from > added.start || partition.config().cleanup_policy.compact;
         let source_start = self.source.offset(key, Landmark::Start).await?;
+        let may_lack_records =
+            from.max(source_start) > added.start || partition.config().cleanup_policy.compact;
         if self.source.offset(key, Landmark::StableEnd).await? < added.end {
             return Err(Setback::ForeignWrites);
         }
@@ -141,12 +145,23 @@ impl Export<'_> {
                     next = here.next().await.map_err(Setback::local)?;
                 }
                 // An earlier attempt may have written it, before one side removed records.
-                None if may_lack_records || source_start > added.start => {}
+                None if may_lack_records && self.may_be_own(&theirs) => {}
                 None => return Err(Setback::ForeignWrites),
             }
         }
         self.led.state.borrow_mut().translation = translation;
         Ok(from)
+    }
+
+    /// Whether a batch at the source can only be from an earlier attempt. Taking somebody else's for one would
+    /// overwrite newer values there, and move groups past unread records.
+    fn may_be_own(&self, batch: &RecordBatch) -> bool {
+        let was_always_fenced = self.link.fence != Fence::None && !self.link.is_forced;
+        let producer = batch.header().producer_id().0;
+        let next_producer = self.mirror.shard().image().next_producer_id().0;
+        let is_own_producer =
+            (next_producer - OWN_PRODUCERS_MAX..next_producer).contains(&producer);
+        is_own_producer || producer < 0 && was_always_fenced
     }
 
     /// Writes batches to the source, whose log ends at `start`. Returns its new end.

@@ -68,6 +68,8 @@ impl Step<'_> {
         let image = self.mirror.shard().image();
         groups
             .retain(|one| image.home_of(&self.mirror.name, &one.group) != Some(GroupHome::Source));
+        // A group that the mirror leaves out may have only its name in common with one at the source.
+        groups.retain(|offsets| self.mirror.plan().selector.has_group(&offsets.group));
         if self.link.translates {
             for one in self.topics {
                 self.translate(one, &mut groups)

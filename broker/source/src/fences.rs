@@ -29,10 +29,14 @@ impl Source {
         // Without looking first: the broker that answers may not know the fence yet.
         self.configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
             .await?;
-        let topics = self
-            .existing_settings(&Vec::from_iter(limits.keys().cloned()))
-            .await?;
-        self.write_backups(&topics, &SizeLimits::new()).await
+        self.remove_size_backups(&Vec::from_iter(limits.keys().cloned()))
+            .await
+    }
+
+    /// Removes the backups of topics whose fences are lifted.
+    pub async fn remove_size_backups(&self, topics: &[String]) -> Result<(), SourceError> {
+        self.write_backups(&self.existing_settings(topics).await?, &SizeLimits::new())
+            .await
     }
 
     /// The settings of those topics that still exist.

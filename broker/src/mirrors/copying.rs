@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_metadata::controller::Decision;
-use klamm_metadata::{Fence, MirrorPhase, TopicConfig};
+use klamm_metadata::{Fence, FenceState, MirrorPhase, TopicConfig};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::some_of;
 use klamm_model::Instant;
@@ -135,11 +135,19 @@ impl Round<'_> {
         }
         let mut described = Vec::new();
         let mut fenced = BTreeSet::new();
+        let mut outdated = Vec::new();
         for (linked, found) in sorted.described {
             if linked.link.phase == MirrorPhase::Following
                 && let Err(error) = self.update(&linked, &found.topic, &found.settings).await
             {
                 self.problems.push(format!("topic {}: {error}", found.name));
+            }
+            let is_set = linked.link.phase == MirrorPhase::Promoted
+                && linked.link.fence == Fence::Size
+                && linked.link.fence_state == FenceState::Set;
+            if is_set && found.settings.has_size_fence() && !found.settings.has_current_size_fence()
+            {
+                outdated.push(linked.clone());
             }
             fenced.extend(found.settings.has_size_fence().then_some(found.name));
             described.push(linked);
@@ -148,6 +156,11 @@ impl Round<'_> {
             fenced.contains(topic)
         })
         .await?;
+        // The fence of format version 11 keeps markers out. This starts the step that sets it again.
+        self.mirror
+            .context
+            .relink(&outdated, |_, link| link.fence_state = FenceState::Unknown)
+            .await?;
         self.count_late_records(sorted.linked.iter()).await;
         self.note_complete().await
     }
@@ -257,6 +270,7 @@ impl Round<'_> {
         let descriptions = self.mirror.copier.descriptions.borrow();
         let mut sorted = SortedTopics::default();
         let mut taken = Vec::new();
+        let mut fenced = Vec::new();
         for (name, topic) in topics {
             let description = descriptions.as_ref().and_then(|all| all.get(&name));
             let Some(description) = description.filter(|description| !description.follows_here)
@@ -293,9 +307,15 @@ impl Round<'_> {
                 (Some(_), Some(_)) => {}
                 (Some(_), None) => taken.push(name),
                 // It was promoted, and then deleted here.
-                (None, _) if description.is_fenced => {}
+                (None, _) if description.is_fenced => fenced.push(name),
                 (None, _) => sorted.new.extend(found),
             }
+        }
+        if !fenced.is_empty() {
+            self.problems.push(format!(
+                "topics are not mirrored, because their max.message.bytes at the source is a fence; see `unfence`, \
+                or use --exclude: {}",
+ some_of(fenced)));
         }
         if !taken.is_empty() {
             self.problems.push(format!(
@@ -314,7 +334,7 @@ impl Round<'_> {
         settings: &SourceSettings,
     ) -> Result<(), MirrorError> {
         let (context, name, known) = (&self.mirror.context, one.name(), one.link.partitions.len());
-        if settings.has_size_fence() && one.link.fence_state == klamm_metadata::FenceState::Absent {
+        if settings.has_size_fence() && one.link.fence_state == FenceState::Absent {
             self.problems.push(format!(
                 "topic {name}: the source is fenced, and takes no writes: see `klamm mirror unfence`"
             ));

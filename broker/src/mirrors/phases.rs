@@ -206,7 +206,7 @@ impl Step<'_> {
                 );
             }
             MirrorPhase::Following | MirrorPhase::Stopped | MirrorPhase::Promoted => {
-                self.note_fence_problem(&delay).await;
+                self.note_fence_problem(&delay, failures).await;
                 return tokio::time::sleep(FENCE_PAUSE_MAX.min(PAUSES.1 * failures.min(100))).await;
             }
             phase => {
@@ -231,12 +231,19 @@ impl Step<'_> {
         }
     }
 
-    /// Tells the operator once why the fence is not as it should be.
-    async fn note_fence_problem(&self, delay: &Delay) {
-        if self.link.note.contains(FENCE_PROBLEM) {
+    /// Tells the operator why the fence is not as it should be.
+    async fn note_fence_problem(&self, delay: &Delay, failures: u32) {
+        // The reason may name another broker each time, and must not fill the metadata's log.
+        let is_recent =
+            self.link.note.contains(FENCE_PROBLEM) && !failures.is_multiple_of(NOTED_FAILURES);
+        if is_recent
+            || self.link.note.ends_with(&delay.to_string())
+                && self.link.note.contains(FENCE_PROBLEM)
+        {
             return;
         }
         let noted = self.relink(|_, link| {
+            settle_fence(link, link.fence_state);
             let separator = if link.note.is_empty() { "" } else { "; " };
             link.note = format!("{}{separator}{FENCE_PROBLEM}{delay}", link.note);
         });
@@ -282,6 +289,8 @@ impl Step<'_> {
     }
 }
 
+/// One of so many failures to change a fence renews its reason.
+const NOTED_FAILURES: u32 = 6;
 const NO_ANSWER: &str = "the source does not answer";
 const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
 

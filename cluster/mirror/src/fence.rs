@@ -48,6 +48,11 @@ impl SourceSettings {
         if self.are_of_klamm() { 0 } else { MARKER_BYTES }
     }
 
+    /// Whether the topic has exactly the fence that this version sets.
+    pub fn has_current_size_fence(&self) -> bool {
+        self.get(SIZE_SETTING) == Some(&self.size_fence().to_string())
+    }
+
     /// The limit in [`BACKUP_SETTING`].
     pub fn size_backup(&self) -> Option<&str> {
         let mut entries = self.get(BACKUP_SETTING)?.split(',');

@@ -57,8 +57,10 @@ def test_unfence_restores_the_source_while_klamm_is_down():
         klamm.follow(kafka)
         klamm.promote()
         # The fence of format version 11.
-        kafka.configure("earlier", "max.message.bytes", "0")
+        kafka.configure("large", "max.message.bytes", "0")
+        eventually("it is replaced", lambda: kafka.settings("large")["max.message.bytes"] == "78")
         klamm.cluster.kill()
+        kafka.configure("earlier", "max.message.bytes", "0")
 
         unfence = [binary(), "mirror", "unfence", "--from", kafka.addresses, "--topics", ".*"]
         assert "large: max.message.bytes returns to 5000000" in run(*unfence, "--dry-run")
@@ -165,3 +167,18 @@ def test_a_revert_takes_new_partitions_and_leaves_the_sources_own_records_and_gr
         source.write("prices", ["newer"], key=lambda _: "tea", enable_idempotence=False)
         assert "somebody else has written" in klamm.refusal("revert", "old", "prices", "--translate")
         assert source.values("prices") == ["newer"]
+
+
+def test_a_deleted_topic_keeps_no_fence_from_being_set_or_lifted():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        for topic in ["gone", "orders"]:
+            source.create(topic)
+        klamm.follow(source)
+        source.delete("gone")
+        klamm.mirror("promote", "old", "--force", "--fence", "size")
+        klamm.wait_for_topic("orders", fence="size")
+        klamm.delete("orders")
+        klamm.wait_for("the fence is named", lambda status: "is a fence" in str(status["problems"]))
+        klamm.mirror("unfence", "old")
+        assert source.own_settings("orders") == {}

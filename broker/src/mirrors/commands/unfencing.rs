@@ -3,6 +3,7 @@
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::promotion::Delay;
 use klamm_mirror::some_of;
+use klamm_source::{Source, SourceError};
 
 use super::{Order, SOURCE_TIME};
 use crate::mirrors::phases::settle_fence;
@@ -48,7 +49,36 @@ impl Order<'_> {
         })?;
         // 3. The links of topics that follow are left to the step that lifts a failed promotion's fence.
         let lifted = self.topics_where(wants_fence)?;
-        context.relink(&lifted, |_, link| drop_fence(link)).await
+        context.relink(&lifted, |_, link| drop_fence(link)).await?;
+        // 4. A topic that was deleted here has no link any more, but its fence has stayed.
+        if self.command.topics.is_empty()
+            && let Err(reason) = within(SOURCE_TIME, self.unfence_deleted(&source)).await
+        {
+            self.change.notes.push(format!(
+                "the fences of topics that were deleted here are not checked: {reason}"
+            ));
+        }
+        Ok(())
+    }
+
+    async fn unfence_deleted(&mut self, source: &Source) -> Result<(), SourceError> {
+        let plan = self.mirror.plan();
+        let image = self.mirror.shard().image();
+        let all = source.layout(None).await?.topics.into_keys();
+        let unlinked = Vec::from_iter(
+            all.filter(|name| plan.selector.has_topic(name) && image.link_of(name).is_none()),
+        );
+        let mut fenced = source.existing_settings(&unlinked).await?;
+        fenced.retain(|_, settings| settings.has_current_size_fence());
+        let limits = fenced.iter().map(|(name, settings)| {
+            (
+                name.clone(),
+                settings.size_without_fence(None).map(str::to_owned),
+            )
+        });
+        source.lift_size_fences(&limits.collect()).await?;
+        self.change.topics.extend(fenced.into_keys());
+        Ok(())
     }
 
     fn describe_unfencing(&mut self, topics: &[LinkedTopic]) {

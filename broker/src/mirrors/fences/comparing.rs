@@ -3,7 +3,7 @@
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_source::Source;
 
-use super::confirm_at_all_brokers;
+use super::{confirm_at_all_brokers, names};
 use crate::mirrors::{LinkedTopic, Mirror, MirrorError};
 
 /// How long after its deadline the request of a failed promotion may still reach the source.
@@ -53,6 +53,7 @@ pub(in crate::mirrors) async fn compare(
             .await?;
     }
     if is_confirmed(&lifted, FenceState::Absent).await {
+        source.remove_size_backups(&names(&lifted)).await?;
         let noted = context.relink(&lifted, |_, link| {
             link.fence = Fence::None;
             link.fence_state = FenceState::Absent;

@@ -142,31 +142,41 @@ impl Step<'_> {
 
     /// Fences a source that could not be asked at the promotion.
     pub(super) async fn fence_later(&self) -> Result<(), Delay> {
-        let unrecorded = self.topics_where(|link| link.fence_state == FenceState::Absent);
-        let cluster_id = self.mirror.shard().cluster_id();
-        let settings = self
+        let names = fences::names(self.topics);
+        let (mut settings, mut layout) = self
             .at_source(async |source| {
-                Ok((
-                    fences::settings(source, None, self.topics).await?,
-                    source.layout(Some(&fences::names(self.topics))).await,
-                ))
+                let both = async {
+                    Ok((
+                        source.settings(None, &names).await?,
+                        source.layout(Some(&names)).await?,
+                    ))
+                };
+                both.await.map_err(|error| fences::delay(&error))
             })
             .await?;
-        let (settings, layout) = (
-            settings.0,
-            settings.1.map_err(|error| fences::delay(&error))?,
-        );
-        // A topic of the same name may be another one by now.
-        let is_other = |one: &&LinkedTopic| {
-            let id = layout
-                .topics
-                .get(&one.name())
-                .and_then(|topic| topic.as_ref().ok())
-                .map(|topic| topic.id);
-            settings[&one.name()].follows(&cluster_id)
-                || !one.link.source_id.is_zero() && id != Some(one.link.source_id)
-        };
-        let others: Vec<_> = self.topics.iter().filter(is_other).cloned().collect();
+        let cluster_id = self.mirror.shard().cluster_id();
+        let mut present = Vec::new();
+        let mut others = Vec::new();
+        let mut problem = Delay::Wait("the source does not list the topic".to_owned());
+        for linked in self.topics {
+            let known_id = linked.link.source_id;
+            match settings
+                .remove(&linked.name())
+                .zip(layout.topics.remove(&linked.name()))
+            {
+                // A topic of the same name may be another one by now.
+                Some((Ok(settings), Ok(topic)))
+                    if settings.follows(&cluster_id)
+                        || !known_id.is_zero() && topic.id != known_id =>
+                {
+                    others.push(linked.clone())
+                }
+                Some((Ok(_), Ok(_))) => present.push(linked.clone()),
+                // One deleted topic must not keep the others open. It is tried again once they are fenced.
+                Some((Err(error), _) | (_, Err(error))) => problem = fences::delay(&error),
+                None => {}
+            }
+        }
         if !others.is_empty() {
             let forgotten = self.mirror.context.relink(&others, |_, link| {
                 link.fence = Fence::None;
@@ -174,23 +184,45 @@ impl Step<'_> {
             });
             return Ok(forgotten.await?);
         }
-        if !unrecorded.is_empty()
-            && self.link.note.starts_with(REVERT)
-            && self.leave_open_if_used().await?
-        {
+        if present.is_empty() {
+            return Err(problem);
+        }
+        Step {
+            topics: &present,
+            ..*self
+        }
+        .fence_present()
+        .await
+    }
+
+    async fn fence_present(&self) -> Result<(), Delay> {
+        let cluster_id = self.mirror.shard().cluster_id();
+        // Recorded fences first, because the source may refuse one of the others for good.
+        let topics = &self.topics_where(|link| link.fence_state == FenceState::Unknown);
+        if !topics.is_empty() {
+            let recorded = Step { topics, ..*self };
+            recorded.set_fence().await?;
+            recorded
+                .at_source(async |source| {
+                    fences::confirm_at_all_brokers(source, &cluster_id, topics, FenceState::Set)
+                        .await
+                })
+                .await?;
+            recorded
+                .relink(|_, link| settle_fence(link, FenceState::Set))
+                .await?;
+            recorded.log("the source is fenced");
             return Ok(());
         }
-        if !unrecorded.is_empty() {
-            return self.record_fence(&unrecorded).await;
+        if self.link.note.starts_with(REVERT) && self.leave_open_if_used().await? {
+            return Ok(());
         }
-        self.set_fence().await?;
-        self.at_source(async |source| {
-            fences::confirm_at_all_brokers(source, &cluster_id, self.topics, FenceState::Set).await
-        })
-        .await?;
-        self.relink(|_, link| settle_fence(link, FenceState::Set))
-            .await?;
-        self.log("the source is fenced");
-        Ok(())
+        let mut recorded = self.record_fence(self.topics).await;
+        if matches!(recorded, Err(Delay::Abort(_))) && self.topics.len() > 1 {
+            for alone in self.topics.chunks(1) {
+                recorded = recorded.or(self.record_fence(alone).await);
+            }
+        }
+        recorded
     }
 }

@@ -126,7 +126,7 @@ impl Round<'_> {
         self.seal_again().await?;
         let topics = self.selected_topics().await?;
         let settings = self.read_settings(&topics).await?;
-        let sorted = self.sort(topics, settings);
+        let sorted = self.sort(topics.clone(), settings);
         if !sorted.new.is_empty() {
             let beginning = self.beginning().await?;
             for new in sorted.new.chunks(TOPICS_AT_ONCE) {
@@ -161,7 +161,7 @@ impl Round<'_> {
             .context
             .relink(&outdated, |_, link| link.fence_state = FenceState::Unknown)
             .await?;
-        self.count_late_records(sorted.linked.iter()).await;
+        self.count_late_records(&sorted.linked, &topics).await;
         self.note_complete().await
     }
 

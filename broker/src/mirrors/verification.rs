@@ -7,7 +7,7 @@ use klamm_admin_api::mirror::MirrorVerification;
 use klamm_admin_api::to_json;
 use klamm_archive::job::{self, JobStartError};
 use klamm_mirror::comparison::Comparison;
-use klamm_source::Landmark;
+use klamm_source::{Landmark, Source};
 use serde_json::Value;
 
 use super::leading::LedPartition;
@@ -71,6 +71,9 @@ async fn compare(
             .await
             .map_err(|error| format!("not compared: {error}"))
     };
+    if led.key.1 == 0 {
+        check_partition_count(mirror, &source, &led.key.0).await?;
+    }
     let source_start = look_up(Landmark::Start).await?;
     let stable_end = look_up(Landmark::StableEnd).await?;
     let mut source_end = if is_compacted {
@@ -126,4 +129,28 @@ async fn compare(
         .difference()
         .or(late.map(|late| format!("the source has {late} offsets that are not here")))
         .map_or(Ok(()), Err)
+}
+
+/// No leader here compares a partition that only the source has.
+async fn check_partition_count(
+    mirror: &Mirror,
+    source: &Source,
+    topic: &str,
+) -> Result<(), String> {
+    let layout = source
+        .layout(Some(&[topic.to_owned()]))
+        .await
+        .map_err(|error| format!("not compared: {error}"))?;
+    let count_here = mirror
+        .shard()
+        .image()
+        .topic(topic)
+        .map_or(0, |topic| topic.partitions.len());
+    match layout.topics.get(topic) {
+        Some(Ok(found)) if found.leaders.len() > count_here => Err(format!(
+            "the source has {} partitions, and this cluster {count_here}",
+            found.leaders.len()
+        )),
+        _ => Ok(()),
+    }
 }

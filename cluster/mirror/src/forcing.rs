@@ -26,27 +26,30 @@ pub struct ForcedTopic<'a> {
 impl ForcedTopic<'_> {
     /// Whether the source answers, and has producers or records that are not here.
     pub fn is_source_in_use(&self) -> bool {
-        self.topic.partition_indexes().any(|index| {
-            let Some(source_end) = self.source_end(index.0) else {
-                return false;
-            };
-            self.leader(index.0).is_none_or(|report| {
-                let has_producers = report
-                    .foreign
-                    .iter()
-                    .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET);
-                has_producers
-                    || report.is_stopped
-                    || source_end > report.end
-                    || !report.open_transactions.is_empty()
+        self.uncopied_partitions().next().is_some()
+            || self.topic.partition_indexes().any(|index| {
+                let Some(source_end) = self.source_end(index.0) else {
+                    return false;
+                };
+                self.leader(index.0).is_none_or(|report| {
+                    let has_producers = report
+                        .foreign
+                        .iter()
+                        .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET);
+                    has_producers
+                        || report.is_stopped
+                        || source_end > report.end
+                        || !report.open_transactions.is_empty()
+                })
             })
-        })
     }
 
     /// A sentence about each set of records that the topic lacks, or may lack.
     pub fn missing_records(&self, now: Timestamp) -> Vec<String> {
         let name = &self.topic.name;
-        let mut lines = Vec::new();
+        let mut lines = Vec::from_iter(self.uncopied_partitions().map(|index| {
+            format!("{name}-{index} exists only at the source, with all its records")
+        }));
         let mut unknown_since = None;
         for index in self.topic.partition_indexes().map(|index| index.0) {
             let Some(report) = self.leader(index) else {
@@ -92,6 +95,18 @@ impl ForcedTopic<'_> {
             ),
         }));
         lines
+    }
+
+    /// The partitions with records that the source has added, and the mirror has not found yet.
+    fn uncopied_partitions(&self) -> impl Iterator<Item = i32> {
+        let name = self.topic.name.to_string();
+        let first = i32::try_from(self.topic.partitions.len()).unwrap_or(i32::MAX);
+        let added = self
+            .source_ends
+            .range((name.clone(), first)..=(name, i32::MAX));
+        added
+            .filter(|(_, end)| **end > 0)
+            .map(|((_, index), _)| *index)
     }
 
     fn leader(&self, index: i32) -> Option<&PartitionReport> {

@@ -182,3 +182,21 @@ def test_a_deleted_topic_keeps_no_fence_from_being_set_or_lifted():
         klamm.wait_for("the fence is named", lambda status: "is a fence" in str(status["problems"]))
         klamm.mirror("unfence", "old")
         assert source.own_settings("orders") == {}
+
+
+def test_partitions_and_topics_that_were_never_copied_are_named():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        source.create("orders")
+        klamm.follow(source)
+        klamm.mirror("pause", "old")
+        klamm.wait_for_topic("orders", reason="paused")
+        source.create("new")
+        source.admin.create_partitions([NewPartitions("orders", 2)])["orders"].result()
+        source.write("orders", range(20), key=str)
+        refusal = klamm.refusal("promote", "old", "--force")
+        assert "orders-1 exists only" in refusal and "new exists only" in refusal
+        klamm.mirror("promote", "old", "--force", "--fence", "none")
+        klamm.mirror("resume", "old")
+        klamm.wait_for_topic("orders", late_records=20)
+        assert "has 2 partitions" in klamm.cluster.try_klamm("mirror", "verify", "old", "orders").stdout

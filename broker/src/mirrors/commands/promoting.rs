@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::forcing::ForcedTopic;
@@ -179,10 +180,14 @@ impl Order<'_> {
 
     /// Names the missing records in a dry run, and refuses to fence a source in use without an explicit order.
     async fn check_force(&mut self, topics: &[LinkedTopic]) -> Result<(), MirrorError> {
-        let source_ends = self.source_ends(topics).await;
+        let (source_ends, uncopied) = join(self.source_ends(topics), self.uncopied_topics()).await;
         let reports = reports::gather(self.mirror, &fences::names(topics), Depth::Known).await;
         let now = self.mirror.shard().clock.wall();
-        let mut missing = Vec::new();
+        let mut missing = Vec::from_iter(
+            uncopied
+                .iter()
+                .map(|topic| format!("{topic} exists only at the source")),
+        );
         let mut in_use = Vec::new();
         for linked in topics {
             let forced = ForcedTopic {
@@ -215,6 +220,27 @@ impl Order<'_> {
         Ok(())
     }
 
+    /// The source's topics that a command for all topics would leave out, if the source answers soon.
+    async fn uncopied_topics(&self) -> Vec<String> {
+        let source = self
+            .mirror
+            .source_even_if_paused()
+            .ok()
+            .filter(|_| self.command.topics.is_empty());
+        let Some(source) = source else {
+            return Vec::new();
+        };
+        let all = within(SOURCE_TIME, source.layout(None))
+            .await
+            .map(|layout| layout.topics)
+            .unwrap_or_default();
+        let image = self.mirror.shard().image();
+        let plan = self.mirror.plan();
+        all.into_keys()
+            .filter(|name| plan.selector.has_topic(name) && image.topic(name).is_none())
+            .collect()
+    }
+
     /// The ends of those partitions for which the source answers soon.
     async fn source_ends(&self, topics: &[LinkedTopic]) -> BTreeMap<PartitionKey, i64> {
         let Ok(source) = self.mirror.source_even_if_paused() else {
@@ -230,11 +256,11 @@ impl Order<'_> {
                 };
                 // A topic that was created again is never fenced.
                 if linked.link.source_id.is_zero() || linked.link.source_id == found.id {
-                    for (key, route) in linked.partition_keys().zip(&found.leaders) {
+                    for (index, route) in (0..).zip(&found.leaders) {
                         by_leader
                             .entry(route.as_ref().map(|route| &route.address))
                             .or_default()
-                            .push(key);
+                            .push((linked.name(), index));
                     }
                 }
             }

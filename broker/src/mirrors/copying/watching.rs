@@ -6,10 +6,10 @@ use klamm_data_plane::opening::topic_config;
 use klamm_metadata::{Fence, MirrorPhase};
 use klamm_mirror::promotion::leaders;
 use klamm_mirror::report::Depth;
-use klamm_model::{Offset, Timestamp};
+use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_source::{Landmark, PartitionKey, Source};
 
-use super::Round;
+use super::{Round, SourceTopics};
 use crate::mirrors::phases::REVERT;
 use crate::mirrors::reading::first_record_at_source;
 use crate::mirrors::{LinkedTopic, MirrorError, reports};
@@ -41,18 +41,29 @@ impl SourceTail {
 }
 
 impl Round<'_> {
-    pub(super) async fn count_late_records(&self, topics: impl Iterator<Item = &LinkedTopic>) {
+    pub(super) async fn count_late_records(
+        &self,
+        topics: &[LinkedTopic],
+        at_source: &SourceTopics,
+    ) {
         let promoted = topics
+            .iter()
             // After a switch or a failed revert, the source has records of this cluster.
             .filter(|one| {
                 one.link.phase == MirrorPhase::Promoted
                     && !one.link.note.starts_with(REVERT)
                     && one.link.fence != Fence::Switch
             })
-            .flat_map(|one| {
-                (0..)
-                    .zip(&one.link.partitions)
-                    .filter_map(|(index, partition)| Some(((one.name(), index), partition.end?)))
+            .flat_map(|linked| {
+                let count = at_source[linked.topic.name.as_str()].leaders.len();
+                (0..).take(count).filter_map(|index| {
+                    // All records of a partition that was never copied are left behind.
+                    let promoted = linked
+                        .link
+                        .partition(PartitionIndex(index))
+                        .map_or(Some(Offset::ZERO), |partition| partition.end);
+                    Some(((linked.name(), index), promoted?))
+                })
             });
         let (keys, ends): (Vec<_>, Vec<_>) = promoted.unzip();
         let mut late = BTreeMap::<_, i64>::new();

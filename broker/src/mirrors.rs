@@ -367,6 +367,13 @@ impl Mirror {
         &self.context.shard
     }
 
+    /// Whether this cluster lets everybody use a resource that has no ACL.
+    fn is_open_by_default(&self) -> bool {
+        self.shard()
+            .authorizer()
+            .is_some_and(|authorizer| authorizer.settings.allows_without_acls())
+    }
+
     /// The mirror's topics, promoted or not.
     fn topics(&self, image: &MetadataImage) -> Vec<LinkedTopic> {
         let links = image.links().filter(|(_, link)| link.mirror == self.name);

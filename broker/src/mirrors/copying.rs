@@ -17,7 +17,7 @@ use klamm_source::{PartitionKey, Source, SourceTopic};
 
 pub(super) use self::creating::new_topic;
 use super::rounds::Rounds;
-use super::{LinkedTopic, Mirror, MirrorError, Plan, fences, pause, within};
+use super::{LinkedTopic, Mirror, MirrorError, Plan, fences, pause, rules, within};
 
 /// How often topics and settings are compared.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -36,6 +36,8 @@ pub(super) struct Copier {
     descriptions: RefCell<Option<BTreeMap<String, Description>>>,
     /// The topics whose settings the next round reads in any case.
     urgent: RefCell<BTreeSet<String>>,
+    /// The topics that the last round has set out to create.
+    pub(super) new_topics: RefCell<Vec<String>>,
     /// By promoted topic, the offsets that the source has added since.
     pub(super) late_records: RefCell<BTreeMap<String, i64>>,
     source_tails: RefCell<BTreeMap<PartitionKey, watching::SourceTail>>,
@@ -127,7 +129,17 @@ impl Round<'_> {
         let topics = self.selected_topics().await?;
         let settings = self.read_settings(&topics).await?;
         let sorted = self.sort(topics.clone(), settings);
+        self.mirror
+            .copier
+            .new_topics
+            .replace(sorted.new.iter().map(|found| found.name.clone()).collect());
         if !sorted.new.is_empty() {
+            if self.mirror.is_open_by_default() {
+                // Until a topic has its ACLs, everybody could read it.
+                rules::copy_now(self.mirror)
+                    .await
+                    .map_err(MirrorError::Source)?;
+            }
             let beginning = self.beginning().await?;
             for new in sorted.new.chunks(TOPICS_AT_ONCE) {
                 self.create(new, beginning.as_ref()).await?;

@@ -80,8 +80,20 @@ impl AclEntry {
         has_names && self.resource_type == other.resource_type
     }
 
+    /// Whether this denial takes something away from a permission.
+    fn limits(&self, other: &Self) -> bool {
+        let is_same_user = self.principal == other.principal
+            || self.principal == EVERYBODY
+            || other.principal == EVERYBODY;
+        !self.allows()
+            && other.allows()
+            && is_same_user
+            && (self.includes(other) || other.includes(self))
+    }
+
     /// The same rule for one resource.
-    fn narrowed_to(&self, name: &str) -> Self {
+    #[must_use]
+    pub fn narrowed_to(&self, name: &str) -> Self {
         Self {
             pattern_type: PatternType::Literal as i8,
             name: name.to_owned(),

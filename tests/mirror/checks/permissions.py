@@ -67,3 +67,17 @@ def test_a_revoked_acl_never_returns():
         west.mirror("resync", "old", "orders", "--execute")
         west.promote("--fence", "switch")
         assert readers(west) == readers(east) == ["stays"]
+
+
+def test_with_an_open_default_neither_a_new_topic_nor_its_saved_records_are_open():
+    with Testbed() as bed:
+        source, klamm = (bed.klamm(1, SECURED | {"allow.everyone.if.no.acl.found": "true"}) for _ in range(2))
+        source.create("salaries")
+        change(source, "add", "payroll", "--topic", "salaries")
+        klamm.follow(source)
+        assert not may_read(klamm, "intern", "--topic", "salaries")
+        klamm.promote("--fence", "none")
+        klamm.write("salaries", ["secret"])
+        klamm.mirror("resync", "old", "salaries", "--execute")
+        assert klamm.values("salaries.unmirrored") == ["secret"]
+        assert not may_read(klamm, "intern", "--topic", "salaries.unmirrored")

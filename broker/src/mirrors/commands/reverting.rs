@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use klamm_data_plane::entropy;
-use klamm_metadata::acl::{PatternType, ResourceType};
+use klamm_metadata::acl::{PatternType, Permission, ResourceType};
 use klamm_metadata::{
-    Acl, Controller as Decider, Fence, FenceState, LinkedPartition, MetadataRecord, MirrorPhase,
-    Refusal,
+    Acl, Controller as Decider, Fence, FenceState, LinkedPartition, MetadataImage, MetadataRecord,
+    MirrorPhase, Refusal,
 };
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::promotion::all_replicas_answer;
@@ -196,6 +196,11 @@ impl Order<'_> {
                 decision
                     .records
                     .extend(become_standby(mirror, decider, &taken_over)?);
+                decision.records.extend(
+                    names
+                        .iter()
+                        .flat_map(|topic| protect_unmirrored(mirror, decider.image, topic)),
+                );
                 Ok(decision)
             })
             .await
@@ -234,4 +239,24 @@ fn become_standby(
     });
     records.extend(edited?.records);
     Ok(records)
+}
+
+/// The ACLs that keep users who may not read a topic out of the records that are saved from it. Permissions
+/// are not repeated, because nobody would think of revoking them.
+fn protect_unmirrored(mirror: &Mirror, image: &MetadataImage, topic: &str) -> Vec<MetadataRecord> {
+    let name = format!("{topic}.unmirrored");
+    let all = image.acls().iter().map(|acl| AclEntry::from(&**acl));
+    let lost =
+        Vec::from_iter(all.filter(|acl| acl.covers_topic(topic) && !acl.covers_topic(&name)));
+    let denials = lost
+        .iter()
+        .filter(|acl| acl.permission == Permission::Deny as i8 && **acl != AclEntry::fence(topic));
+    // Any ACL ends the open default, and no client needs to write there.
+    let closing = (mirror.is_open_by_default() && !lost.is_empty()).then(|| AclEntry::fence(&name));
+    let entries = BTreeSet::from_iter(denials.map(|acl| acl.narrowed_to(&name)).chain(closing));
+    let new = entries
+        .iter()
+        .filter_map(|entry| entry.parse().ok())
+        .filter(|acl| !image.acls().contains(acl));
+    new.map(|acl| MetadataRecord::Acl { acl }).collect()
 }

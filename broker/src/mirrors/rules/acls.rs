@@ -54,13 +54,15 @@ pub(super) async fn copy(
     let plan = mirror.plan();
     let image = mirror.shard().image();
     let topics = mirror.topics(&image);
-    let scope = AclScope::new(
+    let new_topics = mirror.copier.new_topics.borrow().clone();
+    let mut scope = AclScope::new(
         &image,
         &mirror.name,
         &plan.definition,
         &plan.selector,
         &followed,
     );
+    scope.add_new_topics(&new_topics);
     if !scope.is_active() && topics.iter().all(|linked| linked.link.fence != Fence::Acl) {
         return Ok(());
     }
@@ -95,6 +97,8 @@ pub(super) async fn copy(
             let mut scope =
                 AclScope::new(image, &mirror.name, definition, &plan.selector, &followed);
             scope.add_own_groups(&own_groups);
+            scope.add_new_topics(&new_topics);
+            scope.is_open_by_default = mirror.is_open_by_default();
             changes = AclChanges::of(&scope, &listed, |acl| removed.contains_key(acl));
             definition.copied_acls = std::mem::take(&mut changes.shared);
             definition.has_scoped_acls = true;

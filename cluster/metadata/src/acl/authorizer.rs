@@ -87,6 +87,11 @@ impl AuthorizerSettings {
         })
     }
 
+    /// `allow.everyone.if.no.acl.found`.
+    pub fn allows_without_acls(&self) -> bool {
+        self.allows_without_acls
+    }
+
     /// The principals that may do everything.
     pub fn super_users(&self) -> impl Iterator<Item = &Principal> {
         self.super_users.iter()

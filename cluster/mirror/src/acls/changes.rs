@@ -1,12 +1,12 @@
 //! Decides which ACLs to add and to remove.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_metadata::acl::ResourceType;
 use klamm_metadata::{Acl, MetadataRecord};
 
 use super::scope::{Authority, covered};
-use super::{AclEntry, AclScope, EVERYBODY};
+use super::{AclEntry, AclScope};
 use crate::some_of;
 
 /// The result of one round.
@@ -35,6 +35,8 @@ impl AclChanges {
         changes.leave_out_invalid(&mut wanted.entries);
         changes.add(scope, &wanted.entries, was_just_removed);
         changes.remove(scope, &wanted.entries, listed);
+        changes.split_originals(scope, &wanted.entries);
+        changes.keep_denials(scope, &wanted.entries);
         if scope.following.is_empty() {
             changes.problems.clear();
             return changes;
@@ -91,12 +93,7 @@ impl AclChanges {
                     .push(format!("an ACL for {} is not copied: {refusal}", acl.name));
                 continue;
             }
-            wanted.retain(|other| {
-                let is_same_user = acl.principal == other.principal
-                    || acl.principal == EVERYBODY
-                    || other.principal == EVERYBODY;
-                !(other.allows() && is_same_user && (acl.includes(other) || other.includes(&acl)))
-            });
+            wanted.retain(|other| !acl.limits(other));
             self.problems.push(format!(
                 "a denial for {} is not copied, nor what it limits: {refusal}",
                 acl.name
@@ -114,7 +111,8 @@ impl AclChanges {
         for entry in wanted {
             let acl = entry.parse().expect("invalid ones are left out");
             let was_shared = scope.definition.copied_acls.contains(entry);
-            if !scope.image.acls().contains(&acl) {
+            // The other cluster's narrowed copy of an ACL of this one must not come back as a second ACL.
+            if !scope.image.acls().contains(&acl) && scope.originals_of(entry).next().is_none() {
                 match (scope.authority(entry), was_shared) {
                     // An operator has revoked it here. Adding it again would undo that silently.
                     (Authority::Source, true) if entry.allows() => revoked.push(acl),
@@ -156,13 +154,76 @@ impl AclChanges {
                         .extend(kept.filter(|kept| !scope.image.acls().contains(kept)));
                     true
                 }
-                Authority::Both => is_too_wide,
+                Authority::Both => false,
             };
             match is_removed {
                 true => self.removed.insert(acl),
                 false => self.shared.insert(entry.clone()),
             };
         }
+    }
+
+    /// Follows the removal of a narrowed copy, whose original here is for `*` or a prefix. That becomes one ACL
+    /// for each of its other topics or groups.
+    fn split_originals(&mut self, scope: &AclScope<'_>, wanted: &BTreeSet<AclEntry>) {
+        let mut revoked = BTreeMap::<&AclEntry, BTreeSet<&str>>::new();
+        for copy in scope
+            .definition
+            .copied_acls
+            .difference(wanted)
+            .filter(|copy| copy.allows())
+        {
+            for original in scope
+                .originals_of(copy)
+                .filter(|original| !wanted.contains(original))
+            {
+                match scope.authority(copy) {
+                    Authority::Here => drop(self.shared.insert(copy.clone())),
+                    // The copy has ended with its topic or group.
+                    _ if scope.mirrored_names(copy).next().is_none() => {}
+                    _ => drop(revoked.entry(original).or_default().insert(&copy.name)),
+                }
+            }
+        }
+        for (original, names) in revoked {
+            let others = scope
+                .mirrored_names(original)
+                .chain(scope.own_names(original))
+                .filter(|name| !names.contains(name));
+            let others = others.filter_map(|name| original.narrowed_to(name).parse().ok());
+            self.added
+                .extend(others.filter(|acl| !scope.image.acls().contains(acl)));
+            self.removed.extend(original.parse());
+        }
+    }
+
+    /// Each ACL follows the side on which its topics are written. A permission and its denial must not part so.
+    fn keep_denials(&mut self, scope: &AclScope<'_>, wanted: &BTreeSet<AclEntry>) {
+        let arriving = Vec::from_iter(
+            self.added
+                .iter()
+                .map(AclEntry::from)
+                .filter(|acl| wanted.contains(acl)),
+        );
+        for denial in wanted
+            .iter()
+            .filter(|denial| !denial.allows() && arriving.iter().any(|acl| denial.limits(acl)))
+        {
+            self.added.extend(
+                denial
+                    .parse()
+                    .ok()
+                    .filter(|acl| !scope.image.acls().contains(acl)),
+            );
+            self.shared.insert(denial.clone());
+        }
+        let staying = Vec::from_iter(self.shared.difference(wanted).cloned());
+        self.removed.retain(|acl| {
+            let entry = AclEntry::from(acl);
+            let is_needed = staying.iter().any(|allowed| entry.limits(allowed));
+            self.shared.extend(is_needed.then_some(entry));
+            !is_needed
+        });
     }
 
     /// A former primary may have permissions that its successor never had, or has revoked before it was followed.
@@ -178,7 +239,10 @@ impl AclChanges {
             let is_known = listed.contains(&entry)
                 || self.shared.contains(&entry)
                 || self.removed.contains(&***acl);
-            concerns_mirror && entry.allows() && !is_known
+            let has_copies = scope
+                .mirrored_names(&entry)
+                .any(|name| listed.contains(&entry.narrowed_to(name)));
+            concerns_mirror && entry.allows() && !is_known && !has_copies
         });
         let local = local.map(|acl| Acl::clone(acl)).collect();
         self.report(

@@ -30,6 +30,10 @@ pub struct AclScope<'a> {
     own_groups: Names<'a>,
     /// Whether the two clusters mirror each other.
     pub(super) is_pair: bool,
+    /// Whether a resource without ACLs is open to all users here. Then every ACL also protects its resource.
+    pub is_open_by_default: bool,
+    /// In a pair, this cluster's ACLs for `*` or a prefix that the other does not share.
+    originals: Vec<AclEntry>,
 }
 
 /// The side on which operators change an ACL.
@@ -68,6 +72,8 @@ impl<'a> AclScope<'a> {
             groups: image.mirrored_groups(mirror).map(|(id, _)| id).collect(),
             own_groups: Names::new(),
             is_pair: definition.is_standby || !followed.is_empty(),
+            is_open_by_default: false,
+            originals: Vec::new(),
         };
         for topic in image.topics() {
             let name = topic.name.as_str();
@@ -85,7 +91,46 @@ impl<'a> AclScope<'a> {
             };
             names.insert(name);
         }
+        if scope.is_pair {
+            let all = image.acls().iter().map(|acl| AclEntry::from(&**acl));
+            scope.originals = all
+                .filter(|acl| acl.prefix().is_some() && !definition.copied_acls.contains(acl))
+                .collect();
+        }
         scope
+    }
+
+    /// Notes topics that the mirror is about to create.
+    pub fn add_new_topics(&mut self, topics: &'a [String]) {
+        self.following.extend(
+            topics
+                .iter()
+                .map(String::as_str)
+                .filter(|name| self.image.topic(name).is_none()),
+        );
+    }
+
+    /// This cluster's ACLs of which `copy` is a narrowed form.
+    pub(super) fn originals_of<'s>(
+        &'s self,
+        copy: &AclEntry,
+    ) -> impl Iterator<Item = &'s AclEntry> {
+        self.originals.iter().filter(move |original| {
+            original.principal == copy.principal
+                && copy.prefix().is_none()
+                && original.includes(copy)
+                && original.narrowed_to(&copy.name) == *copy
+        })
+    }
+
+    /// This cluster's own topics or groups that an ACL is about.
+    pub(super) fn own_names<'s>(&'s self, acl: &'s AclEntry) -> impl Iterator<Item = &'s str> {
+        let names = if acl.is_about(ResourceType::Topic) {
+            &self.own_topics
+        } else {
+            &self.own_groups
+        };
+        covered(acl, names).filter(|name| *name != "*")
     }
 
     /// Notes the groups that read the cluster's [own topics](Self::own_topics).
@@ -109,7 +154,9 @@ impl<'a> AclScope<'a> {
             acl.is_about(ResourceType::Topic) && self.mirrored_names(acl).next().is_some()
         });
         let users = Names::from_iter(of_topics.map(|acl| acl.principal.as_str()));
-        let takes_all_users = users.contains(EVERYBODY) || self.selector.has_all_topics("");
+        let takes_all_users = self.is_open_by_default
+            || users.contains(EVERYBODY)
+            || self.selector.has_all_topics("");
         let mut wanted = WantedAcls::default();
         for acl in allowing {
             // The groups and transactional ids of users who have no business with the mirror's topics stay closed.
@@ -170,7 +217,16 @@ impl<'a> AclScope<'a> {
 
     /// An ACL stays as it was copied. Otherwise an application would lose the topics that it creates with it.
     fn is_shared(&self, acl: &AclEntry) -> bool {
-        self.definition.has_scoped_acls && self.definition.copied_acls.contains(acl)
+        // Earlier versions copied too much. That is cut down, unless applications that have moved may need it.
+        let is_in_use = || {
+            !self.leading.is_empty()
+                && (!acl.is_about(ResourceType::Topic)
+                    || self
+                        .selector
+                        .has_all_topics(acl.prefix().unwrap_or(&acl.name)))
+        };
+        self.definition.copied_acls.contains(acl)
+            && (self.definition.has_scoped_acls || is_in_use())
     }
 
     /// Whether every resource that the ACL is about belongs to the mirror, or would.
@@ -195,7 +251,7 @@ impl<'a> AclScope<'a> {
     }
 
     /// The topics or groups of both sides that an ACL is about.
-    fn mirrored_names<'s>(&'s self, acl: &'s AclEntry) -> impl Iterator<Item = &'s str> {
+    pub(super) fn mirrored_names<'s>(&'s self, acl: &'s AclEntry) -> impl Iterator<Item = &'s str> {
         let sets = match ResourceType::from_wire(acl.resource_type) {
             Some(ResourceType::Topic) => vec![&self.following, &self.leading],
             Some(ResourceType::Group) => vec![&self.groups],

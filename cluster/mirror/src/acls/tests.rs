@@ -77,6 +77,19 @@ impl Cluster {
         self
     }
 
+    fn with_promoted_topic(self, name: &str) -> Self {
+        let mut cluster = self.with_topic(name);
+        let link = image(MirrorPhase::Promoted, false)
+            .link_of("orders")
+            .cloned();
+        let id = cluster.image.topic(name).unwrap().id;
+        cluster
+            .image
+            .apply(&MetadataRecord::link(id, link.as_ref()))
+            .unwrap();
+        cluster
+    }
+
     fn relink(&mut self, edit: impl FnOnce(&mut MirrorLink)) {
         let mut link = MirrorLink::clone(self.image.link_of("orders").unwrap());
         edit(&mut link);
@@ -214,4 +227,31 @@ fn a_wide_acl_that_format_version_11_has_copied_is_narrowed() {
     cluster.change("+topic:*", |acl| MetadataRecord::Acl { acl });
     cluster.definition.copied_acls.extend(acls("+topic:*"));
     cluster.check("+topic:*", "+topic:orders");
+}
+
+#[test]
+fn a_permission_neither_arrives_nor_stays_without_its_denial() {
+    let mut cluster = Cluster::mirroring(".*").with_promoted_topic("salaries");
+    cluster.check("+topic:* -topic:salaries", "+topic:* -topic:salaries");
+    let mut cluster = Cluster::mirroring(".*").with_promoted_topic("salaries");
+    cluster.check("+group:* -group:billing", "+group:* -group:billing");
+    cluster.check("", "+group:* -group:billing");
+}
+
+#[test]
+fn a_narrowed_copy_does_not_come_back_and_its_removal_splits_the_original() {
+    let mut west = Cluster::mirroring("orders").with_topic("local");
+    west.definition.is_standby = true;
+    west.change("+topic:*", |acl| MetadataRecord::Acl { acl });
+    west.check("+topic:orders", "+topic:*");
+    west.check("", "+topic:local");
+}
+
+#[test]
+fn an_upgrade_leaves_applications_that_have_moved_their_ids() {
+    let mut cluster = Cluster::mirroring("orders|payments").with_promoted_topic("payments");
+    let wide = "+topic:* +group:* +txn:*";
+    cluster.change(wide, |acl| MetadataRecord::Acl { acl });
+    cluster.definition.copied_acls.extend(acls(wide));
+    cluster.check(wide, "+topic:orders +topic:payments +group:* +txn:*");
 }

@@ -14,11 +14,11 @@ use futures_util::{StreamExt, stream};
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::wakeup::Wakeup;
-use klamm_metadata::GroupHome;
+use klamm_metadata::{Fence, GroupHome};
 use klamm_mirror::handover::{GroupSide, History, Occasion, PartitionSet};
 use klamm_mirror::report::{GroupReport, Subject};
 use klamm_model::{BrokerId, Instant};
-use klamm_source::ListedGroup;
+use klamm_source::{ListedGroup, SourceError};
 use klamm_storage::GroupId;
 use tokio::sync::Mutex;
 
@@ -208,7 +208,33 @@ async fn at_source(
     group: &str,
     listed: Option<&ListedGroup>,
 ) -> Result<GroupSide, String> {
-    within(SOURCE_TIME, mirror.source()?.group(group, listed)).await
+    let source = mirror.source()?;
+    let asking = async {
+        let mut found = source.group(group, listed).await?;
+        // After a switch, a group may go on reading the source's copy. If that was promoted by force since, its
+        // offsets belong to other records. Asking after the offsets leaves no moment in which that goes unseen.
+        let image = mirror.shard().image();
+        let is_switched = |topic: &&String| {
+            image
+                .link_of(topic)
+                .is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
+        };
+        if image.home_of(&mirror.name, group) != Some(GroupHome::Here) {
+            let switched = Vec::from_iter(found.offsets.keys().filter(is_switched).cloned());
+            let settings = source.existing_settings(&switched).await?;
+            for topic in switched {
+                if !settings
+                    .get(&topic)
+                    .is_some_and(|settings| settings.follows(&mirror.shard().cluster_id()))
+                {
+                    found.offsets.remove(&topic);
+                    found.assigned.insert(topic);
+                }
+            }
+        }
+        Ok::<_, SourceError>(found)
+    };
+    within(SOURCE_TIME, asking).await
 }
 
 /// Decides about a group, and carries that out. Returns why its clients have to wait. A round over all groups

@@ -113,6 +113,8 @@ pub struct Handover {
     pub commit: Offsets,
     /// The copied offsets that clients may use from now on. They have yet to be [checked](Group::fit_into_copy).
     pub unchecked: Offsets,
+    /// The partitions whose copied offsets are deleted, because the source has deleted them.
+    pub delete: PartitionSet,
     /// The home afterwards; `None` if the mirror does not know the group.
     pub home: Option<GroupHome>,
     /// Why the client has to wait.
@@ -134,6 +136,8 @@ pub struct Group<'a> {
     pub failing: &'a PartitionSet,
     /// Where the group has last committed, if it has moved here.
     pub last_change: LastChange,
+    /// Whether this cluster is a standby, and the group has not committed on either side for a while.
+    pub is_resting_on_standby: bool,
 }
 
 /// How the source's offsets of a group differ from those here.
@@ -143,7 +147,7 @@ struct Differences {
     changed: Offsets,
     /// Those of them for which there is no offset here.
     missing: Offsets,
-    /// Whether an offset here is higher.
+    /// Whether an offset here is higher, or missing at the source.
     is_ahead_here: bool,
     /// A failing partition whose offset is left out.
     left_out: Option<String>,
@@ -179,11 +183,11 @@ impl Group<'_> {
         let differences = self.differences(source);
         let topics = source.topics();
         let reads_mirror = topics.iter().any(|topic| self.is_mirror(topic));
-        // Copied offsets outlive a deleted group. If it is created again, they must not count as progress here.
+        // Without a home, copied offsets would count as progress here.
         let is_gone = topics.is_empty()
             && !source.has_members
             && !self.here.offsets.keys().any(|topic| self.is_mirror(topic));
-        match (self.home(), occasion) {
+        let handover = match (self.home(), occasion) {
             (None, Occasion::Routine | Occasion::Use) if !reads_mirror => Handover::default(),
             (None, _)
                 if self.here.has_members
@@ -212,7 +216,30 @@ impl Group<'_> {
                     },
                 }
             }
+        };
+        Handover {
+            delete: self.deleted_at_source(source),
+            ..handover
         }
+    }
+
+    /// Operators delete a group or its offsets so that it reads a topic again. After a promotion, they only clean up.
+    fn deleted_at_source(&self, source: &GroupSide) -> PartitionSet {
+        let deleted = positions(&self.here.offsets).filter(|ours| {
+            let is_waiting =
+                source.kind == OffsetKind::ShareStart && source.assigned.contains(ours.topic);
+            self.home() == Some(GroupHome::Source)
+                && self
+                    .link(ours.topic)
+                    .is_some_and(|link| link.phase == MirrorPhase::Following)
+                && ours.offset_in(&source.offsets).is_none()
+                && !is_waiting
+        });
+        let deleted = deleted.map(|ours| (ours.topic.to_owned(), ours.partition));
+        // Deleting a topic deletes its offsets, too. Its copy stays, and so they do.
+        deleted
+            .filter(|partition| !self.failing.contains(partition))
+            .collect()
     }
 
     fn decide_without_answer(&self, reason: &str, occasion: Occasion) -> Handover {
@@ -260,9 +287,13 @@ impl Group<'_> {
             LastChange::OnlyAtSource => true,
             LastChange::AtSource => !is_ahead_here,
             // Higher offsets at the source alone prove nothing: an operator may have rewound the group here.
-            LastChange::Here => !is_ahead_here && (source.has_members || changed == missing),
+            LastChange::Here => !is_ahead_here && (source.has_members || !missing.is_empty()),
         };
-        if runs_at_source && !changed.is_empty() && !self.has_read_after_force() {
+        // The primary has all that the group has done here. Whatever it does next, a new standby would copy.
+        let is_level = self.is_resting_on_standby
+            && positions(&self.here.offsets)
+                .all(|ours| ours.offset_in(&source.offsets) == Some(ours.offset));
+        if (is_level || runs_at_source && !changed.is_empty()) && !self.has_read_after_force() {
             return Handover::copying(changed);
         }
         // After `resync`, the group would begin that topic as `auto.offset.reset` says.
@@ -310,7 +341,14 @@ impl Group<'_> {
     }
 
     fn differences(&self, source: &GroupSide) -> Differences {
-        let mut differences = Differences::default();
+        // Such an offset would be deleted if the source became the group's home.
+        let is_only_here = |ours: Position<'_>| {
+            self.is_mirror(ours.topic) && ours.offset_in(&source.offsets).is_none()
+        };
+        let mut differences = Differences {
+            is_ahead_here: positions(&self.here.offsets).any(is_only_here),
+            ..Differences::default()
+        };
         // Only the first of those ends counts: the records behind it may be unfinished.
         let waiting =
             positions(&source.waiting_at).filter(|end| end.offset_in(&self.here.offsets).is_none());

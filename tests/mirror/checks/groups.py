@@ -117,3 +117,42 @@ def test_since_leaves_out_no_unread_record_without_saying_so():
         klamm.mirror("take", "old", "rewound")
         klamm.promote()
         assert klamm.committed("rewound") == {"orders": 2}
+
+
+def test_a_group_that_the_source_deletes_can_come_back_as_a_share_group():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        source.create("jobs")
+        source.write("jobs", range(10))
+        for group in ["replay", "workers"]:
+            source.commit(group, "jobs", 10)
+        klamm.follow(source)
+        eventually("the offsets are copied", lambda: klamm.committed("replay") and klamm.committed("workers"))
+        klamm.mirror("pause", "old")
+        for deleted in source.admin.delete_consumer_groups(["replay", "workers"]).values():
+            deleted.result()
+        source.configure("workers", "share.auto.offset.reset", "earliest", kind="group")
+        work_until(source, 9)
+        source.write("jobs", range(10, 20))
+        klamm.mirror("resume", "old")
+        klamm.wait_for_copy(source, "jobs")
+        eventually("the offset is deleted", lambda: not klamm.committed("replay"))
+        klamm.promote()
+        assert work_until(klamm, 19) == list(range(10, 20))
+
+
+def test_the_primary_ignores_offsets_in_the_records_of_a_forced_standby():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        west.create("orders")
+        west.commit("job", "orders", 0)
+        east.follow(west)
+        west.follow(east, "--skip-existing")
+        eventually("the offset is copied", lambda: east.committed("job"))
+        east.promote("--fence", "switch")
+        west.wait_for_topic("orders", state="following")
+        west.mirror("promote", "old", "--force", "--fence", "none")
+        for side in [west, east]:
+            side.write("orders", range(3))
+        west.commit("job", "orders", 3)
+        assert east.committed("job") == {"orders": 0}

@@ -26,10 +26,7 @@ pub(super) async fn decide(
 ) -> Result<Option<Handover>, String> {
     let _deciding = mirror.groups.deciding.lock().await;
     let context = &mirror.context;
-    let here = context
-        .coordinators
-        .read(id, |groups| local::side_of(context, groups, id));
-    let here = here.map_err(|error| error.to_string())?;
+    let mut here = local::read(context, id)?;
     if let Some(answer) = answer
         && !observe(mirror, id, &here, answer)
         && occasion == Occasion::Routine
@@ -37,6 +34,18 @@ pub(super) async fn decide(
         return Ok(None);
     }
     let source = answer.map(|answer| answer.group.as_ref().map_err(String::as_str));
+    let at_source = source
+        .and_then(Result::ok)
+        .filter(|source| !source.topics().is_empty());
+    let is_copy = !here.has_members
+        && mirror.shard().image().home_of(&mirror.name, id) == Some(GroupHome::Source);
+    if is_copy && at_source.is_some_and(|source| source.kind != here.kind) {
+        // The source has given the id to a group of another type, whose members could not join the old copy.
+        local::delete_group(context, id)
+            .await
+            .map_err(|error| format!("{id} cannot change its type: {error}"))?;
+        here = GroupSide::default();
+    }
     let none_failing = PartitionSet::new();
     let mut reports = None;
     let (image, handover) = loop {
@@ -49,6 +58,7 @@ pub(super) async fn decide(
             here: &here,
             failing: answer.map_or(&none_failing, |answer| answer.failing),
             last_change: last_change(mirror, id),
+            is_resting_on_standby: is_resting_on_standby(mirror, id),
         };
         let handover = match (group.decide_alone(occasion), source) {
             (Some(alone), _) if alone.home == Some(GroupHome::Here) || !alone.commit.is_empty() => {
@@ -72,17 +82,45 @@ pub(super) async fn decide(
         );
         break (image, handover);
     };
-    // After a crash between the two steps, the group's home must be the source: then they are repeated.
-    let is_moving = handover.home != image.home_of(&mirror.name, id);
+    let kind = at_source
+        .filter(|_| here.offsets.is_empty())
+        .unwrap_or(&here)
+        .kind;
+    carry_out(
+        mirror,
+        id,
+        image.home_of(&mirror.name, id),
+        &GroupSide { kind, ..here },
+        &handover,
+    )
+    .await?;
+    Ok(Some(handover))
+}
+
+async fn carry_out(
+    mirror: &Rc<Mirror>,
+    id: &str,
+    home_before: Option<GroupHome>,
+    here: &GroupSide,
+    handover: &Handover,
+) -> Result<(), String> {
+    let context = &mirror.context;
+    // After a crash between the steps, the group's home must be the source: then they are repeated.
+    let is_moving = handover.home != home_before;
     if is_moving && handover.home == Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;
+        // Until now, clients have committed here without asking.
+        if local::read(context, id)?.offsets != here.offsets {
+            return reports::record_home(mirror, id, Some(GroupHome::Here)).await;
+        }
     }
-    let kind = match source {
-        Some(Ok(source)) if here.offsets.is_empty() => source.kind,
-        _ => here.kind,
+    let changing = async {
+        local::delete(context, id, here, &handover.delete).await?;
+        local::commit(context, id, here.kind, &handover.commit).await
     };
-    let committed = local::commit(context, id, kind, &handover.commit).await;
-    committed.map_err(|error| format!("the offsets of {id} cannot be committed: {error}"))?;
+    changing
+        .await
+        .map_err(|error| format!("the offsets of {id} cannot be committed: {error}"))?;
     if is_moving && handover.home != Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;
         tracing::info!(
@@ -92,7 +130,7 @@ pub(super) async fn decide(
             "the group's offsets are no longer copied"
         );
     }
-    Ok(Some(handover))
+    Ok(())
 }
 
 /// Notes an answer, and returns whether it is the newest. An older one would look like a commit at the source.
@@ -110,7 +148,10 @@ fn observe(mirror: &Mirror, id: &str, here: &GroupSide, answer: &SourceAnswer<'_
     known.report.topics = source.topics().into_iter().map(str::to_owned).collect();
     known.report.is_active_at_source = source.has_members;
     known.report.copied_at = now;
-    if known.history.observe(&here.offsets, &source.offsets) {
+    if known
+        .history
+        .observe(&here.offsets, &source.offsets, answer.asked_at)
+    {
         known.report.changed_at = now;
     }
     true
@@ -127,6 +168,14 @@ fn last_change(mirror: &Mirror, id: &str) -> LastChange {
         .get(id)
         .and_then(|known| known.history.last_change)
         .unwrap_or(assumed)
+}
+
+fn is_resting_on_standby(mirror: &Mirror, id: &str) -> bool {
+    let known = mirror.groups.known.borrow();
+    mirror.plan().definition.is_standby
+        && known
+            .get(id)
+            .is_some_and(|known| known.history.is_resting(known.asked_at))
 }
 
 fn note_decision(

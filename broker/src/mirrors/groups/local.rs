@@ -1,15 +1,27 @@
 //! Reads and commits the offsets of the groups that this broker coordinates.
 
-use klamm_coordinator::request::{CommitPartition, CommitTopic, OffsetCommit, OffsetFetch};
+use std::collections::BTreeMap;
+
+use klamm_coordinator::request::{
+    CommitPartition, CommitTopic, OffsetCommit, OffsetDelete, OffsetFetch, ShareAction,
+};
 use klamm_coordinator::{GroupCoordinator, GroupError, Reply, Request};
-use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
+use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets, PartitionSet};
 use klamm_mirror::report::GroupOffsets;
 use tokio::sync::oneshot;
 
 use crate::coordinator::topic_ids;
 use crate::mirrors::Context;
 
-pub(super) fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide {
+/// The state of a group here. Fails if this broker is not its coordinator.
+pub(super) fn read(context: &Context, id: &str) -> Result<GroupSide, String> {
+    let read = context
+        .coordinators
+        .read(id, |groups| side_of(context, groups, id));
+    read.map_err(|error| error.to_string())
+}
+
+fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide {
     if let Some(deliveries) = groups.deliveries(id) {
         let image = context.shard.image();
         let mut offsets = Offsets::new();
@@ -76,17 +88,70 @@ pub(super) async fn commit(
             partitions: partitions.collect(),
         }
     });
-    let (sender, reply) = oneshot::channel();
+
     let commit = OffsetCommit::anonymous(id, topics.collect());
     let request = match kind {
         OffsetKind::Committed => Request::OffsetCommit(commit),
         OffsetKind::ShareStart => commit.for_share_group(),
     };
+    perform(context, request).await
+}
+
+/// Deletes some offsets of a group without members, or the group if it has no others.
+pub(super) async fn delete(
+    context: &Context,
+    id: &str,
+    group: &GroupSide,
+    partitions: &PartitionSet,
+) -> Result<(), GroupError> {
+    if partitions.is_empty() {
+        return Ok(());
+    }
+    if partitions.len() == group.offsets.values().map(BTreeMap::len).sum::<usize>() {
+        return delete_group(context, id).await;
+    }
+    let group_id = id.to_owned();
+    let request = match group.kind {
+        OffsetKind::Committed => {
+            let topics = partitions
+                .iter()
+                .map(|(topic, index)| (topic.clone(), vec![*index]))
+                .collect();
+            Request::OffsetDelete(OffsetDelete { group_id, topics })
+        }
+        OffsetKind::ShareStart => {
+            let id_of = topic_ids(&context.shard);
+            let action = ShareAction::DeleteTopics(
+                partitions.iter().map(|(topic, _)| id_of(topic)).collect(),
+            );
+            Request::Share { group_id, action }
+        }
+    };
+    perform(context, request).await
+}
+
+pub(super) async fn delete_group(context: &Context, id: &str) -> Result<(), GroupError> {
+    match perform(
+        context,
+        Request::DeleteGroup {
+            group_id: id.to_owned(),
+        },
+    )
+    .await
+    {
+        Err(GroupError::GroupIdNotFound) => Ok(()),
+        deleted => deleted,
+    }
+}
+
+async fn perform(context: &Context, request: Request) -> Result<(), GroupError> {
+    let (sender, reply) = oneshot::channel();
     context
         .coordinators
         .request(request, move |reply| drop(sender.send(reply)));
     let topics = match reply.await {
-        Ok(Reply::OffsetCommit(topics)) => topics,
+        Ok(Reply::OffsetCommit(topics) | Reply::OffsetDelete(topics)) => topics,
+        Ok(Reply::DeleteGroup(deleted)) => return deleted,
         Ok(Reply::Share(changed)) => return changed.map(drop),
         _ => return Err(GroupError::UnknownServerError),
     };

@@ -3,6 +3,8 @@
 //! While a group's home is the source, its offsets may be ahead of the copy: lowering them would repeat records
 //! after an orderly move. But an offset beyond the end of a promotion belongs to another record here.
 
+use std::collections::BTreeSet;
+
 use klamm_metadata::{Fence, GroupHome, MirrorPhase};
 use klamm_model::PartitionIndex;
 
@@ -12,12 +14,13 @@ use crate::report::Reports;
 impl Group<'_> {
     /// The topics on which [`fit_into_copy`](Self::fit_into_copy) needs reports.
     pub fn topics_to_check(&self, handover: &Handover) -> Vec<String> {
-        handover
+        let topics = handover
             .unchecked
             .keys()
-            .filter(|topic| self.is_mirror(topic))
-            .cloned()
-            .collect()
+            .chain(handover.delete.iter().map(|(topic, _)| topic));
+        Vec::from_iter(BTreeSet::from_iter(
+            topics.filter(|topic| self.is_mirror(topic)).cloned(),
+        ))
     }
 
     /// Completes a decision. A client waits until the copy has the records at its offsets. If an operator or a
@@ -28,10 +31,23 @@ impl Group<'_> {
         occasion: Occasion,
         reports: &Reports,
     ) -> Handover {
-        let may_wait = occasion == Occasion::Use && !self.reads_forced_topic();
+        // These reports are newer than the source's answer, so they know if it has deleted the topic.
+        handover.delete.retain(|(topic, index)| {
+            reports
+                .leader(topic, *index)
+                .is_some_and(|leader| leader.problem.is_none() && leader.complete_at.is_some())
+        });
+        let may_wait = self.home() == Some(GroupHome::Here)
+            || occasion == Occasion::Use && !self.reads_forced_topic();
         let unchecked = std::mem::take(&mut handover.unchecked);
         let mut commit = handover.commit.clone();
         for position in positions(&unchecked) {
+            if handover
+                .delete
+                .contains(&(position.topic.to_owned(), position.partition))
+            {
+                continue;
+            }
             let reason = match self.nearest_offset(position, reports) {
                 None => format!(
                     "{}-{} has no leader that answers",

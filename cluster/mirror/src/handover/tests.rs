@@ -29,6 +29,8 @@ fn active(offset: i64) -> GroupSide {
     side(true, "orders", Some(offset))
 }
 
+const DELETED: i64 = -1;
+
 /// The offset that is committed, the new home, and whether the client waits.
 type Outcome = (Option<i64>, Option<GroupHome>, bool);
 
@@ -37,6 +39,7 @@ struct Situation {
     image: MetadataImage,
     failing: PartitionSet,
     last_change: LastChange,
+    is_resting_on_standby: bool,
 }
 
 fn situation(phase: MirrorPhase, is_forced: bool) -> Situation {
@@ -44,6 +47,7 @@ fn situation(phase: MirrorPhase, is_forced: bool) -> Situation {
         image: image(phase, is_forced),
         failing: PartitionSet::new(),
         last_change: LastChange::Here,
+        is_resting_on_standby: false,
     }
 }
 
@@ -56,6 +60,7 @@ fn check_in(
         mut image,
         failing,
         last_change,
+        is_resting_on_standby,
     }: Situation,
     home: Option<GroupHome>,
     here: GroupSide,
@@ -75,6 +80,7 @@ fn check_in(
         id: "g",
         here: &here,
         failing: &failing,
+        is_resting_on_standby,
         last_change,
     };
     let decided = group
@@ -86,7 +92,11 @@ fn check_in(
         &reports(|report| report.source_start = Some(0)),
     );
     (
-        decided.commit.get("orders").map(|offsets| offsets[&0].0),
+        decided
+            .commit
+            .get("orders")
+            .map(|offsets| offsets[&0].0)
+            .or((!decided.delete.is_empty()).then_some(DELETED)),
         decided.home,
         decided.waits_for.is_some(),
     )
@@ -135,11 +145,12 @@ fn offsets_follow_the_source_until_the_group_is_empty_there_and_used_here() {
 
 #[test]
 fn groups_of_other_topics_are_left_alone_or_wait() {
-    let other = side(false, "other", Some(1));
+    let mut other = side(false, "other", Some(1));
     assert_eq!(
         check(None, GroupSide::default(), Some(other.clone()), Routine),
         (None, None, false)
     );
+    other.offsets.extend(idle(20).offsets);
     assert_eq!(
         check(Some(Source), idle(20), Some(other), Use),
         (None, Some(Source), true)
@@ -209,10 +220,46 @@ fn after_a_promotion_the_source_is_not_needed() {
 }
 
 #[test]
-fn a_group_that_is_deleted_at_the_source_keeps_its_home_while_it_has_copied_offsets() {
+fn offsets_that_the_source_deletes_are_deleted_while_their_topic_follows() {
+    let check = |situation| {
+        check_in(
+            situation,
+            Some(Source),
+            idle(20),
+            Some(GroupSide::default()),
+            Routine,
+        )
+        .0
+    };
+    assert_eq!(check(following()), Some(DELETED));
     assert_eq!(
-        check(Some(Source), idle(20), Some(GroupSide::default()), Routine),
-        (None, Some(Source), false)
+        check(Situation {
+            failing: [("orders".to_owned(), 0)].into(),
+            ..following()
+        }),
+        None
+    );
+    assert_eq!(check(situation(MirrorPhase::Promoted, false)), None);
+}
+
+#[test]
+fn a_group_that_rests_on_a_standby_returns_once_the_primary_has_its_offsets() {
+    let check = |here| {
+        check_in(
+            Situation {
+                is_resting_on_standby: true,
+                ..following()
+            },
+            Some(Here),
+            idle(here),
+            Some(idle(20)),
+            Routine,
+        )
+        .1
+    };
+    assert_eq!(
+        [10, 20, 30].map(check),
+        [Some(Here), Some(Source), Some(Here)]
     );
 }
 
@@ -281,7 +328,11 @@ fn a_group_without_members_returns_when_it_commits_at_the_source() {
         let mut history = History::default();
         history.note_arrival();
         for (here, source) in seen {
-            history.observe(&idle(*here).offsets, &idle(*source).offsets);
+            history.observe(
+                &idle(*here).offsets,
+                &idle(*source).offsets,
+                klamm_model::Instant::START,
+            );
         }
         let (here, source) = seen[seen.len() - 1];
         let situation = Situation {
@@ -325,6 +376,7 @@ fn a_share_group_without_offsets_starts_where_it_was_first_seen_waiting() {
     let waiting = |end| GroupSide {
         has_members: true,
         assigned: ["orders".to_owned()].into(),
+        kind: OffsetKind::ShareStart,
         waiting_at: idle(end).offsets,
         ..GroupSide::default()
     };
@@ -335,5 +387,22 @@ fn a_share_group_without_offsets_starts_where_it_was_first_seen_waiting() {
     assert_eq!(
         check(Some(Source), idle(70), Some(waiting(90)), Routine),
         (None, Some(Source), false)
+    );
+}
+
+#[test]
+fn an_offset_that_only_this_cluster_has_keeps_its_group_here() {
+    let mut here = idle(20);
+    here.offsets
+        .get_mut("orders")
+        .unwrap()
+        .insert(1, (5, String::new()));
+    assert_eq!(
+        check(None, here.clone(), Some(idle(20)), Routine),
+        (None, Some(Here), false)
+    );
+    assert_eq!(
+        check(Some(Here), here, Some(active(30)), Routine),
+        (None, Some(Here), false)
     );
 }

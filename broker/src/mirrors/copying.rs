@@ -59,6 +59,15 @@ impl Copier {
         self.rounds.request(limit).await;
     }
 
+    /// Whether the source is known to copy any topic from this cluster.
+    pub(super) fn is_followed(&self) -> bool {
+        self.descriptions
+            .borrow()
+            .iter()
+            .flatten()
+            .any(|(_, description)| description.follows_here)
+    }
+
     /// The topics that the source copies from this cluster; `None` if it cannot be asked.
     pub(super) async fn followed_topics(&self) -> Option<BTreeSet<String>> {
         if self.descriptions.borrow().is_none() {

@@ -109,12 +109,17 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
     {
         problems.push(format!("quotas are not copied: {reason}"));
     }
-    if (extent.following_topics > 0 || plan.definition.is_standby)
+    if (extent.following_topics > 0 || is_in_pair(mirror))
         && let Err(reason) = group_settings::copy(mirror, &source, problems).await
     {
         problems.push(format!("the settings of groups are not copied: {reason}"));
     }
     copied.map_err(|reason| format!("ACLs are not copied, see --no-acls: {reason}"))
+}
+
+/// Whether the source follows this cluster, or has taken over from it.
+fn is_in_pair(mirror: &Mirror) -> bool {
+    mirror.plan().definition.is_standby || mirror.copier.is_followed()
 }
 
 async fn copy_quotas(

@@ -4,6 +4,7 @@ from testbed import Testbed
 
 from runner.programs import eventually
 
+RESET = "share.auto.offset.reset"
 SECURED = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -45,6 +46,7 @@ def test_a_revoked_acl_never_returns():
         users = ["before", "between", "disaster", "stays"]
         for user in users:
             change(west, "add", user, *orders)
+        west.configure("workers", RESET, "latest", kind="group")
         east.follow(west)
         west.follow(east, "--skip-existing")
 
@@ -62,11 +64,13 @@ def test_a_revoked_acl_never_returns():
         west.cluster.kill()
         east.mirror("promote", "old", "--force")
         change(east, "remove", "disaster", *orders)
+        east.configure("workers", RESET, "earliest", kind="group")
         west.brokers[0].start()
         east.wait_for_topic("orders", fence="size")
         west.mirror("resync", "old", "orders", "--execute")
         west.promote("--fence", "switch")
         assert readers(west) == readers(east) == ["stays"]
+        assert west.own_settings("workers", "group") == {RESET: "earliest"}
 
 
 def test_with_an_open_default_neither_a_new_topic_nor_its_saved_records_are_open():

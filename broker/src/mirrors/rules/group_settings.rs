@@ -10,6 +10,7 @@ use klamm_mirror::copying::group_changes;
 use klamm_protocol::config_codes::operation_for;
 use klamm_source::{Source, SourceError};
 
+use super::is_in_pair;
 use crate::mirrors::{Mirror, MirrorError};
 
 pub(super) async fn copy(
@@ -32,11 +33,22 @@ pub(super) async fn copy(
         let mut records = Vec::new();
         for (id, now) in at_source {
             let before = noted.get(&id).cloned().unwrap_or_default();
-            // A primary only takes notes for the next switch. And operators clean up after a group has moved.
+            let here = image.configs(ResourceKind::Group, &id);
+            // A primary only notes what both sides agree on, for the next switch.
+            if !is_following && *here != now {
+                continue;
+            }
+            // Operators clean up the source after a group has moved.
             let has_left = image.home_of(&mirror.name, &id) == Some(GroupHome::Here)
                 && !plan.definition.is_standby;
-            if is_following && (before.is_empty() || !has_left) {
-                let changes = group_changes(image.configs(ResourceKind::Group, &id), &before, &now);
+            if before.is_empty() || !has_left {
+                // A former primary follows also in those settings that it has had first.
+                let before = if before.is_empty() && plan.definition.is_standby {
+                    here
+                } else {
+                    &before
+                };
+                let changes = group_changes(here, before, &now);
                 let refusal = alter(decider, &id, changes, &mut records).err();
                 if let Some(refusal) = refusal {
                     problems.push(format!(
@@ -77,10 +89,12 @@ async fn read(
         }
         Err(error) => return Err(error),
     };
+    let is_pair = is_in_pair(mirror);
     // These read other topics. A group of this cluster may have the same id.
-    for stranger in listed.iter().filter(|group| {
-        image.home_of(&mirror.name, &group.id).is_none() && !plan.definition.is_standby
-    }) {
+    for stranger in listed
+        .iter()
+        .filter(|group| image.home_of(&mirror.name, &group.id).is_none() && !is_pair)
+    {
         ids.remove(&stranger.id);
     }
     ids.extend(plan.definition.group_settings.keys().cloned());

@@ -27,10 +27,15 @@ impl Source {
     /// Gives topics their limits again, and then removes the backups.
     pub async fn lift_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
         // Without looking first: the broker that answers may not know the fence yet.
-        self.configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
+        let lifted = self
+            .configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
+            .await;
+        let mut topics = self
+            .existing_settings(&Vec::from_iter(limits.keys().cloned()))
             .await?;
-        self.remove_size_backups(&Vec::from_iter(limits.keys().cloned()))
-            .await
+        // The source may have refused only some of the topics.
+        topics.retain(|_, settings| lifted.is_ok() || !settings.has_size_fence());
+        lifted.and(self.write_backups(&topics, &SizeLimits::new()).await)
     }
 
     /// Removes the backups of topics whose fences are lifted.

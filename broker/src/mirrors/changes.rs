@@ -5,6 +5,7 @@ use std::sync::Arc;
 use klamm_metadata::controller::{Decision, LinkChange};
 use klamm_metadata::{Controller as Decider, MirrorLink, Refusal};
 use klamm_mirror::Definition;
+use klamm_mirror::fence::RecordedFence;
 use klamm_protocol::ErrorCode;
 
 use super::{Context, LinkedTopic, Mirror};
@@ -65,10 +66,33 @@ impl Context {
             .iter()
             .map(|one| one.changed(|link| edit(one, link)))
             .collect();
-        match changes.is_empty() {
-            true => Ok(()),
-            false => self.change(|decider| decider.replace_links(&changes)).await,
+        let Some(first) = topics.first() else {
+            return Ok(());
+        };
+        let mut fences = Vec::new();
+        for (linked, change) in topics.iter().zip(&changes) {
+            assert_eq!(linked.link.mirror, first.link.mirror);
+            let fence = change.new.as_deref().and_then(RecordedFence::of);
+            if fence.is_some() || RecordedFence::of(&linked.link).is_some() {
+                fences.push((linked.name(), fence));
+            }
         }
+        self.change(|decider| {
+            let mut decision = decider.replace_links(&changes)?;
+            if !fences.is_empty() {
+                let noted = edit_definition(decider, &first.link.mirror, |definition| {
+                    for (topic, fence) in fences {
+                        match fence {
+                            Some(fence) => definition.fences.insert(topic, fence),
+                            None => definition.fences.remove(&topic),
+                        };
+                    }
+                });
+                decision.records.extend(noted?.records);
+            }
+            Ok(decision)
+        })
+        .await
     }
 }
 
@@ -91,26 +115,34 @@ impl Mirror {
         decider: &mut Decider<'_>,
         edit: impl FnOnce(&mut Definition),
     ) -> Result<Decision<()>, Refusal> {
-        let old = decider
-            .image
-            .mirror(&self.name)
-            .ok_or(Refusal::MirrorChanged)?
-            .clone();
-        let mut definition = parse(&old)?;
-        edit(&mut definition);
-        match stored(&definition) {
-            new if *new == *old => Ok(Decision {
-                records: Vec::new(),
-                reply: (),
-            }),
-            new => decider.replace_mirror(&self.name, Some(&old), Some(new)),
-        }
+        edit_definition(decider, &self.name, edit)
     }
 
     pub(super) async fn edit(&self, edit: impl FnOnce(&mut Definition)) -> Result<(), MirrorError> {
         self.context
             .change(|decider| self.edited(decider, edit))
             .await
+    }
+}
+
+fn edit_definition(
+    decider: &mut Decider<'_>,
+    mirror: &str,
+    edit: impl FnOnce(&mut Definition),
+) -> Result<Decision<()>, Refusal> {
+    let old = decider
+        .image
+        .mirror(mirror)
+        .ok_or(Refusal::MirrorChanged)?
+        .clone();
+    let mut definition = parse(&old)?;
+    edit(&mut definition);
+    match stored(&definition) {
+        new if *new == *old => Ok(Decision {
+            records: Vec::new(),
+            reply: (),
+        }),
+        new => decider.replace_mirror(mirror, Some(&old), Some(new)),
     }
 }
 

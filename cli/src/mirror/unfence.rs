@@ -61,7 +61,7 @@ impl Unfence {
         let sentence = match changed.topics.is_empty() {
             true => format!("{name} has no fence to lift"),
             false => format!(
-                "{name} leaves the source open: {}",
+                "{name} leaves no fence of its own on:  {}",
                 changed.topics.join(", ")
             ),
         };

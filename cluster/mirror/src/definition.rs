@@ -8,6 +8,7 @@ use regex::RegexSet;
 use serde::{Deserialize, Serialize};
 
 use crate::acls::AclEntry;
+use crate::fence::RecordedFence;
 
 /// A mirror. It is stored as JSON, so its fields keep their names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +42,8 @@ pub struct Definition {
     pub is_paused: bool,
     /// Whether the source is a Klamm cluster that has taken topics over from this one.
     pub is_standby: bool,
+    /// By topic, the fences that the mirror has set, and not lifted.
+    pub fences: BTreeMap<String, RecordedFence>,
     /// The ACLs that both sides had in the last round. The mirror removes no others.
     pub copied_acls: BTreeSet<AclEntry>,
     /// Whether those were cut down to what is mirrored. Earlier versions copied them unchanged.
@@ -65,6 +68,7 @@ impl Definition {
         Self {
             is_paused: current.is_paused,
             is_standby: current.is_standby,
+            fences: current.fences,
             copied_acls: current.copied_acls,
             has_scoped_acls: current.has_scoped_acls,
             group_settings: current.group_settings,

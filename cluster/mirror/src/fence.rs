@@ -3,6 +3,9 @@
 //! Invariant: the source keeps working, or is fenced on the operator's order, and `klamm mirror unfence`
 //! undoes everything that a fence has changed there.
 
+use klamm_metadata::{Fence, FenceState, MirrorLink};
+use serde::{Deserialize, Serialize};
+
 use crate::copying::SourceSettings;
 
 /// The setting that serves as a fence.
@@ -21,6 +24,29 @@ pub const MARKER_BYTES: usize = 78;
 /// that does not exist has no effect. It needs the same permission as the fence.
 pub const BACKUP_SETTING: &str = "follower.replication.throttled.replicas";
 const BACKUP_PREFIX: &str = "2147483647:";
+
+/// A fence that a mirror may have set. The definition keeps it, because the topic's link ends when the topic is
+/// deleted here, or goes to a standby.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordedFence {
+    /// With the topic's own limit before it.
+    Size(Option<String>),
+    /// An ACL that denies Write.
+    Acl,
+}
+
+impl RecordedFence {
+    /// The fence that the source of this link may have.
+    pub fn of(link: &MirrorLink) -> Option<Self> {
+        match link.fence {
+            _ if link.fence_state == FenceState::Absent => None,
+            Fence::Size => Some(Self::Size(link.size_before.clone())),
+            Fence::Acl => Some(Self::Acl),
+            Fence::None | Fence::Switch => None,
+        }
+    }
+}
 
 /// Whether a value of [`SIZE_SETTING`] is a fence. Format version 11 sets 0 at every source.
 pub fn is_size_fence(limit: &str) -> bool {

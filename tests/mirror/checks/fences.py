@@ -180,6 +180,13 @@ def test_a_deleted_topic_keeps_no_fence_from_being_set_or_lifted():
         klamm.wait_for_topic("orders", fence="size")
         klamm.delete("orders")
         klamm.wait_for("the fence is named", lambda status: "is a fence" in str(status["problems"]))
+        source.create("other")
+        staging = bed.klamm()
+        staging.follow(source, topics="other")
+        staging.mirror("set", "old", "--topics", ".*")
+        staging.mirror("unfence", "old")
+        assert not is_open(source, "orders")
+        assert "orders" in klamm.mirror("unfence", "old", "--dry-run")
         klamm.mirror("unfence", "old")
         assert source.own_settings("orders") == {}
 

@@ -1,9 +1,14 @@
 //! The command `unfence`: opens the source to its producers, whatever the topics' phases are.
 
+use std::collections::BTreeMap;
+
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::acls::AclEntry;
+use klamm_mirror::copying::SourceSettings;
+use klamm_mirror::fence::RecordedFence;
 use klamm_mirror::promotion::Delay;
 use klamm_mirror::some_of;
-use klamm_source::{Source, SourceError};
+use klamm_source::{SizeLimits, Source, SourceError};
 
 use super::{Order, SOURCE_TIME};
 use crate::mirrors::phases::settle_fence;
@@ -13,6 +18,10 @@ impl Order<'_> {
     pub(super) async fn unfence(&mut self) -> Result<(), MirrorError> {
         let topics = self.topics()?;
         self.describe_unfencing(&topics);
+        let unlinked = self.fences_without_link();
+        self.change.topics.extend(unlinked.keys().cloned());
+        self.change.topics.sort();
+        self.change.topics.dedup();
         if self.command.dry_run {
             return Ok(());
         }
@@ -40,6 +49,9 @@ impl Order<'_> {
                 link.fence_state != FenceState::Absent && !is_switched(link)
             })?;
             fences::lift(&source, &context.shard.cluster_id(), &fenced).await?;
+            lift_unlinked(&source, &unlinked)
+                .await
+                .map_err(|error| fences::delay(&error))?;
             Ok::<_, Delay>(changing)
         };
         let _changing = within(SOURCE_TIME * 3, lifting).await.map_err(|reason| {
@@ -50,35 +62,28 @@ impl Order<'_> {
         // 3. The links of topics that follow are left to the step that lifts a failed promotion's fence.
         let lifted = self.topics_where(wants_fence)?;
         context.relink(&lifted, |_, link| drop_fence(link)).await?;
-        // 4. A topic that was deleted here has no link any more, but its fence has stayed.
-        if self.command.topics.is_empty()
-            && let Err(reason) = within(SOURCE_TIME, self.unfence_deleted(&source)).await
-        {
-            self.change.notes.push(format!(
-                "the fences of topics that were deleted here are not checked: {reason}"
-            ));
-        }
-        Ok(())
+        self.mirror
+            .edit(|definition| {
+                definition
+                    .fences
+                    .retain(|topic, _| !unlinked.contains_key(topic))
+            })
+            .await
     }
 
-    async fn unfence_deleted(&mut self, source: &Source) -> Result<(), SourceError> {
-        let plan = self.mirror.plan();
+    /// The fences of topics that were deleted here since, or that another mirror has taken over.
+    fn fences_without_link(&self) -> BTreeMap<String, RecordedFence> {
         let image = self.mirror.shard().image();
-        let all = source.layout(None).await?.topics.into_keys();
-        let unlinked = Vec::from_iter(
-            all.filter(|name| plan.selector.has_topic(name) && image.link_of(name).is_none()),
-        );
-        let mut fenced = source.existing_settings(&unlinked).await?;
-        fenced.retain(|_, settings| settings.has_current_size_fence());
-        let limits = fenced.iter().map(|(name, settings)| {
-            (
-                name.clone(),
-                settings.size_without_fence(None).map(str::to_owned),
-            )
+        let named = &self.command.topics;
+        let mut fences = self.mirror.plan().definition.fences.clone();
+        fences.retain(|topic, _| {
+            let link = image
+                .link_of(topic)
+                .filter(|link| link.mirror == self.mirror.name);
+            (named.is_empty() || named.contains(topic))
+                && link.is_none_or(|link| RecordedFence::of(link).is_none())
         });
-        source.lift_size_fences(&limits.collect()).await?;
-        self.change.topics.extend(fenced.into_keys());
-        Ok(())
+        fences
     }
 
     fn describe_unfencing(&mut self, topics: &[LinkedTopic]) {
@@ -106,6 +111,33 @@ impl Order<'_> {
             ));
         }
     }
+}
+
+async fn lift_unlinked(
+    source: &Source,
+    fences: &BTreeMap<String, RecordedFence>,
+) -> Result<(), SourceError> {
+    let settings = source
+        .existing_settings(&Vec::from_iter(fences.keys().cloned()))
+        .await?;
+    let mut limits = SizeLimits::new();
+    let mut acls = Vec::new();
+    for (topic, fence) in fences {
+        match fence {
+            RecordedFence::Acl => acls.push(AclEntry::fence(topic)),
+            // Nothing has watched this fence, and the topic may have another limit by now.
+            RecordedFence::Size(limit)
+                if settings
+                    .get(topic)
+                    .is_some_and(SourceSettings::has_size_fence) =>
+            {
+                drop(limits.insert(topic.clone(), limit.clone()))
+            }
+            RecordedFence::Size(_) => {}
+        }
+    }
+    source.lift_size_fences(&limits).await?;
+    source.remove_acls(&acls).await
 }
 
 /// Whether the source has become a mirror of this topic.

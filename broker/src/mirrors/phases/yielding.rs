@@ -96,10 +96,17 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
             .iter()
             .map(|topic| adopted(mirror, decider.image, topic, yielding))
             .collect();
+        let image = decider.image;
         let mut decision = decider.replace_links(&changes)?;
         decision.records.extend(
             mirror
-                .edited(decider, |definition| definition.is_standby = true)?
+                .edited(decider, |definition| {
+                    definition.is_standby = true;
+                    // The source has copied these topics again, without the fences of a failover.
+                    for topic in asked(image) {
+                        definition.fences.remove(topic.name.as_str());
+                    }
+                })?
                 .records,
         );
         Ok(decision)

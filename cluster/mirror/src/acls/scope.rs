@@ -9,6 +9,7 @@ use klamm_metadata::acl::ResourceType;
 use klamm_metadata::{Fence, GroupHome, MetadataImage, MirrorPhase};
 
 use super::{AclEntry, EVERYBODY};
+use crate::fence::RecordedFence;
 use crate::{Definition, Selector};
 
 type Names<'a> = BTreeSet<&'a str>;
@@ -264,12 +265,12 @@ impl<'a> AclScope<'a> {
     }
 
     fn is_own_fence(&self, acl: &AclEntry) -> bool {
-        !acl.allows()
-            && *acl == AclEntry::fence(&acl.name)
-            && self
-                .image
-                .link_of(&acl.name)
-                .is_some_and(|link| link.fence == Fence::Acl)
+        let has_fenced = self
+            .image
+            .link_of(&acl.name)
+            .is_some_and(|link| link.fence == Fence::Acl)
+            || self.definition.fences.get(&acl.name) == Some(&RecordedFence::Acl);
+        has_fenced && *acl == AclEntry::fence(&acl.name)
     }
 
     pub(super) fn authority(&self, acl: &AclEntry) -> Authority {

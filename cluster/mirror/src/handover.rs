@@ -359,6 +359,7 @@ impl Group<'_> {
             let is_translated = link.phase == MirrorPhase::Stopped && link.translates;
             if is_forced(link)
                 || is_translated
+                || link.phase == MirrorPhase::Saving
                 || link.partition(PartitionIndex(theirs.partition)).is_none()
             {
                 continue;

@@ -4,7 +4,7 @@ from applications import Application, audit, wait_until_read
 from testbed import Testbed
 
 from bed.store import Directory
-from runner.programs import eventually
+from runner.programs import binary, eventually
 
 
 def test_a_planned_switch_and_its_return_keep_clients_running():
@@ -129,3 +129,26 @@ def test_a_mirror_topic_has_a_table_and_is_recovered_paused():
         new.wait_for_copy(source, "orders")
         new.cluster.wait_for_rows("orders", 250)
         new.mirror("verify", "old")
+
+
+def test_a_resync_saves_a_whole_partition_and_a_forced_promotion_ends_one_that_waits():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        for topic in ["wider", "waiting"]:
+            source.create(topic)
+            klamm.create(topic, 2)
+            klamm.write(topic, range(20), key=str)
+        klamm.follow(source, "--skip-existing")
+        klamm.mirror("resync", "old", "wider", "--execute")
+        assert len(klamm.values("wider.unmirrored")) == 20
+
+        producer = klamm.producer(transactional_id="open", transaction_timeout_ms=600_000)
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        klamm.write("waiting", ["holds up the resync"], producer=producer)
+        bed.program("resync", binary(), "mirror", "resync", "old", "waiting", "--execute", "-b", klamm.addresses)
+        klamm.wait_for_topic("waiting", state="resyncing")
+        source.cluster.kill()
+        klamm.mirror("promote", "old", "--force")
+        klamm.write("waiting", ["own"])
+        assert len(klamm.values("waiting")) == 21

@@ -159,14 +159,22 @@ impl Order<'_> {
                 "a switch needs the source, so it cannot be forced".to_owned(),
             ));
         }
-        if let Some(busy) = topics.iter().find(|one| !one.link.phase.is_mirror()) {
+        // A `resync` deletes nothing until its last step, and would wait for a lost source forever.
+        if let Some(busy) = topics.iter().find(|linked| {
+            !linked.link.phase.is_mirror() && linked.link.phase != MirrorPhase::Saving
+        }) {
             return Err(conflict(
                 busy,
                 "another command is at work: see `klamm mirror status`",
             ));
         }
-        if !topics.is_empty() && (self.command.dry_run || self.command.fence.is_none()) {
+        if !topics.is_empty() {
             self.check_force(topics).await?;
+        }
+        if fence != Fence::None && self.mirror.plan().definition.is_paused {
+            self.change.notes.push(
+                "the mirror is paused, so the source is fenced only after `resume`".to_owned(),
+            );
         }
         let forcing = |link: &mut MirrorLink| {
             (link.phase, link.is_forced, link.translates) = (MirrorPhase::Forcing, true, false);
@@ -216,6 +224,13 @@ impl Order<'_> {
         }
         if self.command.dry_run {
             self.change.notes = missing;
+        } else if !source_ends.is_empty() {
+            // The source answers, so its last changes of ACLs and offsets need not be lost. A failure stops nothing.
+            let (_rules, _groups) = join(
+                rules::copy_now(self.mirror),
+                reports::gather(self.mirror, &fences::names(topics), Depth::Groups),
+            )
+            .await;
         }
         Ok(())
     }

@@ -40,6 +40,16 @@ impl Export<'_> {
     /// The end of the last batch that both sides have, before any on which they disagree.
     async fn common_end(&self) -> Result<Offset, Setback> {
         let (key, partition) = (&self.led.key, &self.led.partition);
+        let layout = self
+            .source
+            .layout(Some(std::slice::from_ref(&key.0)))
+            .await?;
+        if let Some(Ok(topic)) = layout.topics.get(&key.0)
+            && usize::try_from(key.1).is_ok_and(|index| index >= topic.leaders.len())
+        {
+            // The source lacks the whole partition.
+            return Ok(partition.driver().earliest_offset());
+        }
         let (start, end) = (
             self.source.offset(key, Landmark::Start).await?,
             self.source.offset(key, Landmark::End).await?,

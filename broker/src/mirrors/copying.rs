@@ -14,6 +14,7 @@ use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::some_of;
 use klamm_model::Instant;
 use klamm_source::{PartitionKey, Source, SourceTopic};
+use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;
 use super::rounds::Rounds;
@@ -34,6 +35,8 @@ pub(super) struct Copier {
     pub(super) rounds: Rounds,
     /// By the name of each selected topic of the source; `None` before this controller's first round.
     descriptions: RefCell<Option<BTreeMap<String, Description>>>,
+    /// Wakes those who wait for the first descriptions.
+    described: Notify,
     /// The topics whose settings the next round reads in any case.
     urgent: RefCell<BTreeSet<String>>,
     /// The topics that the last round has set out to create.
@@ -71,7 +74,11 @@ impl Copier {
     /// The topics that the source copies from this cluster; `None` if it cannot be asked.
     pub(super) async fn followed_topics(&self) -> Option<BTreeSet<String>> {
         if self.descriptions.borrow().is_none() {
-            self.rounds.request(SOURCE_TIME).await;
+            // Not until the end of the round, which waits for the ACLs of new topics.
+            self.rounds.wanted.set();
+            tokio::time::timeout(SOURCE_TIME, self.described.notified())
+                .await
+                .ok();
         }
         let descriptions = self.descriptions.borrow();
         let followed = descriptions
@@ -143,8 +150,8 @@ impl Round<'_> {
             .new_topics
             .replace(sorted.new.iter().map(|found| found.name.clone()).collect());
         if !sorted.new.is_empty() {
-            if self.mirror.is_open_by_default() {
-                // Until a topic has its ACLs, everybody could read it.
+            if self.mirror.shard().authorizer().is_some() {
+                // Until a topic has its ACLs, a wildcard or an open default would let denied users read it.
                 rules::copy_now(self.mirror)
                     .await
                     .map_err(MirrorError::Source)?;
@@ -279,6 +286,7 @@ impl Round<'_> {
             }
         }
         copier.descriptions.replace(Some(descriptions));
+        copier.described.notify_waiters();
         Ok(read)
     }
 

@@ -85,3 +85,16 @@ def test_with_an_open_default_neither_a_new_topic_nor_its_saved_records_are_open
         klamm.mirror("resync", "old", "salaries", "--execute")
         assert klamm.values("salaries.unmirrored") == ["secret"]
         assert not may_read(klamm, "intern", "--topic", "salaries.unmirrored")
+
+
+def test_a_new_topic_appears_only_after_its_denial():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(1, SECURED), bed.klamm(1, SECURED)
+        source.create("clicks")
+        change(source, "add", "intern", "--topic", "*")
+        klamm.follow(source)
+        eventually("the wildcard is copied", lambda: may_read(klamm, "intern", "--topic", "salaries"))
+        source.cluster.klamm("acl", "add", "--user", "intern", "--topic", "salaries", "--deny", "read")
+        source.create("salaries")
+        eventually("the topic is created", lambda: klamm.partitions("salaries"))
+        assert not may_read(klamm, "intern", "--topic", "salaries")

@@ -67,8 +67,10 @@ pub(super) async fn copy(
         return Ok(());
     }
     let listed = match source.acls(None).await {
-        // Trying again would not help, so this does not hold up a promotion.
-        Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _)) => {
+        // Without any copied ACL, a closed cluster allows too little, never too much. So this holds nothing up.
+        Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _))
+            if !mirror.is_open_by_default() && plan.definition.copied_acls.is_empty() =>
+        {
             problems.push(format!("ACLs are not copied, see --no-acls: {error}"));
             return Ok(());
         }

@@ -117,6 +117,7 @@ macro_rules! versions {
 versions! {
     AlterShareGroupOffsets AlterShareGroupOffsetsRequest 0..=0;
     ApiVersions ApiVersionsRequest 0..=0;
+    ConsumerGroupDescribe ConsumerGroupDescribeRequest 0..=0;
     CreateAcls CreateAclsRequest 1..=1;
     DeleteAcls DeleteAclsRequest 1..=1;
     DescribeAcls DescribeAclsRequest 1..=1;

@@ -2,11 +2,14 @@
 
 mod share;
 
+use std::collections::BTreeSet;
+
 use bytes::{Buf, Bytes};
 use futures_util::future::try_join_all;
 use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
 use klamm_model::{ByteReader, TopicName};
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
@@ -87,6 +90,7 @@ impl Source {
         SourceError::check(if is_unknown { 0 } else { described.error_code }, None)?;
         let mut has_members =
             !described.members.is_empty() || described.group_state.as_str() != "Empty";
+        let mut assigned = BTreeSet::new();
         if is_unknown {
             // Only classic groups are described. The list has the state of all types.
             let listed = match listed {
@@ -99,6 +103,12 @@ impl Source {
             };
             if let Some(listed) = listed.as_ref().filter(|listed| listed.kind == "share") {
                 return self.share_group(listed).await;
+            }
+            if let Some(listed) = listed
+                .as_ref()
+                .filter(|listed| listed.kind == "consumer" && listed.has_members)
+            {
+                assigned = self.topics_of_consumer_group(listed).await?;
             }
             has_members = listed.is_some_and(|listed| listed.has_members);
         }
@@ -120,10 +130,27 @@ impl Source {
             assigned: of_consumers
                 .filter_map(|one| assigned_topics(one.member_assignment.clone()))
                 .flatten()
+                .chain(assigned)
                 .collect(),
             offsets: self.committed(&coordinator, id, !has_members).await?,
             ..GroupSide::default()
         })
+    }
+
+    /// The topics that are assigned to the members of a group of KIP-848. In quiet ones, it may have no offsets.
+    async fn topics_of_consumer_group(
+        &self,
+        listed: &ListedGroup,
+    ) -> Result<BTreeSet<String>, SourceError> {
+        let request = ConsumerGroupDescribeRequest::default()
+            .with_group_ids(vec![GroupId(text_of(&listed.id))]);
+        let response = self.call(&listed.coordinator, |_| request).await?;
+        // Kafka refuses the whole group if the user may not see one of its topics. Then only its offsets tell.
+        let members = response.groups.iter().flat_map(|group| &group.members);
+        let topics = members.flat_map(|member| &member.target_assignment.topic_partitions);
+        Ok(topics
+            .filter_map(|topic| Some(TopicName::new(&topic.topic_name).ok()?.to_string()))
+            .collect())
     }
 
     async fn committed(

@@ -3,10 +3,10 @@
 //! Source: the schemas of Kafka 4.4 (`clients/src/main/resources/common/message/*Response.json`).
 
 use kafka_protocol::messages::{
-    alter_share_group_offsets_response, api_versions_response, create_acls_response,
-    delete_acls_response, describe_acls_response, describe_client_quotas_response,
-    describe_configs_response, describe_groups_response, describe_log_dirs_response,
-    describe_producers_response, describe_share_group_offsets_response,
+    alter_share_group_offsets_response, api_versions_response, consumer_group_describe_response,
+    create_acls_response, delete_acls_response, describe_acls_response,
+    describe_client_quotas_response, describe_configs_response, describe_groups_response,
+    describe_log_dirs_response, describe_producers_response, describe_share_group_offsets_response,
     describe_user_scram_credentials_response, fetch_response, incremental_alter_configs_response,
     list_config_resources_response, list_groups_response, list_offsets_response,
     list_transactions_response, metadata_response, offset_commit_response, offset_fetch_response,
@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::ApiKey;
-use crate::request::shape::Kind::{Blob, Fixed, Text};
+use crate::request::shape::Kind::{Blob, Fixed, Nested, Text};
 use crate::request::shape::{Field, between, field, list, structs};
 
 /// The fields of an API's response; none if it is never asked for.
@@ -23,6 +23,7 @@ pub(super) fn fields(api: ApiKey) -> &'static [Field] {
     match api {
         ApiKey::AlterShareGroupOffsets => ALTER_SHARE_OFFSETS,
         ApiKey::ApiVersions => API_VERSIONS,
+        ApiKey::ConsumerGroupDescribe => DESCRIBE_CONSUMER_GROUPS,
         ApiKey::CreateAcls => CREATE_ACLS,
         ApiKey::DeleteAcls => DELETE_ACLS,
         ApiKey::DescribeAcls => DESCRIBE_ACLS,
@@ -206,6 +207,48 @@ const DESCRIBED_GROUP: &[Field] = &[
     ),
 ];
 const DESCRIBED_MEMBER: &[Field] = &[TEXT, TEXT, TEXT, field(0, Blob), field(0, Blob)];
+
+const DESCRIBE_CONSUMER_GROUPS: &[Field] = &[
+    THROTTLE,
+    field(
+        0,
+        structs::<consumer_group_describe_response::DescribedGroup>(CONSUMER_GROUP),
+    ),
+];
+const CONSUMER_GROUP: &[Field] = &[
+    ERROR,
+    TEXT,
+    TEXT,
+    TEXT,
+    INDEX,
+    INDEX,
+    TEXT,
+    field(
+        0,
+        structs::<consumer_group_describe_response::Member>(CONSUMER),
+    ),
+    INDEX,
+];
+const CONSUMER: &[Field] = &[
+    TEXT,
+    TEXT,
+    TEXT,
+    INDEX,
+    TEXT,
+    TEXT,
+    TEXTS,
+    TEXT,
+    field(0, Nested(ASSIGNMENT)),
+    field(0, Nested(ASSIGNMENT)),
+];
+const ASSIGNMENT: &[Field] = &[field(
+    0,
+    structs::<consumer_group_describe_response::TopicPartitions>(&[
+        TOPIC_ID,
+        TEXT,
+        field(0, list::<i32>(&Fixed(4))),
+    ]),
+)];
 
 const OFFSET_FETCH: &[Field] = &[
     THROTTLE,

@@ -33,6 +33,8 @@ pub(crate) enum Kind {
     List(usize, &'static Kind),
     /// A nullable struct.
     Optional(&'static [Field]),
+    /// A struct that is always there.
+    Nested(&'static [Field]),
 }
 
 pub(crate) const fn field(from: i16, kind: Kind) -> Field {
@@ -86,6 +88,7 @@ fn walk(reader: &mut Reader, kind: &Kind, version: i16) -> Result<(), Fault> {
             }
             Ok(())
         }
+        Kind::Nested(fields) => walk_struct(reader, fields, version),
         Kind::Optional(fields) => match reader.int8()? {
             0.. => walk_struct(reader, fields, version),
             _ => Ok(()),

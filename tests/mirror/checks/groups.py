@@ -156,3 +156,15 @@ def test_the_primary_ignores_offsets_in_the_records_of_a_forced_standby():
             side.write("orders", range(3))
         west.commit("job", "orders", 3)
         assert east.committed("job") == {"orders": 0}
+
+
+def test_a_consumer_group_without_offsets_is_an_obstacle():
+    with Testbed() as bed:
+        kafka, klamm = bed.kafka(), bed.klamm()
+        kafka.create("quiet")
+        klamm.follow(kafka)
+        member = kafka.consumer("alerts", group_protocol="consumer", auto_offset_reset="latest")
+        with contextlib.closing(member):
+            member.subscribe(["quiet"])
+            eventually("it has its partition", lambda: member.poll(0.1) or member.assignment())
+            klamm.wait_for_topic("quiet", obstacles="still read at the source: alerts")

@@ -77,6 +77,7 @@ impl Sample {
                     self.field(element, version);
                 }
             }
+            Kind::Nested(fields) => self.fields(fields, version),
             Kind::Optional(fields) => {
                 if self.draw() & 1 == 1 {
                     self.writer.raw(&[1]);

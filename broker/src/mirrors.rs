@@ -343,7 +343,7 @@ impl Mirror {
                 .replace(Rc::new(Plan::of(&self.context, stored, Some(&before))));
             self.copier.rounds.wanted.set();
             self.rules.rounds.wanted.set();
-            self.groups.wanted.set();
+            self.groups.rounds.wanted.set();
         }
     }
 

@@ -4,7 +4,7 @@
 mod deciding;
 mod local;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,7 +13,6 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
-use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::{Fence, GroupHome};
 use klamm_mirror::handover::{GroupSide, History, Occasion, PartitionSet};
 use klamm_mirror::report::{GroupReport, Subject};
@@ -24,6 +23,7 @@ use tokio::sync::Mutex;
 
 use self::deciding::{SourceAnswer, decide};
 pub(super) use self::local::offsets_in;
+use super::rounds::Rounds;
 use super::{Mirror, Mirrors, pause, reports, within};
 use crate::controller::internal_topics::ensure_offsets_topic;
 use crate::coordinator::place_of;
@@ -35,16 +35,20 @@ const SOURCE_TIME: Duration = Duration::from_secs(3);
 /// How long a member waits for the group to become empty before it has to ask again, and how often the
 /// source is asked meanwhile.
 const JOIN_TIME: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(200));
+/// How long a report waits for a round.
+const REFRESH_TIME: Duration = Duration::from_millis(3_500);
 /// How long a coordinator may take to move a group.
 const TAKE_TIME: Duration = Duration::from_secs(6);
 /// The groups that are asked about at the same time.
-pub(super) const AT_ONCE: usize = 8;
+pub(super) const AT_ONCE: usize = 16;
 /// The most groups that are remembered as unknown to the source.
 const STRANGERS_MAX: usize = 10_000;
 
 #[derive(Default)]
 pub(super) struct Groups {
-    pub(super) wanted: Wakeup,
+    pub(super) rounds: Rounds,
+    /// Whether any round has ended.
+    has_copied: Cell<bool>,
     known: RefCell<BTreeMap<String, KnownGroup>>,
     /// Groups that the source did not have since the last round.
     strangers: RefCell<BTreeSet<String>>,
@@ -279,13 +283,27 @@ async fn hand_over(
 /// Copies offsets until the mirror is deleted.
 pub(super) async fn run(mirror: Rc<Mirror>) {
     while !mirror.is_deleted.get() {
-        copy_all(&mirror).await;
-        pause(&mirror.groups.wanted, INTERVAL).await;
+        let rounds = &mirror.groups.rounds;
+        let copied = rounds.run(&mirror.name, async |_| {
+            copy_all(&mirror).await;
+            mirror.groups.has_copied.set(true);
+            Ok(())
+        });
+        copied.await.ok();
+        pause(&rounds.wanted, INTERVAL).await;
     }
 }
 
+/// Waits for a new round. With many groups or a distant source, that takes too long for a command, and the last
+/// one has to do. Returns why groups may be unknown.
+pub(super) async fn refresh(mirror: &Mirror) -> Option<String> {
+    mirror.groups.rounds.request(REFRESH_TIME).await;
+    (!mirror.groups.has_copied.get())
+        .then(|| "they are still being read for the first time".to_owned())
+}
+
 /// Decides about all groups that the source or the metadata knows.
-pub(super) async fn copy_all(mirror: &Rc<Mirror>) {
+async fn copy_all(mirror: &Rc<Mirror>) {
     let (context, plan, image) = (&mirror.context, mirror.plan(), mirror.shard().image());
     let is_here = |id: &str| context.coordinators.read(id, |_| ()).is_ok();
     let mut ids = BTreeSet::from_iter(image.mirrored_groups(&mirror.name).map(|(id, _)| id));

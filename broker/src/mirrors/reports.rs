@@ -271,9 +271,10 @@ async fn answer(mirror: &Rc<Mirror>, subject: Subject) -> Result<Bytes, String> 
 
 async fn report(mirror: &Rc<Mirror>, topics: &[String], depth: Depth) -> BrokerReport {
     let now = mirror.shard().clock.wall().millis();
-    if depth == Depth::Groups {
-        groups::copy_all(mirror).await;
-    }
+    let unread = match depth {
+        Depth::Groups => groups::refresh(mirror).await,
+        Depth::Known | Depth::Seal => None,
+    };
     leading::review(mirror);
     let topics = BTreeSet::from_iter(topics);
     let mut led = mirror.leading.all();
@@ -311,7 +312,7 @@ async fn report(mirror: &Rc<Mirror>, topics: &[String], depth: Depth) -> BrokerR
         .collect();
     (report.groups, report.groups_problem) = (
         groups::reports(mirror),
-        mirror.groups.problem.borrow().clone(),
+        mirror.groups.problem.borrow().clone().or(unread),
     );
     if mirror.shard().is_controller() {
         (report.problems, report.late_records) = (

@@ -68,20 +68,25 @@ def test_a_quota_slows_the_copy_and_one_that_stops_it_is_reported():
     with Testbed() as bed:
         kafka, klamm = bed.kafka("3.7", settings=OPEN_BY_DEFAULT), bed.klamm()
 
-        def limit(bytes_per_second):
+        def limit(quota):
             tool = [*JAVA, "-cp", jars("3.7"), "kafka.admin.ConfigCommand", "--bootstrap-server", kafka.addresses]
-            run(*tool, "--alter", "--client", "klamm-mirror", "--add-config", f"consumer_byte_rate={bytes_per_second}")
+            run(*tool, "--alter", "--client", "klamm-mirror", "--add-config", quota)
 
         kafka.create("orders")
-        limit(40_000)
+        limit("consumer_byte_rate=40000")
         klamm.follow(kafka)
         # Larger than what the quota allows in its whole window of 11 s.
         kafka.write("orders", ["x" * 500_000])
         klamm.wait_for_topic("orders", state="failing", reason="quota")
-        limit(300_000)
+        limit("consumer_byte_rate=300000,producer_byte_rate=300000")
         kafka.write("orders", values(400))
         klamm.wait_for_copy(kafka, "orders")
         klamm.mirror("verify", "old")
+        klamm.promote()
+        # Few records, which take longer than producers may wait.
+        klamm.write("orders", values(900))
+        klamm.mirror("revert", "old")
+        assert len(kafka.records("orders")) == 1301
 
 
 def test_idle_partitions_get_their_records_at_a_source_with_one_session():

@@ -10,7 +10,7 @@ use klamm_metadata::controller::{DeletionRights, TopicRef};
 use klamm_metadata::{Fence, FenceState, GroupHome, MirrorPhase, ResourceKind};
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
 use klamm_mirror::promotion::{Delay, QUIET, closed, left_to_export};
-use klamm_mirror::report::{Depth, GroupOffsets, Subject};
+use klamm_mirror::report::{Depth, GroupOffsets, Reports, Subject};
 use klamm_mirror::some_of;
 use klamm_model::{PartitionIndex, Timestamp};
 use klamm_protocol::ErrorCode;
@@ -21,6 +21,8 @@ use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports};
 
 /// Producers are held back once so few offsets are left to copy.
 const LEFT_MAX: i64 = 5_000;
+/// And once those take no longer than this.
+const CATCH_UP_TIME: Duration = Duration::from_secs(1);
 /// How long they may be held back then.
 const HOLD_MS: i64 = 10_000;
 /// How long leaders may go on writing to the source after a revert has failed.
@@ -48,12 +50,29 @@ impl Step<'_> {
             .map(|one| left_to_export(&one.topic, &reports))
             .collect();
         left.sort_by_key(|left| !matches!(left, Err(Delay::Abort(_))));
-        if left.into_iter().sum::<Result<i64, _>>()? > LEFT_MAX {
+        let left = left.into_iter().sum::<Result<i64, _>>()?;
+        if left > LEFT_MAX || left > 0 && !self.is_exported_soon(&reports).await {
             return Err(Delay::Wait("records are being copied".to_owned()));
         }
         let deadline = Timestamp(self.mirror.shard().clock.wall().millis() + HOLD_MS);
         self.relink(|_, link| (link.phase, link.deadline) = (MirrorPhase::Reverting, deadline))
             .await
+    }
+
+    /// Whether the records in these reports reach the source in a small part of the time that producers may wait.
+    /// Their number says little: they may be large, or the source may have a quota.
+    async fn is_exported_soon(&self, earlier: &Reports) -> bool {
+        tokio::time::sleep(CATCH_UP_TIME).await;
+        let later = self.reports(Depth::Known).await;
+        self.topics
+            .iter()
+            .flat_map(LinkedTopic::partition_keys)
+            .all(|(topic, index)| {
+                later
+                    .leader(&topic, index)
+                    .and_then(|leader| leader.exported)
+                    >= earlier.leader(&topic, index).map(|leader| leader.end)
+            })
     }
 
     pub(super) async fn revert(&self) -> Result<(), Delay> {

@@ -146,6 +146,16 @@ impl Promote {
                 .iter()
                 .all(|topic| topic.state != TopicState::Promoting)
         })?;
+        if !force
+            && named(&mirror, &begun.topics)
+                .iter()
+                .any(|topic| topic.state != TopicState::Promoted)
+        {
+            note(
+                "the brokers lift the fence as soon as they reach the source; if they cannot, use \
+                `klamm mirror unfence --from-config`",
+            );
+        }
         report(
             admin,
             &named(&mirror, &begun.topics),

@@ -1,5 +1,6 @@
 """A forced promotion of a copy that lacks records."""
 
+import re
 from dataclasses import dataclass
 
 from runner.programs import LIMIT_SECONDS
@@ -56,7 +57,8 @@ class Force(Step):
     def _promote_without_source(self, world, disturbance):
         world.source.cluster.kill()
         world.mirror.insist("resume")
-        until_passes(dry_run_names_missing_records, world)
+        # Without the source, the command can only name the topics that may lack records.
+        until_passes(dry_run_warns, world, "")
         # With one command for each service, a group's offsets have to be lowered twice.
         for topics in TOPICS_OF.values():
             world.mirror.order(disturbance, "promote", *topics, "--force")
@@ -65,7 +67,7 @@ class Force(Step):
 
     def _promote_beside_source(self, world, disturbance):
         world.mirror.expect_failure("promote", "--force")
-        until_passes(dry_run_names_missing_records, world, "--fence", self.fence)
+        until_passes(dry_run_warns, world, r"-\d+ lacks the offset", "--fence", self.fence)
         world.mirror.order(disturbance, "promote", "--force", "--fence", self.fence)
         world.mirror.insist("resume")
 
@@ -102,9 +104,10 @@ def fall_behind(world):
         until_passes(copy_is_behind, topic)
 
 
-def dry_run_names_missing_records(world, *options):
+def dry_run_warns(world, pattern, *options):
+    """`pattern` has to follow the name of each topic that is behind."""
     done = world.mirror.attempt("promote", "--force", "--dry-run", *options)
-    assert done.returncode == 0 and all(topic in done.stderr for topic in TOPICS_OF), done.stderr
+    assert done.returncode == 0 and all(re.search(topic + pattern, done.stderr) for topic in TOPICS_OF), done.stderr
 
 
 def offsets_are_lowered(world, group):

@@ -7,7 +7,8 @@ A test names the steps that each seed has to reach. The seed decides their order
 The package `drill` explains the rest.
 """
 
-from drill.running import run_drills
+from drill import steps
+from drill.running import run_drills, run_steps
 
 
 def test_a_migration_can_be_taken_back():
@@ -31,3 +32,25 @@ def test_a_standby_is_complete_after_switches():
 def test_a_standby_is_complete_after_a_failover():
     goals = ["create", "revoke", "failover", "resync the old primary", "switch to west", "verify"]
     return run_drills(is_standby=True, goals=goals)
+
+
+def test_a_wildcard_that_is_revoked_after_a_switch_does_not_return():
+    run_steps(
+        steps.Create(),
+        steps.Switch(to="east"),
+        steps.ChangeAcls(revoked_user="wildcard-3", new_rule="prefix", label="revoke a copied ACL"),
+        steps.ChangeAcls(revoked_user="exception-4", new_rule="topic", label="revoke a copied ACL"),
+        steps.SetForwarding(forwards=False),
+        steps.Switch(to="west"),
+        is_standby=True,
+    )
+
+
+def test_the_primary_copies_no_offsets_from_a_standby_that_has_diverged():
+    run_steps(
+        steps.Create(),
+        steps.Switch(to="east"),
+        steps.Force(is_source_lost=False, fence="none"),
+        steps.Resync(service="orders"),
+        is_standby=True,
+    )

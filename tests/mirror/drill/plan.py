@@ -20,12 +20,13 @@ KILL_DELAYS_SECONDS = [0.02, 0.05, 0.1, 0.2, 0.4]
 
 class Turn(NamedTuple):
     # Made before the step.
-    mistake: mistakes.Mistake
+    mistake: mistakes.Mistake | None
     step: Step
     disturbance: Disturbance
 
     def __str__(self):
-        return f"{self.step}, {self.disturbance.kind}, after the mistake `{self.mistake.command}`"
+        mistake = f", after the mistake `{self.mistake.command}`" if self.mistake else ""
+        return f"{self.step}, {self.disturbance.kind}{mistake}"
 
     def labels(self):
         return {self.step.label, self.disturbance.kind}

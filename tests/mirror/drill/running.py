@@ -6,6 +6,7 @@ import os
 from testbed import Testbed
 
 from . import invariants, plan
+from .commands import Disturbance
 from .world import World
 
 
@@ -15,16 +16,20 @@ def run_drills(*, is_standby, goals):
     seeds = range(first, first + int(os.environ.get("SEEDS", "1")))
     step_count = 0
     for seed in seeds:
-        turns = _run_drill(seed, is_standby, goals)
+        turns = _run_drill(f"SEED={seed}", is_standby, plan.draw(seed, is_standby, goals))
         missed = set(goals) - {turn.step.label for turn in turns}
         assert not missed, f"SEED={seed} has not reached {missed}"
         step_count += len(turns)
     return f"{step_count} steps with SEED={first} SEEDS={len(seeds)}"
 
 
-def _run_drill(seed, is_standby, goals):
+def run_steps(*steps, is_standby):
+    """Performs steps that have once shown a fault. A seed would give other steps after each change of the model."""
+    _run_drill("the drill", is_standby, [plan.Turn(None, step, Disturbance()) for step in steps])
+
+
+def _run_drill(name, is_standby, turns):
     """Returns the turns that were performed."""
-    turns = plan.draw(seed, is_standby, goals)
     begun = []
     try:
         with Testbed() as bed:
@@ -37,7 +42,7 @@ def _run_drill(seed, is_standby, goals):
                 world.log("checking the invariants")
                 invariants.check_all(world)
     except Exception as error:
-        error.add_note(f"SEED={seed} has failed in the last of these steps; operator.log has the commands' output")
+        error.add_note(f"{name} has failed in the last of these steps; operator.log has the commands' output")
         for number, turn in enumerate(begun, 1):
             error.add_note(f"{number:3}. {turn}")
         raise
@@ -45,7 +50,8 @@ def _run_drill(seed, is_standby, goals):
 
 
 def _perform(world, turn):
-    turn.mistake.make(world)
+    if turn.mistake:
+        turn.mistake.make(world)
     after = copy.deepcopy(world.model)
     turn.step.apply(after)
     world.workload.stop(turn.step.applications_to_stop(world.model, after))

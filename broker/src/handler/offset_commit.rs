@@ -45,6 +45,7 @@ pub(crate) fn handle(call: Call, request: OffsetCommitRequest) {
         instance_id: groups::owned(request.group_instance_id.as_ref()),
         retention_time_ms: (RETENTION_TIME.contains(&version) && retention != DEFAULT_RETENTION)
             .then_some(retention),
+        only_missing: false,
         knows_member_epochs: version >= GROUP_ID_NOT_FOUND_FROM,
         topics: std::mem::take(&mut wanted.topics),
     };

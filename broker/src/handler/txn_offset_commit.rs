@@ -43,6 +43,7 @@ pub(crate) fn handle(call: Call, request: TxnOffsetCommitRequest) {
             member_id: request.member_id.to_string(),
             instance_id: groups::owned(request.group_instance_id.as_ref()),
             retention_time_ms: None,
+            only_missing: false,
             knows_member_epochs: by_id,
             topics: std::mem::take(&mut wanted.topics),
         },

@@ -77,7 +77,7 @@ impl Mirrors {
         let running = self.running.borrow();
         let concerned: Vec<_> = running
             .values()
-            .filter(|mirror| is_concerned(mirror, group))
+            .filter(|mirror| is_concerned(mirror, group, purpose))
             .cloned()
             .collect();
         (!concerned.is_empty()).then(|| {
@@ -100,7 +100,7 @@ pub(crate) enum Purpose {
     Read,
 }
 
-fn is_concerned(mirror: &Mirror, group: &str) -> bool {
+fn is_concerned(mirror: &Mirror, group: &str, purpose: Purpose) -> bool {
     let image = mirror.shard().image();
     let has_mirror_topic = || {
         image
@@ -115,7 +115,7 @@ fn is_concerned(mirror: &Mirror, group: &str) -> bool {
             == Ok(true)
     };
     match image.home_of(&mirror.name, group) {
-        Some(GroupHome::Here) => false,
+        Some(GroupHome::Here) => purpose == Purpose::Read && lacks_offsets(mirror, group),
         Some(GroupHome::Source) => is_empty(),
         None => {
             is_empty()
@@ -124,6 +124,27 @@ fn is_concerned(mirror: &Mirror, group: &str) -> bool {
                 && has_mirror_topic()
         }
     }
+}
+
+/// Whether a group that has moved reads a mirror topic at the source in which it has no offset here.
+fn lacks_offsets(mirror: &Mirror, group: &str) -> bool {
+    let image = mirror.shard().image();
+    let known = mirror.groups.known.borrow();
+    let at_source = known
+        .get(group)
+        .into_iter()
+        .flat_map(|known| &known.report.topics);
+    let mirrored = Vec::from_iter(at_source.filter(|topic| {
+        image
+            .link_of(topic)
+            .is_some_and(|link| link.phase.fetches())
+    }));
+    !mirrored.is_empty()
+        && local::read(&mirror.context, group).is_ok_and(|here| {
+            mirrored
+                .iter()
+                .any(|topic| !here.offsets.contains_key(*topic))
+        })
 }
 
 async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(), GroupError> {
@@ -151,7 +172,7 @@ async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(),
         };
         match hand_over(mirror, group, occasion, None, asking).await {
             Ok(None) => return Ok(()),
-            Ok(Some(_)) if purpose == Purpose::Join && clock.now() < deadline => {
+            Ok(Some(_)) if purpose != Purpose::Commit && clock.now() < deadline => {
                 tokio::time::sleep(JOIN_TIME.1).await
             }
             Ok(Some(_)) | Err(_) => return Err(GroupError::CoordinatorLoadInProgress),

@@ -309,6 +309,7 @@ impl OffsetCommit {
             member_id: String::new(),
             instance_id: None,
             retention_time_ms: None,
+            only_missing: false,
             knows_member_epochs: true,
             topics,
         }
@@ -344,6 +345,9 @@ pub struct OffsetCommit {
     /// (OffsetCommit since version 9, TxnOffsetCommit since version 6). Otherwise it receives
     /// ILLEGAL_GENERATION.
     pub knows_member_epochs: bool,
+    /// Whether only partitions without an offset get one. That overwrites no member's progress, and so is allowed
+    /// while the group has members. Mirrors use it; clients cannot.
+    pub only_missing: bool,
     /// The offsets to store. They contain only existing topics and partitions.
     pub topics: Vec<CommitTopic>,
 }

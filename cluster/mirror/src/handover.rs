@@ -202,6 +202,11 @@ impl Group<'_> {
             {
                 self.decide_return(source, differences)
             }
+            (Some(GroupHome::Here), Occasion::Routine)
+                if reads_mirror && self.here.kind == OffsetKind::Committed =>
+            {
+                Handover::completing(differences.missing)
+            }
             (Some(GroupHome::Here), _) => Handover::at(GroupHome::Here),
             (None | Some(GroupHome::Source), Occasion::Routine) => {
                 Handover::copying(differences.changed)
@@ -296,12 +301,7 @@ impl Group<'_> {
         if (is_level || runs_at_source && !changed.is_empty()) && !self.has_read_after_force() {
             return Handover::copying(changed);
         }
-        // After `resync`, the group would begin that topic as `auto.offset.reset` says.
-        Handover {
-            commit: missing.clone(),
-            unchecked: missing,
-            ..Handover::at(GroupHome::Here)
-        }
+        Handover::completing(missing)
     }
 
     /// The group moves here, with the offsets that were copied earlier and those in `commit`.
@@ -415,6 +415,15 @@ impl Handover {
         Self {
             home: Some(home),
             ..Self::default()
+        }
+    }
+
+    /// For a group that stays here. It would begin a topic that was added or copied again as `auto.offset.reset` says.
+    fn completing(missing: Offsets) -> Self {
+        Self {
+            commit: missing.clone(),
+            unchecked: missing,
+            ..Self::at(GroupHome::Here)
         }
     }
 

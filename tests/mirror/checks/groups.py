@@ -168,3 +168,23 @@ def test_a_consumer_group_without_offsets_is_an_obstacle():
             member.subscribe(["quiet"])
             eventually("it has its partition", lambda: member.poll(0.1) or member.assignment())
             klamm.wait_for_topic("quiet", obstacles="still read at the source: alerts")
+
+
+def test_a_group_that_runs_here_gets_its_offset_in_a_topic_that_is_added():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        for topic, offset in [("first", 10), ("added", 4)]:
+            source.create(topic)
+            source.write(topic, range(10))
+            source.commit("billing", topic, offset)
+        klamm.follow(source, topics="first")
+        klamm.wait_for_copy(source, "first")
+        klamm.wait_for("the group is known", lambda status: status["groups"])
+        klamm.mirror("take", "old", "billing")
+        member = klamm.consumer("billing", auto_offset_reset="latest", topic_metadata_refresh_interval_ms=200)
+        with contextlib.closing(member):
+            member.subscribe(["^(first|added)$"])
+            eventually("it has its partition", lambda: member.poll(0.1) or member.assignment())
+            klamm.mirror("set", "old", "--topics", "first|added")
+            record = eventually("it reads the backlog", lambda: member.poll(0.1))
+            assert record.topic() == "added" and record.offset() <= 4

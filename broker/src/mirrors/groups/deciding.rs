@@ -116,7 +116,7 @@ async fn carry_out(
     }
     let changing = async {
         local::delete(context, id, here, &handover.delete).await?;
-        local::commit(context, id, here.kind, &handover.commit).await
+        local::commit(context, id, here, &handover.commit).await
     };
     changing
         .await

@@ -65,7 +65,7 @@ fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide 
 pub(super) async fn commit(
     context: &Context,
     id: &str,
-    kind: OffsetKind,
+    group: &GroupSide,
     offsets: &Offsets,
 ) -> Result<(), GroupError> {
     if offsets.is_empty() {
@@ -89,8 +89,11 @@ pub(super) async fn commit(
         }
     });
 
-    let commit = OffsetCommit::anonymous(id, topics.collect());
-    let request = match kind {
+    let commit = OffsetCommit {
+        only_missing: group.has_members,
+        ..OffsetCommit::anonymous(id, topics.collect())
+    };
+    let request = match group.kind {
         OffsetKind::Committed => Request::OffsetCommit(commit),
         OffsetKind::ShareStart => commit.for_share_group(),
     };

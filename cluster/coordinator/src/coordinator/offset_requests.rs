@@ -50,6 +50,15 @@ impl GroupCoordinator {
                     partitions.push((index, Some(GroupError::OffsetMetadataTooLarge)));
                     continue;
                 }
+                if commit.only_missing
+                    && self
+                        .offsets
+                        .slot(&commit.group_id, &name, index)
+                        .is_some_and(Slot::will_exist)
+                {
+                    partitions.push((index, None));
+                    continue;
+                }
                 let retention_time_ms = commit.retention_time_ms;
                 let value = committed(now.wall, retention_time_ms, topic.topic_id, partition);
                 changes.push((name.clone(), index, Change::new(Some(value), producer)));
@@ -85,9 +94,10 @@ impl GroupCoordinator {
         };
         let mut context = self.shared.context(now, effects);
         match self.groups.get(commit.group_id.as_str()) {
+            Some(Group::Share(_)) => Err(GroupError::GroupIdNotFound),
+            Some(_) if commit.only_missing => Ok(()),
             Some(Group::Consumer(group)) => group.check_commit(commit, producer.is_some()),
             Some(Group::Streams(group)) => group.check_commit(commit, producer.is_some()),
-            Some(Group::Share(_)) => Err(GroupError::GroupIdNotFound),
             Some(Group::Classic(group)) if producer.is_some() => {
                 group.check_transactional_commit(commit)
             }

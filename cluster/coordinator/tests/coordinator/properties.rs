@@ -419,6 +419,7 @@ impl Clients {
                 .unwrap_or_default(),
             instance_id: client.and_then(|client| client.instance_id),
             retention_time_ms: None,
+            only_missing: false,
             knows_member_epochs: true,
             topics: vec![CommitTopic {
                 name: "t".to_owned(),

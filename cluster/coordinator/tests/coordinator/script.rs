@@ -241,6 +241,7 @@ impl Session {
                     member_id,
                     instance_id,
                     retention_time_ms: command.get("retention").map(|text| millis(text).into()),
+                    only_missing: false,
                     knows_member_epochs: command
                         .number("v")
                         .is_none_or(|version| version >= since_version),

@@ -37,7 +37,7 @@ impl Group<'_> {
                 .leader(topic, *index)
                 .is_some_and(|leader| leader.problem.is_none() && leader.complete_at.is_some())
         });
-        let may_wait = self.home() == Some(GroupHome::Here)
+        let may_wait = self.home() == Some(GroupHome::Here) && !self.here.has_members
             || occasion == Occasion::Use && !self.reads_forced_topic();
         let unchecked = std::mem::take(&mut handover.unchecked);
         let mut commit = handover.commit.clone();
@@ -65,7 +65,10 @@ impl Group<'_> {
                 }
             };
             return match self.home() {
-                Some(GroupHome::Here) => Handover::at(GroupHome::Here),
+                Some(GroupHome::Here) => Handover {
+                    waits_for: self.here.has_members.then_some(reason),
+                    ..Handover::at(GroupHome::Here)
+                },
                 _ => Handover {
                     waits_for: Some(reason),
                     ..Handover::copying(handover.commit)

@@ -3,9 +3,10 @@
 mod share;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
 use klamm_model::{ByteReader, TopicName};
 use klamm_protocol::ErrorCode;
@@ -36,12 +37,42 @@ pub struct ListedGroup {
     has_members: bool,
 }
 
+/// The groups of some or all coordinators.
+#[derive(Debug, Default)]
+pub struct GroupList {
+    /// The groups.
+    pub groups: Vec<ListedGroup>,
+    /// Why those of a coordinator are missing.
+    pub failure: Option<SourceError>,
+}
+
 impl Source {
     /// The groups that the user may see.
     pub async fn groups(&self) -> Result<Vec<ListedGroup>, SourceError> {
+        let list = self.reachable_groups(Duration::MAX).await?;
+        list.failure.map_or(Ok(list.groups), Err)
+    }
+
+    /// The same for those coordinators that answer within `limit`.
+    pub async fn reachable_groups(&self, limit: Duration) -> Result<GroupList, SourceError> {
         let brokers = self.layout(Some(&[])).await?.brokers;
-        let lists = try_join_all(brokers.values().map(|address| self.groups_of(address))).await?;
-        Ok(lists.into_iter().flatten().collect())
+        let asking = brokers.values().map(async |address| {
+            let listed = tokio::time::timeout(limit, self.groups_of(address)).await;
+            listed.unwrap_or_else(|_| {
+                Err(SourceError::Interrupted(
+                    address.clone(),
+                    "timed out".to_owned(),
+                ))
+            })
+        });
+        let mut list = GroupList::default();
+        for listed in join_all(asking).await {
+            match listed {
+                Ok(groups) => list.groups.extend(groups),
+                Err(error) => list.failure = Some(error),
+            }
+        }
+        Ok(list)
     }
 
     async fn groups_of(&self, coordinator: &Address) -> Result<Vec<ListedGroup>, SourceError> {
@@ -112,6 +143,14 @@ impl Source {
             }
             has_members = listed.is_some_and(|listed| listed.has_members);
         }
+        let offsets = match self.committed(&coordinator, id, !has_members).await {
+            // A client without membership has offsets in an open transaction, so the group is in use.
+            Err(SourceError::Refused(ErrorCode::UnstableOffsetCommit, _)) => {
+                has_members = true;
+                self.committed(&coordinator, id, false).await?
+            }
+            offsets => offsets?,
+        };
         let members = described.members.iter();
         let of_consumers = members
             .clone()
@@ -132,7 +171,7 @@ impl Source {
                 .flatten()
                 .chain(assigned)
                 .collect(),
-            offsets: self.committed(&coordinator, id, !has_members).await?,
+            offsets,
             ..GroupSide::default()
         })
     }

@@ -33,7 +33,7 @@ pub use self::connection::{CLIENT_ID, Connection};
 pub use self::error::SourceError;
 pub use self::fences::SizeLimits;
 pub use self::fetch::{FetchOrder, FetchReply, FetchSession, FetchedPartition};
-pub use self::groups::ListedGroup;
+pub use self::groups::{GroupList, ListedGroup};
 pub use self::layout::{Layout, PartitionKey, Route, SourceTopic};
 pub use self::login::{TokenIssuer, TokenRequest};
 pub use self::records::{AppendedBatch, Landmark, SLOW_READ_MS};

@@ -17,7 +17,7 @@ use klamm_metadata::{Fence, GroupHome};
 use klamm_mirror::handover::{GroupSide, History, Occasion, PartitionSet};
 use klamm_mirror::report::{GroupReport, Subject};
 use klamm_model::{BrokerId, Instant};
-use klamm_source::{ListedGroup, SourceError};
+use klamm_source::{GroupList, ListedGroup, SourceError};
 use klamm_storage::GroupId;
 use tokio::sync::Mutex;
 
@@ -35,6 +35,8 @@ const SOURCE_TIME: Duration = Duration::from_secs(3);
 /// How long a member waits for the group to become empty before it has to ask again, and how often the
 /// source is asked meanwhile.
 const JOIN_TIME: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(200));
+/// How long one coordinator of the source may take to list its groups. Those of the others are copied anyway.
+pub(super) const LIST_TIME: Duration = Duration::from_millis(1_500);
 /// How long a report waits for a round.
 const REFRESH_TIME: Duration = Duration::from_millis(3_500);
 /// How long a coordinator may take to move a group.
@@ -332,9 +334,13 @@ async fn copy_all(mirror: &Rc<Mirror>) {
         // A failure is found again below.
         decide(mirror, id, Occasion::Routine, None).await.ok();
     }
-    let listed = async { within(SOURCE_TIME, mirror.source()?.groups()).await }.await;
+    let listed =
+        async { within(SOURCE_TIME, mirror.source()?.reachable_groups(LIST_TIME)).await }.await;
     mirror.groups.strangers.take();
-    let mut listed = match listed {
+    let GroupList {
+        groups: mut listed,
+        failure,
+    } = match listed {
         Ok(listed) => listed,
         Err(problem) => return drop(mirror.groups.problem.replace(Some(problem))),
     };
@@ -349,7 +355,7 @@ async fn copy_all(mirror: &Rc<Mirror>) {
         true => PartitionSet::new(),
         false => reports::failing_partitions(mirror).await,
     };
-    let problem = RefCell::new(None);
+    let problem = RefCell::new(failure.map(|error| error.to_string()));
     let copying = stream::iter(ids).for_each_concurrent(AT_ONCE, async |id| {
         let asking = async {
             let found = at_source(mirror, id, listed.get(id).copied()).await;

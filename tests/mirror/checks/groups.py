@@ -4,7 +4,7 @@ import contextlib
 import os
 import time
 
-from confluent_kafka import ShareConsumer
+from confluent_kafka import ShareConsumer, TopicPartition
 from testbed import Testbed
 
 from runner.programs import eventually
@@ -188,3 +188,20 @@ def test_a_group_that_runs_here_gets_its_offset_in_a_topic_that_is_added():
             klamm.mirror("set", "old", "--topics", "first|added")
             record = eventually("it reads the backlog", lambda: member.poll(0.1))
             assert record.topic() == "added" and record.offset() <= 4
+
+
+def test_offsets_are_copied_in_spite_of_an_open_transaction_and_long_metadata():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm(1, {"offset.metadata.max.bytes": 3})
+        source.create("orders")
+        source.write("orders", range(10))
+        source.commit("job", "orders", 2)
+        producer = source.producer(transactional_id="job", transaction_timeout_ms=600_000)
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        with contextlib.closing(source.consumer("job")) as job:
+            producer.send_offsets_to_transaction([TopicPartition("orders", 0, 5)], job.consumer_group_metadata(), 60)
+        klamm.follow(source)
+        klamm.wait_for("the limit is named", lambda status: "offset.metadata.max.bytes" in str(status["problems"]))
+        klamm.wait_for_topic("orders", obstacles="still read at the source: job")
+        assert klamm.committed("job") == {"orders": 2}

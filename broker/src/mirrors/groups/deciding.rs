@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use klamm_coordinator::GroupError;
 use klamm_metadata::GroupHome;
 use klamm_mirror::handover::{Group, GroupSide, Handover, LastChange, Occasion, PartitionSet};
 use klamm_mirror::report::Depth;
@@ -118,9 +119,12 @@ async fn carry_out(
         local::delete(context, id, here, &handover.delete).await?;
         local::commit(context, id, here, &handover.commit).await
     };
-    changing
-        .await
-        .map_err(|error| format!("the offsets of {id} cannot be committed: {error}"))?;
+    changing.await.map_err(|error| match error {
+        GroupError::OffsetMetadataTooLarge => {
+            format!("the offsets of {id} lack their metadata: raise offset.metadata.max.bytes")
+        }
+        error => format!("the offsets of {id} cannot be committed: {error}"),
+    })?;
     if is_moving && handover.home != Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;
         tracing::info!(

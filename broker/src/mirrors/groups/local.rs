@@ -62,7 +62,34 @@ fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide 
     }
 }
 
+/// Fails if the metadata of an offset is too long for this cluster, but keeps the offset for a failover.
 pub(super) async fn commit(
+    context: &Context,
+    id: &str,
+    group: &GroupSide,
+    offsets: &Offsets,
+) -> Result<(), GroupError> {
+    let committed = commit_exactly(context, id, group, offsets).await;
+    if committed == Err(GroupError::OffsetMetadataTooLarge) {
+        let stored = context
+            .coordinators
+            .read(id, |groups| side_of(context, groups, id))?
+            .offsets;
+        let mut refused = offsets.clone();
+        for (topic, partitions) in &mut refused {
+            partitions.retain(|index, wanted| {
+                stored.get(topic).and_then(|stored| stored.get(index)) != Some(wanted)
+            });
+            partitions
+                .values_mut()
+                .for_each(|(_, metadata)| metadata.clear());
+        }
+        commit_exactly(context, id, group, &refused).await?;
+    }
+    committed
+}
+
+async fn commit_exactly(
     context: &Context,
     id: &str,
     group: &GroupSide,

@@ -11,6 +11,7 @@ use klamm_protocol::config_codes::operation_for;
 use klamm_source::{Source, SourceError};
 
 use super::is_in_pair;
+use crate::mirrors::groups::LIST_TIME;
 use crate::mirrors::{Mirror, MirrorError};
 
 pub(super) async fn copy(
@@ -76,7 +77,7 @@ async fn read(
     source: &Source,
     problems: &mut Vec<String>,
 ) -> Result<BTreeMap<String, Configs>, SourceError> {
-    let listed = source.groups().await?;
+    let listed = source.reachable_groups(LIST_TIME).await?.groups;
     let image = mirror.shard().image();
     let plan = mirror.plan();
     let mut ids = match source.configured_groups().await {
@@ -90,12 +91,19 @@ async fn read(
         Err(error) => return Err(error),
     };
     let is_pair = is_in_pair(mirror);
-    // These read other topics. A group of this cluster may have the same id.
+    // Groups that read only other topics are left out. A group of this cluster may have the same id.
     for stranger in listed
         .iter()
         .filter(|group| image.home_of(&mirror.name, &group.id).is_none() && !is_pair)
     {
-        ids.remove(&stranger.id);
+        if ids.contains(&stranger.id)
+            && !source
+                .group(&stranger.id, Some(stranger))
+                .await
+                .is_ok_and(|group| group.topics().is_empty())
+        {
+            ids.remove(&stranger.id);
+        }
     }
     ids.extend(plan.definition.group_settings.keys().cloned());
     ids.retain(|id| plan.selector.has_group(id));

@@ -157,7 +157,15 @@ impl Round<'_> {
                     .map_err(MirrorError::Source)?;
             }
             let beginning = self.beginning().await?;
-            for new in sorted.new.chunks(TOPICS_AT_ONCE) {
+            // The first batch of a tiered topic may be slow to read. Other topics do not wait for that.
+            let (tiered, local): (Vec<_>, Vec<_>) = sorted
+                .new
+                .into_iter()
+                .partition(|found| found.settings.get("remote.storage.enable") == Some("true"));
+            for new in local
+                .chunks(TOPICS_AT_ONCE)
+                .chain(tiered.chunks(TOPICS_AT_ONCE))
+            {
                 self.create(new, beginning.as_ref()).await?;
             }
         }

@@ -26,6 +26,9 @@ const LIVE_PARTITION_BYTES: i32 = 1 << 20;
 const LIVE_BYTES: i32 = 4 << 20;
 const BACKLOG_PARTITION_BYTES: i32 = 4 << 20;
 const BACKLOG_BYTES: i32 = 8 << 20;
+/// A response that has taken longer is not made larger. If it has failed, the next is smaller, down to this size.
+const SLOW_RESPONSE: Duration = Duration::from_secs(5);
+const SMALL_RESPONSE_BYTES: i32 = 64 << 10;
 /// The least time from one request to the next, and what each partition adds. Without it, a busy source
 /// would be asked for each of its batches.
 const ROUND_TIME: Duration = Duration::from_millis(2);
@@ -47,7 +50,7 @@ pub(super) struct Fetcher {
     connection: Option<Connection>,
     opened_at: Instant,
     session: FetchSession,
-    /// How often the limit of a response is halved. A quota may never let a large one through.
+    /// How often the limit of a response is halved. A quota or a thin link may never let a large one through.
     halvings: u32,
     followed: Vec<FollowedPartition>,
 }
@@ -143,9 +146,14 @@ impl Fetcher {
         let connection = self.connection.as_mut().expect("it was just opened");
         let reply = match self.key.pace {
             // Kafka reads only the first of the partitions from its tiered store, so the order must be ours.
-            Pace::Backlog => connection.fetch(&order).await?,
-            Pace::Live | Pace::Idle => connection.fetch_in(&mut self.session, &order).await?,
+            Pace::Backlog => connection.fetch(&order).await,
+            Pace::Live | Pace::Idle => connection.fetch_in(&mut self.session, &order).await,
         };
+        let elapsed = clock.now().since(asked_at);
+        if reply.is_err() && elapsed > SLOW_RESPONSE && order.bytes > SMALL_RESPONSE_BYTES {
+            self.halvings += 2;
+        }
+        let reply = reply?;
         if reply.is_withheld() {
             self.halvings += u32::from(order.bytes > 1);
             self.followed
@@ -153,7 +161,9 @@ impl Fetcher {
                 .for_each(|followed| followed.led.state.borrow_mut().stall = Stall::Quota);
             return Ok(reply.pause);
         }
-        self.halvings = self.halvings.saturating_sub(1);
+        if elapsed < SLOW_RESPONSE {
+            self.halvings = self.halvings.saturating_sub(1);
+        }
         let pause = reply.pause;
         let backlog_bytes = self.take_all(tails, reply, asked_at).await;
         let pause = pause.max(self.limit_rate(backlog_bytes));

@@ -177,7 +177,7 @@ pub enum Stop {
     Gap(Range<Offset>),
     /// Compaction has overtaken the copy.
     #[error(
-        "the copy is older than delete.retention.ms, so deleted keys could survive here; \
+        "the copy is older than delete.retention.ms, so deleted keys and aborted records could survive here; \
             copy the topic again with `resync`, or continue with `resume --accept-gap`"
     )]
     Overdue,

@@ -157,11 +157,14 @@ impl Source {
         addresses.extend(unknown);
         let mut first = None;
         for address in &addresses {
-            // The caller may give up, and its next request should begin with another broker.
-            self.reorder(address, false);
+            let mut attempt = Attempt {
+                source: self,
+                address,
+                has_answered: false,
+            };
             match self.call(address, &build).await {
                 Ok(response) => {
-                    self.reorder(address, true);
+                    attempt.has_answered = true;
                     return Ok(response);
                 }
                 Err(error) => drop(first.get_or_insert(error)),
@@ -169,11 +172,21 @@ impl Source {
         }
         Err(first.expect("there is a bootstrap address"))
     }
+}
 
-    fn reorder(&self, address: &Address, is_first: bool) {
-        let mut brokers = self.brokers.borrow_mut();
-        if let Some(at) = brokers.iter().position(|one| one == address) {
-            match is_first {
+/// A request to any broker. When it ends, also by being cancelled, the broker becomes the first or the last to
+/// ask. Moving it earlier would send concurrent requests to a broker that is known to be silent.
+struct Attempt<'a> {
+    source: &'a Source,
+    address: &'a Address,
+    has_answered: bool,
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        let mut brokers = self.source.brokers.borrow_mut();
+        if let Some(at) = brokers.iter().position(|broker| broker == self.address) {
+            match self.has_answered {
                 true => brokers[..=at].rotate_right(1),
                 false => brokers[at..].rotate_left(1),
             }

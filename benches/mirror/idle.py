@@ -12,11 +12,14 @@ PARTITIONS = 10
 SECONDS = 60
 
 
+def cpu_seconds(side: Side) -> float:
+    return sum(broker.process.cpu_seconds() for broker in side.brokers)
+
+
 def percent_of_a_core(sides: list[Side]) -> list[float]:
-    processes = [side.brokers[0].process for side in sides]
-    before = [process.cpu_seconds() for process in processes]
+    before = [cpu_seconds(side) for side in sides]
     time.sleep(SECONDS)
-    return [(process.cpu_seconds() - used) / SECONDS * 100 for process, used in zip(processes, before, strict=True)]
+    return [(cpu_seconds(side) - used) / SECONDS * 100 for side, used in zip(sides, before, strict=True)]
 
 
 def main() -> None:
@@ -24,7 +27,8 @@ def main() -> None:
         # The defaults, instead of the short intervals of tests.
         intervals = {"log.cleaner.backoff.ms": 15_000, "log.retention.check.interval.ms": 300_000}
         source = bed.kafka("3.7", settings=intervals | {"broker.session.timeout.ms": 60_000})
-        target = bed.klamm(settings=intervals)
+        # With a limit of 20,000 open files, one broker takes only 2,000 partitions.
+        target = bed.klamm(3, intervals | {"default.replication.factor": 1})
         topics = [NewTopic(f"idle-{number}", PARTITIONS) for number in range(TOPICS)]
         for created in source.admin.create_topics(topics, request_timeout=300).values():
             created.result()

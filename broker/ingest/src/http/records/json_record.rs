@@ -19,6 +19,8 @@ const WRITTEN_FIELDS: [&str; 5] = ["key", "value", "headers", "partition", "time
 const SECONDS: std::ops::Range<i64> = 1_000_000_000..100_000_000_000;
 /// September 2001.
 pub(super) const PLAUSIBLE_MILLIS_MIN: i64 = 1_000_000_000_000;
+/// Larger numbers are microseconds or nanoseconds.
+const PLAUSIBLE_MILLIS_MAX: i64 = 100_000_000_000_000;
 const HEADERS_MAX: usize = 10_000;
 
 /// What the request says about its documents.
@@ -105,6 +107,11 @@ fn doubt(fields: &Fields<'_>, timestamp: Option<i64>, certainty: Certainty) -> O
     if !has("value") && !has("key") {
         return Some("without a value, this would be a tombstone".to_owned());
     }
+    if let Some(time) = timestamp.filter(|time| *time > PLAUSIBLE_MILLIS_MAX) {
+        return Some(format!(
+            "timestamp is in milliseconds, so {time} would be after the year 5000"
+        ));
+    }
     // Other small numbers are the time since a device has started, a date in digits, or a clock that was reset.
     let is_lost =
         |time: &i64| SECONDS.contains(time) || *time < PLAUSIBLE_MILLIS_MIN && !keeps_old_records;
@@ -131,6 +138,7 @@ mod tests {
             r#"{"timestamp":1798615915,"value":21.5}"#,
             r#"{"timestamp":5000,"key":"temperature","value":21.5}"#,
             r#"{"timestamp":1798615915000}"#,
+            r#"{"timestamp":1798615915000000,"value":21.5}"#,
             r#"{"timestamp":946684812000,"value":21.5}"#,
             r#"{"value":21.5,"offset":-0.3}"#,
             r#"{"value":21.5,"topic":"hall/1"}"#,

@@ -1,5 +1,6 @@
 """The credentials of push subscriptions, and what a recovery restores."""
 
+import contextlib
 import json
 import secrets
 import shutil
@@ -115,3 +116,30 @@ def test_a_recovery_without_it_pauses_a_subscription_until_its_secrets_are_given
         secret = bed.push("p", "t", f"{receiver.url}/?code={IN_URL}", "--header", f"X-Api-Key: {KEY}", "--replace")
         bed.klamm("push", "resume", "p")
         check_continues(receiver, secret)
+
+
+def test_a_subscription_that_is_recovered_without_offsets_gets_all_new_records():
+    with Testbed() as bed, Receiver() as receiver:
+        (broker,) = bed.brokers
+        bed.create("archived")
+        # These records are lost, so their offsets could be given again, below the subscription's beginning.
+        bed.create("t", remote_storage_enable="false")
+        bed.klamm("produce", "t", stdin="1\n" * 50)
+        bed.push("p", "t", receiver.url)
+
+        def is_archived():
+            with contextlib.suppress(FileNotFoundError):
+                return files_with(bed.store.directory, receiver.url)
+
+        eventually("the archive has the subscription", is_archived)
+        bed.cluster.kill()
+        # Offsets are archived less often than subscriptions.
+        for offsets in bed.store.directory.rglob("cluster/groups-*"):
+            offsets.unlink()
+        shutil.rmtree(broker.directory / "data")
+        broker.start()
+        eventually("it is recovered", lambda: bed.cluster.try_klamm("recover").returncode == 0)
+        bed.klamm("produce", "t", stdin="2\n" * 80)
+        bed.klamm("push", "rotate", "p")
+        bed.klamm("push", "resume", "p")
+        assert [call.body for call in receiver.wait_for(80)] == [b"2"] * 80

@@ -11,6 +11,7 @@ ACKNOWLEDGED = b"\x40\x02\x00\x01"
 RECEIVED = b"\x50\x02\x00\x01"
 RELEASE = b"\x62\x02\x00\x01"
 COMPLETE = b"\x70\x02\x00\x01"
+DISCONNECT = b"\xe0\x00"
 
 
 def connect(name, will=None):

@@ -5,7 +5,7 @@ import socket
 
 import devices
 from devices import VERSIONS, Device, properties
-from packets import COMPLETE, RECEIVED, RELEASE, RawDevice, publish
+from packets import COMPLETE, DISCONNECT, RECEIVED, RELEASE, RawDevice, publish
 from paho.mqtt.client import MQTTv311
 from paho.mqtt.packettypes import PacketTypes
 from testbed import Testbed
@@ -126,6 +126,18 @@ def test_a_will_is_written_unless_its_device_says_goodbye():
         records = bed.wait_for_records("mqtt", 2)
         assert by_key(records) == {"sudden-4": [b"gone"], "sudden-5": [b"gone"]}
         assert records[0].headers["mqtt.will"] == b"true"
+
+
+def test_all_packets_count_although_their_device_has_not_waited_for_the_replies():
+    with Testbed() as bed:
+        bed.create("mqtt")
+        (broker,) = bed.brokers
+        with RawDevice(broker, will=b"crashed") as device:
+            broker.process.halt()
+            device.socket.sendall(publish(b"x") * 500 + DISCONNECT)
+        broker.process.go_on()
+        bed.wait_for_mqtt_connections(0)
+        assert bed.values("mqtt") == [b"x"] * 500
 
 
 def test_a_second_connection_takes_over_the_session():

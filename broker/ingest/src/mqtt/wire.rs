@@ -27,6 +27,8 @@ pub(super) struct Wire {
     socket: Box<dyn Socket>,
     input: BytesMut,
     output: Vec<u8>,
+    /// Whether the client has closed its socket. Packets that it has sent before can still be unread.
+    is_reset: bool,
     pub(super) version: Version,
     /// The largest packet that the client takes.
     pub(super) packet_bytes_max: u32,
@@ -38,6 +40,7 @@ impl Wire {
             socket,
             input: BytesMut::new(),
             output: Vec::new(),
+            is_reset: false,
             version: Version::V3,
             packet_bytes_max: u32::MAX,
         }
@@ -80,10 +83,13 @@ impl Wire {
     }
 
     pub(super) fn queue(&mut self, reply: Reply<'_>) {
-        reply.write(self.version, self.packet_bytes_max, &mut self.output);
+        if !self.is_reset {
+            reply.write(self.version, self.packet_bytes_max, &mut self.output);
+        }
     }
 
-    /// Sends the queued replies. Cancel-safe.
+    /// Sends the queued replies, or drops them if the client has gone: [`read`](Self::read) reports that after
+    /// its last packet, which may be DISCONNECT. Cancel-safe.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
         if self.output.is_empty() {
             return Ok(());
@@ -98,7 +104,19 @@ impl Wire {
             self.output.shrink_to(KEPT_BYTES);
             self.socket.flush().await
         };
-        timeout(WRITE_TIME, writing).await?
+        match timeout(WRITE_TIME, writing).await? {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset
+                ) =>
+            {
+                self.is_reset = true;
+                self.output.clear();
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     /// Sends the queued replies, and waits for the client to close. Closing with unread input would

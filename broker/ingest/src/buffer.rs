@@ -24,6 +24,8 @@ pub(crate) struct Buffer {
 pub(crate) struct Lease {
     buffer: Rc<Buffer>,
     bytes: usize,
+    /// The part of `bytes` that is not used yet.
+    spare_bytes: usize,
     /// A further resource, which is released with this lease and all its parts.
     attachment: Option<Rc<dyn Any>>,
 }
@@ -42,6 +44,7 @@ impl Buffer {
         Lease {
             buffer: self.clone(),
             bytes: 0,
+            spare_bytes: 0,
             attachment: None,
         }
     }
@@ -54,8 +57,20 @@ impl Buffer {
         Lease {
             buffer: self.clone(),
             bytes,
+            spare_bytes: 0,
             attachment: None,
         }
+    }
+
+    /// Like [`reserve`](Self::reserve), for a lease that is sure to be able to grow by `spare_bytes`.
+    pub(crate) async fn reserve_with_spare(
+        self: &Rc<Self>,
+        bytes: usize,
+        spare_bytes: usize,
+    ) -> Lease {
+        let mut lease = self.reserve(bytes + spare_bytes).await;
+        lease.spare_bytes = spare_bytes;
+        lease
     }
 
     fn report(&self) {
@@ -69,14 +84,17 @@ impl Buffer {
 impl Lease {
     /// Takes more bytes if they are free. Waiting could block all holders of leases forever.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Refusal> {
-        let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let from_spare = bytes.min(self.spare_bytes);
+        let from_buffer = bytes - from_spare;
+        let wanted = u32::try_from(from_buffer).unwrap_or(u32::MAX);
         let permit = self.buffer.free.try_acquire_many(wanted).map_err(|_| {
             let text =
                 "too many records are waiting to be written (klamm.ingest.buffer.bytes): try again";
             Refusal::Unavailable(text.to_owned())
         })?;
         permit.forget();
-        self.bytes += bytes;
+        self.spare_bytes -= from_spare;
+        self.bytes += from_buffer;
         self.buffer.report();
         Ok(())
     }
@@ -92,9 +110,11 @@ impl Lease {
     pub(crate) fn split(&mut self, bytes: usize) -> Self {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
+        self.spare_bytes = self.spare_bytes.min(self.bytes);
         Self {
             buffer: self.buffer.clone(),
             bytes,
+            spare_bytes: 0,
             attachment: self.attachment.clone(),
         }
     }

@@ -27,6 +27,8 @@ const BYTE_TIME: Duration = Duration::from_millis(1);
 const QUICK_TIME: Duration = Duration::from_secs(1);
 /// The size of the uploads that are on their way from the spool to their logs. Other records queue behind them.
 const LOADED_BYTES_MAX: usize = 2 << 20;
+/// Room for the overhead of a few thousand records, which an upload gets when it is loaded.
+const SPARE_BYTES_MAX: usize = 2 << 20;
 /// After this time, one more is loaded anyway. The others may be for a partition without a leader.
 const LOAD_PATIENCE: Duration = Duration::from_millis(100);
 
@@ -114,7 +116,12 @@ impl Uploads {
             .clone()
             .acquire_many_owned(bytes.min(LOADED_BYTES_MAX) as u32);
         let permit = timeout(LOAD_PATIENCE, loaded).await;
-        self.buffer.reserve(bytes).await.holding(permit)
+        // The next upload takes all that becomes free, so this one would find no room for its records later.
+        let spare_bytes = bytes.min(SPARE_BYTES_MAX);
+        self.buffer
+            .reserve_with_spare(bytes, spare_bytes)
+            .await
+            .holding(permit)
     }
 }
 

@@ -4,6 +4,7 @@ import base64
 import gzip
 import json
 import socket
+from concurrent.futures import ThreadPoolExecutor
 
 from cloudevents.v1 import conversion, kafka
 from cloudevents.v1.http import CloudEvent
@@ -103,6 +104,16 @@ def test_text_has_any_number_of_lines():
     with Testbed() as bed:
         assert bed.post(PATH + "?format=lines", b"\r\n".join(lines), "text/plain").json()["count"] == len(lines)
         assert bed.values("t") == lines
+
+
+def test_a_full_buffer_refuses_a_text_as_a_whole():
+    lines = 40_000
+    text = (b"x" * 199 + b"\n") * lines
+    with Testbed(klamm_ingest_buffer_bytes=32 << 20) as bed, ThreadPoolExecutor(12) as agents:
+        bed.create("t")
+        requests = [agents.submit(bed.post, PATH + "?format=lines", text, "text/plain") for _ in range(12)]
+        counts = {request.result().json().get("count", 0) for request in requests}
+        assert counts - {0} == {lines}, counts
 
 
 def test_a_numbered_request_is_written_once_also_after_a_crash():

@@ -194,21 +194,24 @@ impl Call {
         mut records: impl Iterator<Item = NewRecord>,
         mut report: impl FnMut(Outcome),
     ) {
-        // Records share the memory of the body, so each part holds its lease.
-        let body_lease = Rc::new(self.lease.split(usize::MAX));
-        loop {
-            let part: Vec<_> = records.by_ref().take(PART_RECORDS_MAX).collect();
-            if part.is_empty() {
-                return;
-            }
-            self.lease = self.intake.buffer.lease().holding(body_lease.clone());
+        let mut next_part = || records.by_ref().take(PART_RECORDS_MAX).collect::<Vec<_>>();
+        let mut part = next_part();
+        // The later parts use the room of the first. If one found none, the sender would repeat those that are written.
+        if let Err(refusal) = self.lease.grow(part.len() * RECORD_OVERHEAD) {
+            self.intake.count(device.protocol, &refusal);
+            return report(Err(refusal));
+        }
+        // Records share the memory of the body, so each part holds the whole lease.
+        let whole_lease = Rc::new(self.lease.split(usize::MAX));
+        while !part.is_empty() {
+            self.intake
+                .charge(device, part.iter().map(|new| new.record.size_bytes()).sum());
+            let lease = self.intake.buffer.lease().holding(whole_lease.clone());
             let outcomes = self
-                .write(device, topic, part)
-                .await
-                .unwrap_or_else(|refusal| {
-                    self.intake.count(device.protocol, &refusal);
-                    vec![Err(refusal)]
-                });
+                .intake
+                .write(device, topic, part, lease)
+                .outcomes()
+                .await;
             let has_to_be_repeated = outcomes
                 .iter()
                 .any(|outcome| outcome.as_ref().is_err_and(Refusal::is_temporary));
@@ -216,6 +219,7 @@ impl Call {
             if has_to_be_repeated {
                 return;
             }
+            part = next_part();
         }
     }
 

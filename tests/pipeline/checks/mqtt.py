@@ -105,6 +105,15 @@ def test_refused_messages_are_kept_and_their_devices_go_on():
         assert b"max.message.bytes" in kept[-1].headers["klamm.error"]
 
 
+def test_a_numbered_message_that_is_out_of_sequence_is_kept():
+    with Testbed(klamm_mqtt_rules="# -> events retain=states") as bed, Device(bed, "d") as device:
+        for number in ["0", "1", "7"]:
+            stamp = [("Klamm-Producer", "d"), ("Klamm-Epoch", "0"), ("Klamm-Sequence", number)]
+            device.publish("state", number, retain=True, properties=properties(PacketTypes.PUBLISH, UserProperty=stamp))
+        assert bed.values("events") == [b"0", b"1"]
+        assert bed.values("mqtt.refused") == [b"7"]
+
+
 def test_a_message_for_a_fenced_topic_stays_with_its_device():
     with Testbed() as bed, Device(bed, "old", MQTTv311) as old:
         bed.create("mqtt", max_message_bytes=0)

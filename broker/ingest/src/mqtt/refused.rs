@@ -37,8 +37,7 @@ impl Fallback for RefusedMessages {
         refusal: Refusal,
         lease: Lease,
     ) -> Option<Rc<Receipt>> {
-        let is_sent_again = refusal.is_temporary()
-            || matches!(refusal, Refusal::NeedsLogin(_) | Refusal::OutOfSequence(..));
+        let is_sent_again = refusal.is_temporary() || matches!(refusal, Refusal::NeedsLogin(_));
         let topic = self
             .intake
             .config

@@ -306,25 +306,32 @@ impl Intake {
 
     /// Writes the first records of a receipt as one batch, unless the log has it already. The write
     /// continues if its sender leaves, so that its lease stays as long as its memory.
+    /// `on_success` may add records to the receipt.
     pub(crate) fn write_once(
-        &self,
+        self: &Rc<Self>,
         (device, sequence): (&Device, Sequence),
         receipt: &Rc<Receipt>,
         topic: &TopicImage,
         mut records: Vec<Record>,
+        on_success: impl FnOnce(&Self, &Rc<Receipt>) + 'static,
     ) {
         for record in &mut records {
             record.key = Some(sequence.name.clone());
         }
         let partition = partitioner::murmur2(&sequence.name, topic.partitions.len() as i32);
         let stamp = sequence.stamp(&device.client.principal);
-        let (producer, receipt, topic) =
-            (self.producer.clone(), receipt.clone(), topic.name.clone());
+        let intake = self.clone();
+        let receipt = receipt.clone();
+        let topic = topic.name.clone();
         tokio::task::spawn_local(async move {
-            let first = producer
+            let first = intake
+                .producer
                 .write_stamped((&topic, PartitionIndex(partition)), stamp, &records)
                 .await;
             let first = first.map_err(|error| sequence.refusal(error));
+            if first.is_ok() {
+                on_success(&intake, &receipt);
+            }
             for number in 0..records.len() {
                 let at = |first: Position| Position {
                     offset: Offset::new(first.offset.get() + number as i64),

@@ -110,7 +110,7 @@ def test_a_numbered_message_that_is_out_of_sequence_is_kept():
         for number in ["0", "1", "7"]:
             stamp = [("Klamm-Producer", "d"), ("Klamm-Epoch", "0"), ("Klamm-Sequence", number)]
             device.publish("state", number, retain=True, properties=properties(PacketTypes.PUBLISH, UserProperty=stamp))
-        assert bed.values("events") == [b"0", b"1"]
+        assert bed.values("events") == bed.values("states") == [b"0", b"1"]
         assert bed.values("mqtt.refused") == [b"7"]
 
 

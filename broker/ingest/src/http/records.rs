@@ -144,6 +144,6 @@ async fn write_once(
     let receipt = Receipt::new(&call.intake, Protocol::Http, records.len(), lease);
     let records = records.into_iter().map(|new| new.record).collect();
     call.intake
-        .write_once((device, sequence), &receipt, topic, records);
+        .write_once((device, sequence), &receipt, topic, records, |_, _| ());
     Ok(receipt.outcomes().await)
 }

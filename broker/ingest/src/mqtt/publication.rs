@@ -2,9 +2,11 @@
 
 use std::borrow::Cow;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_client::Record;
+use klamm_metadata::TopicImage;
 use klamm_model::TopicName;
 use klamm_mqtt::{Message, NoRoute, Publisher, Route};
 
@@ -23,6 +25,12 @@ pub(super) struct Publication {
     /// For a retained message: the topic that also gets it, and its key there.
     retained: Option<(TopicName, Bytes)>,
     sequence: Option<Sequence>,
+}
+
+/// The record of a retained message for the topic in its rule's `retain=`.
+struct RetainedCopy {
+    topic: Arc<TopicImage>,
+    record: Record,
 }
 
 impl Publication {
@@ -72,7 +80,7 @@ impl Publication {
     }
 
     /// Passes the records to the producer, for a receipt of one record. Nothing is written if this is cancelled.
-    pub(super) async fn write(self, intake: &Intake, device: &Device, receipt: &Rc<Receipt>) {
+    pub(super) async fn write(self, intake: &Rc<Intake>, device: &Device, receipt: &Rc<Receipt>) {
         if let Err(refusal) = self.try_write(intake, device, receipt).await {
             receipt.finish(0, Err(refusal));
         }
@@ -80,29 +88,51 @@ impl Publication {
 
     async fn try_write(
         self,
-        intake: &Intake,
+        intake: &Rc<Intake>,
         device: &Device,
         receipt: &Rc<Receipt>,
     ) -> Result<(), Refusal> {
         let topic = intake.topic(device, self.topic.as_str()).await?;
-        if let Some((name, key)) = self.retained {
-            let retained = intake.topic(device, name.as_str()).await?;
-            // An empty payload deletes a retained message, as a tombstone deletes a key.
-            let value = self.record.value.clone().filter(|value| !value.is_empty());
-            let latest = Record {
-                key: Some(key),
-                value,
-                ..self.record.clone()
-            };
-            intake.write_part(receipt, &retained, [(receipt.add_record(), latest.into())]);
-        }
-        match self.sequence {
-            Some(sequence) => {
-                intake.write_once((device, sequence), receipt, &topic, vec![self.record])
+        let retained = self.retained_copy(intake, device).await?;
+        let write_retained = move |intake: &Intake, receipt: &Rc<Receipt>| {
+            if let Some(RetainedCopy { topic, record }) = retained {
+                intake.write_part(receipt, &topic, [(receipt.add_record(), record.into())]);
             }
-            None => intake.write_part(receipt, &topic, [(0, self.record.into())]),
+        };
+        match self.sequence {
+            // A message that is out of sequence must not become the latest state.
+            Some(sequence) => intake.write_once(
+                (device, sequence),
+                receipt,
+                &topic,
+                vec![self.record],
+                write_retained,
+            ),
+            None => {
+                write_retained(intake, receipt);
+                intake.write_part(receipt, &topic, [(0, self.record.into())]);
+            }
         }
         Ok(())
+    }
+
+    async fn retained_copy(
+        &self,
+        intake: &Intake,
+        device: &Device,
+    ) -> Result<Option<RetainedCopy>, Refusal> {
+        let Some((name, key)) = &self.retained else {
+            return Ok(None);
+        };
+        Ok(Some(RetainedCopy {
+            topic: intake.topic(device, name.as_str()).await?,
+            record: Record {
+                key: Some(key.clone()),
+                // An empty payload deletes a retained message, as a tombstone deletes a key.
+                value: self.record.value.clone().filter(|value| !value.is_empty()),
+                ..self.record.clone()
+            },
+        }))
     }
 }
 

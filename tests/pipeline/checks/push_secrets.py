@@ -4,12 +4,13 @@ import contextlib
 import json
 import secrets
 import shutil
+import threading
 
 from receivers import Provider, Receiver, Reply
 from standardwebhooks.webhooks import Webhook
 from testbed import Testbed
 
-from runner.programs import eventually
+from runner.programs import LIMIT_SECONDS, eventually
 
 KEY = "key-that-nobody-may-see"
 IN_URL = "token-that-nobody-may-see"
@@ -74,6 +75,29 @@ def test_tokens_come_from_a_provider_that_wants_the_secret_in_the_body():
 
 def test_tokens_come_from_a_provider_that_does_not_decode_the_header():
     check_oauth("unencoded")
+
+
+def test_no_call_waits_for_the_renewal_of_a_token_that_is_still_valid():
+    released = threading.Event()
+
+    def issue(_call):
+        if provider.taken:
+            released.wait(LIMIT_SECONDS)
+        return Reply(200, b'{"access_token":"abc","expires_in":30}')
+
+    def deliver_until_renewal():
+        count = len(receiver.taken)
+        send(bed, count)
+        receiver.wait_for(count + 1)
+        return len(provider.calls) > 1
+
+    with Testbed() as bed, Receiver(issue) as provider, Receiver() as receiver:
+        bed.callback(released.set)
+        bed.create("t")
+        client = ["--oauth-token-url", provider.url, "--oauth-client-id", "klamm", "--oauth-client-secret", KEY]
+        bed.push("p", "t", receiver.url, *client)
+        eventually("the token is being renewed", deliver_until_renewal)
+        assert len(provider.taken) == 1
 
 
 def deliver_and_lose_the_disk(bed, receiver, new_cluster_secret):

@@ -22,6 +22,7 @@ const IDLE_TIME: Duration = Duration::from_secs(4);
 /// The part of a response that is read: enough to name each record of the largest batch.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
+#[derive(Clone)]
 pub(super) struct HttpClient {
     client: Client<HttpsConnector<Connector<SystemNetwork>>, Full<Bytes>>,
     timeout: Duration,

@@ -1,5 +1,7 @@
 //! Adds the credentials of a subscription to its calls, and keeps them out of its status and dead letters.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode};
@@ -15,7 +17,7 @@ const SECRET_BYTES_MIN: usize = 7;
 
 pub(super) struct Login {
     headers: HeaderMap,
-    tokens: Option<Tokens>,
+    tokens: Option<Arc<Tokens>>,
     secrets: Vec<String>,
 }
 
@@ -42,7 +44,7 @@ impl Login {
             headers: headers
                 .collect::<Option<_>>()
                 .ok_or("a header of the subscription is invalid")?,
-            tokens: credentials.oauth.clone().map(Tokens::new),
+            tokens: credentials.oauth.clone().map(Tokens::new).map(Arc::new),
             secrets: secrets.map(str::to_owned).collect(),
         })
     }
@@ -64,7 +66,7 @@ impl Login {
         let mut response = client.post(request.clone()).await?;
         if response.status() == StatusCode::UNAUTHORIZED {
             // A token that has ended early costs the records no attempt.
-            tokens.discard(&token).await;
+            tokens.discard(&token);
             let renewed = tokens.current(client).await.map_err(Answer::unavailable)?;
             if renewed != token {
                 request.headers_mut().insert(AUTHORIZATION, renewed.clone());

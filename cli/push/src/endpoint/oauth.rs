@@ -1,5 +1,6 @@
 //! Gets bearer tokens with OAuth's client credentials, and keeps each until shortly before it expires.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -8,8 +9,8 @@ use bytes::Bytes;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, StatusCode};
 use klamm_delivery::OAuthClient;
+use parking_lot::Mutex;
 use serde_json::Value;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::client::HttpClient;
@@ -23,6 +24,8 @@ const REQUEST_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Tokens {
     oauth: OAuthClient,
     /// Locked during a request, so that the calls that wait for it share its result.
+    /// It has the method that has worked last.
+    method: Arc<tokio::sync::Mutex<LoginMethod>>,
     state: Mutex<State>,
 }
 
@@ -32,8 +35,6 @@ struct State {
     received_at: Instant,
     renew_at: Instant,
     expires_at: Instant,
-    /// The one that has worked last.
-    method: LoginMethod,
 }
 
 /// Where the client's id and secret go. The standard demands the first, but many providers take only one of the others.
@@ -52,44 +53,67 @@ impl Tokens {
             received_at: now,
             renew_at: now,
             expires_at: now,
-            method: LoginMethod::Header,
         };
         Self {
             oauth,
+            method: Arc::new(LoginMethod::Header.into()),
             state: Mutex::new(state),
         }
     }
 
     /// The header `Authorization` for a call.
-    pub(super) async fn current(&self, client: &HttpClient) -> Result<HeaderValue, String> {
-        let mut state = self.state.lock().await;
-        if state.renew_at <= Instant::now() {
-            let response = self.request(client, &mut state.method).await;
-            let now = Instant::now();
-            state.received_at = now;
-            state.renew_at = now + REQUEST_PAUSE;
-            match response.and_then(|response| Ok((header(&response)?, lifetime(&response)))) {
-                Ok((token, lifetime)) => {
-                    state.token = Ok(token);
-                    state.expires_at = now + lifetime;
-                    // The rest is for a provider that fails for a while.
-                    state.renew_at = now + lifetime.mul_f64(0.8);
-                }
-                Err(_) if state.renew_at < state.expires_at => {
-                    let rest = state.expires_at - state.renew_at;
-                    state.renew_at += rest / 2;
-                }
-                Err(problem) => {
-                    state.token = Err(format!("the OAuth provider gives no token: {problem}"))
-                }
+    pub(super) async fn current(
+        self: &Arc<Self>,
+        client: &HttpClient,
+    ) -> Result<HeaderValue, String> {
+        if self.is_due() {
+            let has_expired = self.state.lock().expires_at <= Instant::now();
+            if has_expired {
+                let mut method = self.method.lock().await;
+                self.renew_if_due(client, &mut method).await;
+            } else if let Ok(mut method) = self.method.clone().try_lock_owned() {
+                // The old token still works, so no call waits for a slow provider.
+                let tokens = self.clone();
+                let client = client.clone();
+                tokio::spawn(async move { tokens.renew_if_due(&client, &mut method).await });
             }
         }
-        state.token.clone()
+        self.state.lock().token.clone()
+    }
+
+    fn is_due(&self) -> bool {
+        self.state.lock().renew_at <= Instant::now()
+    }
+
+    async fn renew_if_due(&self, client: &HttpClient, method: &mut LoginMethod) {
+        if !self.is_due() {
+            return;
+        }
+        let response = self.request(client, method).await;
+        let mut state = self.state.lock();
+        let now = Instant::now();
+        state.received_at = now;
+        state.renew_at = now + REQUEST_PAUSE;
+        match response.and_then(|response| Ok((header(&response)?, lifetime(&response)))) {
+            Ok((token, lifetime)) => {
+                state.token = Ok(token);
+                state.expires_at = now + lifetime;
+                // The rest is for a provider that fails for a while.
+                state.renew_at = now + lifetime.mul_f64(0.8);
+            }
+            Err(_) if state.renew_at < state.expires_at => {
+                let rest = state.expires_at - state.renew_at;
+                state.renew_at += rest / 2;
+            }
+            Err(problem) => {
+                state.token = Err(format!("the OAuth provider gives no token: {problem}"))
+            }
+        }
     }
 
     /// Notes that the endpoint has refused a token. It may have been revoked.
-    pub(super) async fn discard(&self, token: &HeaderValue) {
-        let mut state = self.state.lock().await;
+    pub(super) fn discard(&self, token: &HeaderValue) {
+        let mut state = self.state.lock();
         if state.token.as_ref() == Ok(token) {
             state.renew_at = state.renew_at.min(state.received_at + REQUEST_PAUSE);
             state.expires_at = state.renew_at;
@@ -101,7 +125,7 @@ impl Tokens {
         client: &HttpClient,
         method: &mut LoginMethod,
     ) -> Result<Value, String> {
-        let post = async |method| {
+        let post = |method| async move {
             client
                 .post(self.token_request(method)?)
                 .await

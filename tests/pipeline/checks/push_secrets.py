@@ -45,9 +45,9 @@ def test_headers_are_sent_and_shown_nowhere():
         assert files_with(bed.directory, KEY) == []
 
 
-def check_oauth(place):
+def check_oauth(place, refusal=401):
     def respond(call):
-        return Reply(200 if call.headers["authorization"].removeprefix("Bearer ") in provider.tokens else 401)
+        return Reply(200 if call.headers["authorization"].removeprefix("Bearer ") in provider.tokens else refusal)
 
     with Testbed() as bed, Provider(place) as provider, Receiver(respond) as receiver:
         bed.create("t")
@@ -75,6 +75,10 @@ def test_tokens_come_from_a_provider_that_wants_the_secret_in_the_body():
 
 def test_tokens_come_from_a_provider_that_does_not_decode_the_header():
     check_oauth("unencoded")
+
+
+def test_a_token_that_gets_403_is_renewed():
+    check_oauth("header", refusal=403)
 
 
 def test_no_call_waits_for_the_renewal_of_a_token_that_is_still_valid():

@@ -64,9 +64,9 @@ impl Login {
         let mut token = tokens.current(client).await.map_err(Answer::unavailable)?;
         request.headers_mut().insert(AUTHORIZATION, token.clone());
         let mut response = client.post(request.clone()).await?;
-        if response.status() == StatusCode::UNAUTHORIZED {
+        if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status()) {
             // A token that has ended early costs the records no attempt.
-            tokens.discard(&token);
+            tokens.note_refusal(&token, response.status());
             let renewed = tokens.current(client).await.map_err(Answer::unavailable)?;
             if renewed != token {
                 request.headers_mut().insert(AUTHORIZATION, renewed.clone());

@@ -20,6 +20,8 @@ const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const UNKNOWN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 /// The least time between two requests. Providers limit and bill them.
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
+/// The same after 403. Some services mean an expired token by it, but most mean the record.
+const FORBIDDEN_PAUSE: Duration = Duration::from_secs(60);
 
 pub(super) struct Tokens {
     oauth: OAuthClient,
@@ -35,6 +37,7 @@ struct State {
     received_at: Instant,
     renew_at: Instant,
     expires_at: Instant,
+    ignores_forbidden_until: Instant,
 }
 
 /// Where the client's id and secret go. The standard demands the first, but many providers take only one of the others.
@@ -53,6 +56,7 @@ impl Tokens {
             received_at: now,
             renew_at: now,
             expires_at: now,
+            ignores_forbidden_until: now,
         };
         Self {
             oauth,
@@ -111,13 +115,21 @@ impl Tokens {
         }
     }
 
-    /// Notes that the endpoint has refused a token. It may have been revoked.
-    pub(super) fn discard(&self, token: &HeaderValue) {
+    /// Notes that the endpoint has answered a token with 401 or 403. It may have been revoked.
+    pub(super) fn note_refusal(&self, token: &HeaderValue, status: StatusCode) {
         let mut state = self.state.lock();
-        if state.token.as_ref() == Ok(token) {
-            state.renew_at = state.renew_at.min(state.received_at + REQUEST_PAUSE);
-            state.expires_at = state.renew_at;
+        if state.token.as_ref() != Ok(token) {
+            return;
         }
+        if status == StatusCode::FORBIDDEN {
+            let now = Instant::now();
+            if now < state.ignores_forbidden_until {
+                return;
+            }
+            state.ignores_forbidden_until = now + FORBIDDEN_PAUSE;
+        }
+        state.renew_at = state.renew_at.min(state.received_at + REQUEST_PAUSE);
+        state.expires_at = state.renew_at;
     }
 
     async fn request(

@@ -6,6 +6,7 @@ import http.server
 import json
 import re
 import socket
+import ssl
 import threading
 import types
 import urllib.parse
@@ -35,15 +36,18 @@ class Reply(NamedTuple):
     status: int = 200
     body: bytes = b""
     headers: tuple = ()
+    # Otherwise the body ends with the connection.
+    has_length: bool = True
 
 
 class Receiver(contextlib.AbstractContextManager):
     """`respond` takes a `Call`, and returns a `Reply`."""
 
-    def __init__(self, respond=lambda _call: Reply()):
+    def __init__(self, respond=lambda _call: Reply(), keystore=None):
+        self._keystore = keystore
         self.respond = respond
         self.port = free_port()
-        self.url = f"http://127.0.0.1:{self.port}"
+        self.url = f"{'https' if keystore else 'http'}://127.0.0.1:{self.port}"
         self.calls = []
         # The calls that were answered with 200, in the order of the answers.
         self.taken = []
@@ -73,7 +77,8 @@ class Receiver(contextlib.AbstractContextManager):
                 if reply.status == 200:
                     receiver.taken.append(call)
                 self.send_response_only(reply.status)
-                for header in (("Content-Length", len(reply.body)), *reply.headers):
+                framing = ("Content-Length", len(reply.body)) if reply.has_length else ("Connection", "close")
+                for header in (framing, *reply.headers):
                     self.send_header(*header)
                 self.end_headers()
                 self.wfile.write(reply.body)
@@ -82,6 +87,10 @@ class Receiver(contextlib.AbstractContextManager):
             request_queue_size = 1024
 
         self._server = Server(("127.0.0.1", self.port), Handler)
+        if self._keystore:
+            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            tls.load_cert_chain(self._keystore)
+            self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
 
     def stop(self):

@@ -37,8 +37,8 @@ class Broker:
     def address(self):
         return f"127.0.0.1:{self.port}"
 
-    def start(self):
-        words = [binary(), "serve"]
+    def start(self, **variables):
+        words = ["env", *(f"{name}={value}" for name, value in variables.items()), binary(), "serve"]
         own = {
             "listeners": f"PLAINTEXT://{self.address}",
             "klamm.admin.listener": f"127.0.0.1:{self.admin_port}",

@@ -137,6 +137,22 @@ def test_a_large_record_that_times_out_becomes_a_dead_letter():
         assert bed.wait_for_records("dead", 1)[0].value == large
 
 
+def test_a_response_over_tls_may_end_with_its_connection():
+    def respond(_call):
+        return Reply(body=b'{"batchItem' if len(receiver.calls) == 1 else b"{}", has_length=False)
+
+    with Testbed(is_secured=True) as bed, Receiver(respond, bed.directory / "broker-keystore.pem") as receiver:
+        (broker,) = bed.brokers
+        bed.cluster.stop()
+        broker.start(SSL_CERT_FILE=bed.ca)
+        bed.wait_for(broker)
+        bed.create("t")
+        bed.push("p", "t", receiver.url)
+        produce(bed, [0, KEYS])
+        receiver.wait_for(3)
+        assert taken(receiver) == [0, 0, KEYS]
+
+
 def test_every_format_has_keys_and_headers_that_are_not_text():
     headers = [{"key": "Trace Id", "value_base64": "/wA="}, {"key": "empty", "value": None}]
     with Testbed() as bed, Receiver() as receiver:

@@ -1,17 +1,19 @@
 //! Sends one HTTP request, and reads its response.
 
 use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::header::{HeaderValue, USER_AGENT};
-use hyper::{Method, Request, Response};
+use hyper::header::{CONTENT_LENGTH, HeaderValue, TRANSFER_ENCODING, USER_AGENT};
+use hyper::{HeaderMap, Method, Request, Response};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::capture_connection;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
+use serde::de::IgnoredAny;
 
 use super::Answer;
 use super::connector::{Connector, SystemNetwork};
@@ -81,11 +83,28 @@ impl HttpClient {
         while body.len() <= RESPONSE_BYTES_MAX
             && let Some(frame) = incoming.frame().await
         {
-            let frame = frame.map_err(|error| root_cause(&error))?;
-            body.extend(frame.data_ref().into_iter().flatten());
+            match frame {
+                Ok(frame) => body.extend(frame.data_ref().into_iter().flatten()),
+                Err(error) if is_end_of_body(&error, &head.headers, &body) => break,
+                Err(error) => return Err(root_cause(&error)),
+            }
         }
         Ok(Response::from_parts(head, body))
     }
+}
+
+/// A body without a length ends with its connection, which many servers close without TLS's goodbye.
+fn is_end_of_body(error: &hyper::Error, headers: &HeaderMap, body: &[u8]) -> bool {
+    let cause = error
+        .source()
+        .and_then(|cause| cause.downcast_ref::<io::Error>());
+    let is_closed = cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof);
+    let has_length =
+        headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);
+    // The missing part could have named records that have failed.
+    let is_cut_off = body.trim_ascii_start().starts_with(b"{")
+        && serde_json::from_slice::<IgnoredAny>(body).is_err_and(|error| error.is_eof());
+    is_closed && !has_length && !is_cut_off
 }
 
 /// The errors of TLS are nested in those of IO, where only their texts tell them apart.

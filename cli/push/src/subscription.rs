@@ -27,8 +27,11 @@ use crate::{Reports, clock};
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before a consumer that has failed is replaced.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
-/// The unfinished records of all partitions, and the least for one. Reading pauses above that.
-const BUFFER_BYTES: (usize, usize) = (32 << 20, 256 << 10);
+/// The unfinished records of all partitions. One is no longer read when it has more than its share.
+const BUFFER_BYTES: usize = 32 << 20;
+const SHARE_BYTES_MIN: usize = 256 << 10;
+/// What any partition may have while half of the buffer is free, so that one large record that fails does not stop it.
+const BORROWED_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Context {
     pub(crate) name: String,
@@ -316,11 +319,13 @@ impl Delivery<'_> {
 
     /// Pauses the partitions that have too many unfinished records, and resumes them at half of that.
     fn regulate(&mut self) {
-        let bytes_max =
-            (BUFFER_BYTES.0 / self.dispatcher.sources().count().max(1)).max(BUFFER_BYTES.1);
+        let share = (BUFFER_BYTES / self.dispatcher.sources().count().max(1)).max(SHARE_BYTES_MIN);
+        let total: usize = self.dispatcher.sources().map(|(_, _, bytes)| bytes).sum();
         for (source, _, bytes) in self.dispatcher.sources() {
             let is_paused = self.paused.contains(&source);
-            let is_full = bytes > if is_paused { bytes_max / 2 } else { bytes_max };
+            let limit = |bytes_max: usize| if is_paused { bytes_max / 2 } else { bytes_max };
+            let may_borrow = total <= limit(BUFFER_BYTES / 2) && bytes <= limit(BORROWED_BYTES_MAX);
+            let is_full = bytes > limit(share) && !may_borrow;
             if is_full != is_paused
                 && self.consumer.set_paused(source, is_full).is_ok()
                 && !self.paused.remove(&source)

@@ -137,6 +137,16 @@ def test_a_large_record_that_times_out_becomes_a_dead_letter():
         assert bed.wait_for_records("dead", 1)[0].value == large
 
 
+def test_a_large_bad_record_does_not_stop_one_of_many_partitions():
+    with Testbed() as bed, Receiver(lambda call: Reply(413 if len(call.body) > 1_000 else 200)) as receiver:
+        bed.create("t", 48)
+        bed.push("p", "t", receiver.url)
+        assert bed.post("/v1/topics/t/records?partition=0&key=large", b"x" * 800_000, "text/plain").status == 200
+        bed.wait_for_push("p", lambda status: "413" in (status["reason"] or ""))
+        assert bed.post("/v1/topics/t/records?partition=0&key=small", b"1", "text/plain").status == 200
+        assert receiver.wait_for(1)[0].body == b"1"
+
+
 def test_a_response_over_tls_may_end_with_its_connection():
     def respond(_call):
         return Reply(body=b'{"batchItem' if len(receiver.calls) == 1 else b"{}", has_length=False)

@@ -363,15 +363,16 @@ impl Connection {
 
     /// Queues the acknowledgements of the oldest messages, as far as they have their outcomes.
     fn acknowledge(&mut self) -> Result<(), End> {
-        while let Some(MessageInFlight {
-            delivery,
-            fingerprint,
-            receipt,
-        }) = self
-            .in_flight
-            .pop_front_if(|message| message.receipt.is_complete())
+        while let Some(oldest) = self.in_flight.front()
+            && oldest.receipt.is_complete()
         {
-            let problem = self.refused.problem_of(&receipt, delivery)?;
+            // A message that ends the connection stays in the queue, where `end` needs it.
+            let problem = self.refused.problem_of(&oldest.receipt, oldest.delivery)?;
+            let MessageInFlight {
+                delivery,
+                fingerprint,
+                ..
+            } = self.in_flight.pop_front().expect("it has an oldest one");
             let problem = problem
                 .as_ref()
                 .map(|(reason, text)| (*reason, self.problem(text)));
@@ -429,14 +430,13 @@ impl Connection {
             ..
         } = self;
         let outcomes = async move {
-            for message in in_flight {
+            for message in &in_flight {
                 message.receipt.completed().await;
-                if let Some(fingerprint) = message.fingerprint
-                    && message.receipt.refusal().is_none()
-                {
-                    unreleased.insert(fingerprint);
-                }
             }
+            unreleased.insert_unacknowledged(in_flight.iter().filter_map(|message| {
+                let fingerprint = message.fingerprint?;
+                Some(message.receipt.refusal().map_or(Ok(fingerprint), Err))
+            }));
             (device, unreleased)
         };
         (wire, outcomes)

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use klamm_mqtt::Message;
 use serde::{Deserialize, Serialize};
 
+use crate::refusal::Refusal;
+
 /// The whole state of a session: the checksum of each such message, by its packet identifier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct UnreleasedMessages(BTreeMap<u16, u32>);
@@ -49,7 +51,44 @@ impl UnreleasedMessages {
         self.0.insert(message.id, message.checksum);
     }
 
+    /// Takes the outcomes of the last messages of a connection, in their order. Their client will repeat them all.
+    pub(super) fn insert_unacknowledged(
+        &mut self,
+        outcomes: impl IntoIterator<Item = Result<Fingerprint, Refusal>>,
+    ) {
+        for outcome in outcomes {
+            match outcome {
+                Ok(message) => self.insert(message),
+                // The later ones have to be written again after its repetition, or it would be the device's last state.
+                Err(refusal) if refusal.is_temporary() => return,
+                Err(_) => {}
+            }
+        }
+    }
+
     pub(super) fn release(&mut self, id: u16) {
         self.0.remove(&id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_that_has_overtaken_another_is_written_again() {
+        let messages = [1, 3, 5].map(|id| Fingerprint { id, checksum: 0 });
+        let mut unreleased = UnreleasedMessages::default();
+        unreleased.insert_unacknowledged([
+            Ok(messages[0]),
+            Err(Refusal::malformed("no key")),
+            Ok(messages[1]),
+            Err(Refusal::not_serving()),
+            Ok(messages[2]),
+        ]);
+        assert_eq!(
+            messages.map(|message| unreleased.contains(message)),
+            [true, true, false]
+        );
     }
 }

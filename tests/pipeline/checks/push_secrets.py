@@ -81,6 +81,23 @@ def test_a_token_that_gets_403_is_renewed():
     check_oauth("header", refusal=403)
 
 
+def test_a_record_that_gets_403_leaves_the_token_to_the_others():
+    def issue(_call):
+        return Reply(429) if provider.taken else Reply(200, b'{"access_token":"abc","expires_in":3600}')
+
+    def respond(call):
+        return Reply(403 if call.body == b"1" else 200)
+
+    with Testbed() as bed, Receiver(issue) as provider, Receiver(respond) as receiver:
+        bed.create("t")
+        client = ["--oauth-token-url", provider.url, "--oauth-client-id", "klamm", "--oauth-client-secret", KEY]
+        bed.push("p", "t", receiver.url, *client)
+        send(bed, 1)
+        eventually("a renewal has failed", lambda: len(provider.calls) > 1)
+        assert bed.post("/v1/topics/t/records", {"key": "other", "value": 2}).status == 200
+        assert receiver.wait_for(1)[0].body == b"2"
+
+
 def test_no_call_waits_for_the_renewal_of_a_token_that_is_still_valid():
     released = threading.Event()
 

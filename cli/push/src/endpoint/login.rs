@@ -66,8 +66,10 @@ impl Login {
         let mut response = client.post(request.clone()).await?;
         if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status()) {
             // A token that has ended early costs the records no attempt.
-            tokens.note_refusal(&token, response.status());
-            let renewed = tokens.current(client).await.map_err(Answer::unavailable)?;
+            let renewed = tokens
+                .after_refusal(client, &token, response.status())
+                .await
+                .map_err(Answer::unavailable)?;
             if renewed != token {
                 request.headers_mut().insert(AUTHORIZATION, renewed.clone());
                 response = client.post(request).await?;

@@ -115,8 +115,20 @@ impl Tokens {
         }
     }
 
-    /// Notes that the endpoint has answered a token with 401 or 403. It may have been revoked.
-    pub(super) fn note_refusal(&self, token: &HeaderValue, status: StatusCode) {
+    /// The header for repeating a call whose token has got 401 or 403, and so may have been revoked.
+    pub(super) async fn after_refusal(
+        &self,
+        client: &HttpClient,
+        token: &HeaderValue,
+        status: StatusCode,
+    ) -> Result<HeaderValue, String> {
+        self.note_refusal(token, status);
+        let mut method = self.method.lock().await;
+        self.renew_if_due(client, &mut method).await;
+        self.state.lock().token.clone()
+    }
+
+    fn note_refusal(&self, token: &HeaderValue, status: StatusCode) {
         let mut state = self.state.lock();
         if state.token.as_ref() != Ok(token) {
             return;
@@ -129,7 +141,10 @@ impl Tokens {
             state.ignores_forbidden_until = now + FORBIDDEN_PAUSE;
         }
         state.renew_at = state.renew_at.min(state.received_at + REQUEST_PAUSE);
-        state.expires_at = state.renew_at;
+        // After 403 the token is probably valid, so other calls use it until there is a new one.
+        if status == StatusCode::UNAUTHORIZED {
+            state.expires_at = state.renew_at;
+        }
     }
 
     async fn request(

@@ -33,6 +33,15 @@ const SHARE_BYTES_MIN: usize = 256 << 10;
 /// What any partition may have while half of the buffer is free, so that one large record that fails does not stop it.
 const BORROWED_BYTES_MAX: usize = 4 << 20;
 
+/// When a paused partition is read again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Resume {
+    /// After any event. Each pause discards what the consumer has fetched ahead, so pauses have to be rare.
+    AtHalf,
+    /// Once a second, because records that keep failing can take more than half.
+    BelowLimit,
+}
+
 pub(crate) struct Context {
     pub(crate) name: String,
     pub(crate) cluster: String,
@@ -137,8 +146,7 @@ impl Delivery<'_> {
                 _ = &mut *stopped => return Ok(()),
                 _ = ticks.tick() => {
                     self.commit();
-                    self.ask_other_members();
-                    self.regulate();
+                    self.ask_other_members(); self.regulate(Resume::BelowLimit);
                     self.status.publish(&self.dispatcher);
                 }
                 Some(completion) = self.running.next() => self.complete(completion),
@@ -149,7 +157,7 @@ impl Delivery<'_> {
                     for event in received.drain(..) {
                         self.handle(event).await?;
                     }
-                    self.regulate();
+                    self.regulate(Resume::AtHalf);
                 }
                 () = &mut timer, if wake_at.is_some() => {}
             }
@@ -218,7 +226,7 @@ impl Delivery<'_> {
                     .into_iter()
                     .for_each(|burial| self.bury(burial, &answer.text));
                 if !self.paused.is_empty() {
-                    self.regulate();
+                    self.regulate(Resume::AtHalf);
                 }
             }
             Completion::Burial(id, result) => {
@@ -317,13 +325,19 @@ impl Delivery<'_> {
         self.running.push(asking.boxed_local());
     }
 
-    /// Pauses the partitions that have too many unfinished records, and resumes them at half of that.
-    fn regulate(&mut self) {
+    /// Pauses the partitions that have too many unfinished records, and resumes others.
+    fn regulate(&mut self, resume: Resume) {
         let share = (BUFFER_BYTES / self.dispatcher.sources().count().max(1)).max(SHARE_BYTES_MIN);
         let total: usize = self.dispatcher.sources().map(|(_, _, bytes)| bytes).sum();
         for (source, _, bytes) in self.dispatcher.sources() {
             let is_paused = self.paused.contains(&source);
-            let limit = |bytes_max: usize| if is_paused { bytes_max / 2 } else { bytes_max };
+            let limit = |bytes_max: usize| {
+                if is_paused && resume == Resume::AtHalf {
+                    bytes_max / 2
+                } else {
+                    bytes_max
+                }
+            };
             let may_borrow = total <= limit(BUFFER_BYTES / 2) && bytes <= limit(BORROWED_BYTES_MAX);
             let is_full = bytes > limit(share) && !may_borrow;
             if is_full != is_paused

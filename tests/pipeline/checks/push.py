@@ -147,6 +147,16 @@ def test_a_large_bad_record_does_not_stop_one_of_many_partitions():
         assert receiver.wait_for(1)[0].body == b"1"
 
 
+def test_a_partition_resumes_although_bad_records_take_most_of_its_room():
+    bad = [{"key": f"bad-{number}", "value": "x" * 800_000} for number in range(3)]
+    good = [{"key": f"good-{number}", "value": "x" * 50_000} for number in range(100)]
+    with Testbed() as bed, Receiver(lambda call: Reply(413 if len(call.body) > 50_000 else 200)) as receiver:
+        bed.create("t", 12)
+        bed.push("p", "t", receiver.url, "--rate", 20)
+        assert bed.post("/v1/topics/t/records?partition=0", bad + good).status == 200
+        assert len(receiver.wait_for(len(good))) == len(good)
+
+
 def test_a_response_over_tls_may_end_with_its_connection():
     def respond(_call):
         return Reply(body=b'{"batchItem' if len(receiver.calls) == 1 else b"{}", has_length=False)

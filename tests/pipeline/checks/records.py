@@ -89,6 +89,8 @@ def test_bad_requests_are_refused_and_nothing_of_them_is_written():
         assert partly.status == 207
         assert [(error["index"], error["status"]) for error in partly.json()["errors"]] == [(1, 413), (2, 404)]
         assert bed.values("t") == [b"1", b"3"]
+        lines = bed.post(PATH + "?format=lines", b"good\n" + b"x" * (2 << 20), "text/plain")
+        assert (lines.status, lines.json()["errors"][0]["index"]) == (202, 1)
 
 
 def test_a_client_that_closes_its_half_of_the_connection_gets_its_response():

@@ -8,6 +8,7 @@ mod json_record;
 mod plain_record;
 
 use bytes::Bytes;
+use hyper::StatusCode;
 use klamm_data_plane::counters::ingest::Protocol;
 use klamm_http::Parameters;
 use klamm_http::response::Response;
@@ -51,7 +52,12 @@ pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
         };
         outcomes.into_iter().for_each(|outcome| report.add(outcome));
     }
-    Ok(report.into_response(topic.name.as_str()))
+    let partial_status = match options.layout {
+        // Fluent Bit takes only 200 to 205 for success, and would repeat the good lines forever.
+        Layout::Text => StatusCode::ACCEPTED,
+        _ => StatusCode::MULTI_STATUS,
+    };
+    Ok(report.into_response(topic.name.as_str(), partial_status))
 }
 
 impl Options {

@@ -77,7 +77,8 @@ impl Report {
         self.records += 1;
     }
 
-    pub(super) fn into_response(self, topic: &str) -> Response {
+    /// `partial_status` is for a request of which some records can never be written.
+    pub(super) fn into_response(self, topic: &str, partial_status: StatusCode) -> Response {
         let count = self
             .partitions
             .values()
@@ -90,9 +91,9 @@ impl Report {
         let status = match &self.refusal {
             None => StatusCode::OK,
             Some(refusal) if count == 0 && has_one_cause => return refuse(refusal),
-            // Agents take any 2xx for success, and would never send these records again.
+            // Most agents take any 2xx for success, and would never send these records again.
             Some(refusal) if refusal.is_temporary() => StatusCode::SERVICE_UNAVAILABLE,
-            Some(_) => StatusCode::MULTI_STATUS,
+            Some(_) => partial_status,
         };
         let body = ResponseBody {
             topic,
@@ -141,7 +142,10 @@ mod tests {
         ] {
             let mut report = Report::default();
             outcomes.into_iter().for_each(|outcome| report.add(outcome));
-            assert_eq!(report.into_response("t").status(), expected);
+            assert_eq!(
+                report.into_response("t", StatusCode::MULTI_STATUS).status(),
+                expected
+            );
         }
     }
 }

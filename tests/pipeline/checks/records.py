@@ -81,6 +81,7 @@ def test_bad_requests_are_refused_and_nothing_of_them_is_written():
         ]:
             response = bed.post(path, body, content_type, headers)
             assert (response.status, bool(response.json()["error"])) == (status, True), (path, headers, response)
+        assert "format=value" in bed.post(PATH, {"timestamp": 1798615915000000, "value": 21.5}).json()["error"]
         for path in ["/", "/v1/topics", "/v1/cluster", "/main.js"]:
             assert bed.request("GET", path).status == 404, path
         assert bed.records("t") == []

@@ -20,7 +20,7 @@ const SECONDS: std::ops::Range<i64> = 1_000_000_000..100_000_000_000;
 /// September 2001.
 pub(super) const PLAUSIBLE_MILLIS_MIN: i64 = 1_000_000_000_000;
 /// Larger numbers are microseconds or nanoseconds.
-const PLAUSIBLE_MILLIS_MAX: i64 = 100_000_000_000_000;
+pub(super) const PLAUSIBLE_MILLIS_MAX: i64 = 100_000_000_000_000;
 const HEADERS_MAX: usize = 10_000;
 
 /// What the request says about its documents.

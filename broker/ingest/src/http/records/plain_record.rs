@@ -9,7 +9,7 @@ use klamm_model::Timestamp;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::json_record::PLAUSIBLE_MILLIS_MIN;
+use super::json_record::{PLAUSIBLE_MILLIS_MAX, PLAUSIBLE_MILLIS_MIN};
 use crate::intake::NewRecord;
 
 /// A record without headers or binary fields.
@@ -34,7 +34,7 @@ pub(super) fn parse(body: &Bytes, document: &[u8], now: Timestamp) -> Option<New
     if plain.value.is_none()
         || plain
             .timestamp
-            .is_some_and(|time| time < PLAUSIBLE_MILLIS_MIN)
+            .is_some_and(|time| !(PLAUSIBLE_MILLIS_MIN..=PLAUSIBLE_MILLIS_MAX).contains(&time))
     {
         return None;
     }

@@ -65,6 +65,16 @@ impl Sequence {
     /// The refusal for an error of the batch.
     pub(crate) fn refusal(&self, error: ProduceError) -> Refusal {
         match (error.code, error.expected_sequence()) {
+            (ErrorCode::OutOfOrderSequenceNumber, Some(expected)) if self.first < expected => {
+                Refusal::OutOfSequence(
+                    format!(
+                        "this Klamm-Sequence is used up, so a repetition is written already; after a reboot, \
+                     raise Klamm-Epoch sequence={} expected={expected}",
+                        self.first
+                    ),
+                    Some(expected),
+                )
+            }
             (ErrorCode::OutOfOrderSequenceNumber, Some(expected)) => Refusal::OutOfSequence(
                 format!(
                     "Klamm-Sequence counts the records that were written in this epoch, from 0 \

@@ -68,6 +68,9 @@ class Process:
 
     def halt(self):
         self._child.send_signal(signal.SIGSTOP)
+        # Its threads keep running until one of them has handled the signal.
+        if self.is_running():
+            os.waitid(os.P_PID, self._child.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def go_on(self):
         self._child.send_signal(signal.SIGCONT)

@@ -128,11 +128,13 @@ final class ShareGroupChecks {
             Report.same(List.of("early"), Kit.text(next(member)), "records of the new partition");
             member.commitSync();
         }
+        awaitEmpty("offsets");
         Kit.get(Kit.ADMIN.alterShareGroupOffsets("offsets", Map.of(partition, 7L)).all());
         Report.same(3L, info("offsets", topic).lag().orElseThrow(), "lag");
         try (var member = member("offsets", topic)) {
             Report.same(List.of(7L, 8L, 9L), offsets(next(member)), "records after the change");
         }
+        awaitEmpty("offsets");
         Kit.get(Kit.ADMIN.deleteShareGroupOffsets("offsets", Set.of(topic)).all());
         Report.same(-1L, start("offsets", topic), "start");
         Kit.get(Kit.ADMIN.deleteShareGroups(List.of("offsets")).all());
@@ -229,6 +231,17 @@ final class ShareGroupChecks {
     }
 
     /** The state of a topic's first partition; null if there is none. */
+    /** A consumer that closes while its coordinator moves does not say goodbye again, so its session has to end. */
+    private static void awaitEmpty(String group) throws InterruptedException {
+        Report.await("the group is empty", () -> {
+            try {
+                return Kit.ADMIN.describeShareGroups(List.of(group)).all().get().get(group).members().isEmpty();
+            } catch (java.util.concurrent.ExecutionException | InterruptedException moving) {
+                return false;
+            }
+        });
+    }
+
     private static SharePartitionOffsetInfo info(String group, String topic) {
         try {
             var offsets = Kit.ADMIN.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec()));

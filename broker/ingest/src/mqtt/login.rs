@@ -42,7 +42,7 @@ pub(super) async fn log_in(
                 Ok(connect) => match identify(intake, &connect, &peer).await {
                     Ok(device) => {
                         // The client has given up waiting, and may be connected elsewhere. That must not be taken over.
-                        if wire.is_abandoned() {
+                        if wire.is_abandoned().await {
                             return None;
                         }
                         let terms = Terms::of(&connect, intake, &device);

@@ -65,7 +65,9 @@ impl Wire {
     }
 
     /// Whether the client has closed the connection, and nothing is left to be read.
-    pub(super) fn is_abandoned(&mut self) -> bool {
+    pub(super) async fn is_abandoned(&mut self) -> bool {
+        // A new socket is read before the runtime has polled its events, and only those announce its end.
+        tokio::task::yield_now().await;
         self.input.is_empty() && self.read().now_or_never().is_some_and(|read| read.is_err())
     }
 

@@ -7,7 +7,7 @@ import urllib.request
 
 from confluent_kafka.admin import AdminClient
 
-from runner.programs import attempt, binary, eventually
+from runner.programs import attempt, binary, environment, eventually
 
 from .process import Process, free_port
 from .records import QUIET
@@ -38,7 +38,7 @@ class Broker:
         return f"127.0.0.1:{self.port}"
 
     def start(self, **variables):
-        words = ["env", *(f"{name}={value}" for name, value in variables.items()), binary(), "serve"]
+        words = [binary(), "serve"]
         own = {
             "listeners": f"PLAINTEXT://{self.address}",
             "klamm.admin.listener": f"127.0.0.1:{self.admin_port}",
@@ -51,7 +51,7 @@ class Broker:
             data = own["log.dirs"]
             mount = f"mkdir -p {data} && mount -t tmpfs -o size={self.disk_mebibytes}m tmpfs {data}"
             words = ["unshare", "--mount", "--map-root-user", "sh", "-c", f'{mount} && exec "$@"', "sh", *words]
-        self.process = Process(words, self.directory / "log")
+        self.process = Process(words, self.directory / "log", env=environment(**variables))
         self.process.wait_for(self.port)
 
     def kill(self):

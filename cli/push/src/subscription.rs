@@ -30,7 +30,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(2);
 /// The unfinished records of all partitions. One is no longer read when it has more than its share.
 const BUFFER_BYTES: usize = 32 << 20;
 const SHARE_BYTES_MIN: usize = 256 << 10;
-/// What any partition may have while half of the buffer is free, so that one large record that fails does not stop it.
+/// Minimum limit per partition while the buffer is at most half full, so that a large failing record cannot pause it.
 const BORROWED_BYTES_MAX: usize = 4 << 20;
 
 /// When a paused partition is read again.
@@ -146,7 +146,8 @@ impl Delivery<'_> {
                 _ = &mut *stopped => return Ok(()),
                 _ = ticks.tick() => {
                     self.commit();
-                    self.ask_other_members(); self.regulate(Resume::BelowLimit);
+                    self.ask_other_members();
+                    self.regulate(Resume::BelowLimit);
                     self.status.publish(&self.dispatcher);
                 }
                 Some(completion) = self.running.next() => self.complete(completion),

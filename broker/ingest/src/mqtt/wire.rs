@@ -27,7 +27,7 @@ pub(super) struct Wire {
     socket: Box<dyn Socket>,
     input: BytesMut,
     output: Vec<u8>,
-    /// Whether the client has closed its socket. Packets that it has sent before can still be unread.
+    /// Whether the client has reset the connection. The receive buffer may still hold packets.
     is_reset: bool,
     pub(super) version: Version,
     /// The largest packet that the client takes.

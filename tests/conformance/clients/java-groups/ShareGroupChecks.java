@@ -230,7 +230,6 @@ final class ShareGroupChecks {
         return records.stream().map(ConsumerRecord::offset).toList();
     }
 
-    /** The state of a topic's first partition; null if there is none. */
     /** A consumer that closes while its coordinator moves does not say goodbye again, so its session has to end. */
     private static void awaitEmpty(String group) throws InterruptedException {
         Report.await("the group is empty", () -> {
@@ -242,6 +241,7 @@ final class ShareGroupChecks {
         });
     }
 
+    /** The state of a topic's first partition; null if there is none. */
     private static SharePartitionOffsetInfo info(String group, String topic) {
         try {
             var offsets = Kit.ADMIN.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec()));

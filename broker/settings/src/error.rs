@@ -7,6 +7,8 @@ use klamm_identity::providers::ProviderError;
 use klamm_metadata::ConfigError;
 use klamm_properties::PropertiesError;
 
+use crate::QuorumError;
+
 /// Why the broker does not start with the given settings.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum SettingsError {
@@ -51,6 +53,9 @@ pub enum SettingsError {
         /// The reason, and what to do.
         reason: String,
     },
+    /// Kafka's settings describe a cluster that Klamm cannot form.
+    #[error(transparent)]
+    Quorum(#[from] QuorumError),
     /// A reference to a secret cannot be resolved.
     #[error(transparent)]
     Provider(#[from] ProviderError),

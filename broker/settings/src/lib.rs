@@ -26,6 +26,7 @@ pub mod logging;
 mod memory;
 mod page;
 mod push;
+mod quorum;
 mod registry;
 mod resolve;
 mod scope;
@@ -45,6 +46,7 @@ pub use klamm_identity::tls::ClientTls;
 pub use memory::MemoryBudget;
 pub use page::settings_page;
 pub use push::PushConfig;
+pub use quorum::QuorumError;
 pub use registry::{RegistryConfig, RegistryServer};
 use resolve::checked_log_level;
 pub use security::{
@@ -68,6 +70,8 @@ pub struct Settings {
     given: Arc<Configs>,
     /// Environment variables that look like settings but are not.
     ignored: Arc<[String]>,
+    /// What was noticed while the settings were gathered.
+    warnings: Arc<[String]>,
 }
 
 static NOTHING: Configs = Configs::new();
@@ -79,7 +83,7 @@ impl BrokerConfig {
     /// Some setting is wrong. The message says what to change; the process should not start.
     pub fn load(sources: &Sources) -> Result<Self, SettingsError> {
         let GatheredSettings {
-            given,
+            mut given,
             written,
             ignored,
         } = sources.gather()?;
@@ -87,9 +91,23 @@ impl BrokerConfig {
             let checked = BROKER_SETTINGS.check("broker", key, value);
             checked.map_err(|error| error::as_written(error, value, written.get(key)))?;
         }
+        let mut warnings = Vec::new();
+        match quorum::derived_settings(&given) {
+            Ok(derived) => given = derived.into_iter().chain(given).collect(),
+            // Earlier versions ignored these settings, and their brokers have to keep starting.
+            Err(error)
+                if source::log_dirs(&given)
+                    .iter()
+                    .any(|dir| source::has_own_data(dir)) =>
+            {
+                warnings.push(format!("this broker continues alone: {error}"))
+            }
+            Err(error) => return Err(error.into()),
+        }
         let settings = Settings {
             given: Arc::new(given),
             ignored: ignored.into(),
+            warnings: warnings.into(),
         };
         let config = resolve::resolve(&settings, settings.at_start())?;
         scope::check(&config)?;
@@ -171,6 +189,7 @@ impl BrokerConfig {
         let mut warnings: Vec<_> = given
             .filter_map(|key| self.why_without_effect(key))
             .collect();
+        warnings.extend_from_slice(&self.settings.warnings);
         if !self.settings.ignored.is_empty() {
             warnings.push(format!(
                 "environment variables that are not settings of Klamm are ignored: {}",

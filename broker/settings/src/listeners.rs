@@ -50,10 +50,34 @@ impl Protocol {
 
 /// The parts of `NAME://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Endpoint {
-    name: String,
-    host: String,
-    port: u16,
+pub(super) struct Endpoint {
+    pub(super) name: String,
+    pub(super) host: String,
+    pub(super) port: u16,
+}
+
+impl Endpoint {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (name, address) = text.trim().split_once("://")?;
+        let (host, port) = host_and_port(address)?;
+        let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
+        if name.is_empty() || !name.chars().all(is_name) {
+            return None;
+        }
+        Some(Self {
+            name: name.to_ascii_uppercase(),
+            host: host.to_owned(),
+            port,
+        })
+    }
+
+    /// As `host:port`.
+    pub(super) fn address(&self) -> String {
+        match self.host.contains(':') {
+            true => format!("[{}]:{}", self.host, self.port),
+            false => format!("{}:{}", self.host, self.port),
+        }
+    }
 }
 
 impl ListenerSettings<'_> {
@@ -118,7 +142,7 @@ impl ListenerSettings<'_> {
                 setting,
                 text: text.clone(),
             };
-            let endpoint = parse(text).ok_or_else(malformed)?;
+            let endpoint = Endpoint::parse(text).ok_or_else(malformed)?;
             let is_name = |name: &String| name.eq_ignore_ascii_case(&endpoint.name);
             if self.of_controllers.iter().any(is_name) {
                 continue;
@@ -184,20 +208,6 @@ pub(super) fn host_and_port(address: &str) -> Option<(&str, u16)> {
         None => host,
     };
     Some((host, port.parse().ok()?))
-}
-
-fn parse(text: &str) -> Option<Endpoint> {
-    let (name, address) = text.trim().split_once("://")?;
-    let (host, port) = host_and_port(address)?;
-    let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    if name.is_empty() || !name.chars().all(is_name) {
-        return None;
-    }
-    Some(Endpoint {
-        name: name.to_ascii_uppercase(),
-        host: host.to_owned(),
-        port,
-    })
 }
 
 #[cfg(test)]

@@ -513,7 +513,7 @@ fn is_loopback(host: &str) -> bool {
 }
 
 /// The host name that a broker advertises if it listens on every address, as in Kafka.
-fn machine_name() -> String {
+pub(crate) fn machine_name() -> String {
     rustix::system::uname()
         .nodename()
         .to_string_lossy()

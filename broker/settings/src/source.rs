@@ -204,6 +204,38 @@ impl Sources {
     }
 }
 
+/// The entries of a list as it was given.
+pub(crate) fn entries<'a>(
+    given: &'a Configs,
+    setting: &str,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let parts = given
+        .get(setting)
+        .into_iter()
+        .flat_map(|list| list.split(','));
+    parts.map(str::trim).filter(|entry| !entry.is_empty())
+}
+
+/// The log directories, before the settings are resolved.
+pub(crate) fn log_dirs(given: &Configs) -> Vec<&Path> {
+    if given.contains_key("log.dirs") {
+        return entries(given, "log.dirs").map(Path::new).collect();
+    }
+    let default = || BROKER_SETTINGS.get("log.dir")?.default;
+    given
+        .get("log.dir")
+        .map(|dir| dir.trim())
+        .or_else(default)
+        .into_iter()
+        .map(Path::new)
+        .collect()
+}
+
+/// Whether a broker of Klamm has used this directory.
+pub(crate) fn has_own_data(log_dir: &Path) -> bool {
+    log_dir.join("klamm.journal").exists()
+}
+
 /// A name and its value, with the number of their line.
 type Line = (String, String, usize);
 

@@ -25,6 +25,7 @@ fn load(pairs: &[(&str, &str)]) -> Result<BrokerConfig, String> {
 mod memory;
 mod prefixes;
 mod providers;
+mod quorum;
 mod security;
 
 #[test]
@@ -154,7 +155,7 @@ fn settings_for_kafka_work_with_warnings_for_those_without_effect() {
             .iter()
             .any(|w| w.starts_with(&format!("{name} has no effect")))
     };
-    for name in ["process.roles", "num.io.threads", "zookeeper.connect"] {
+    for name in ["num.io.threads", "zookeeper.connect"] {
         assert!(warned(name), "{name}: {warnings:?}");
     }
     assert!(!warned("log.dirs"));

@@ -11,6 +11,7 @@ use klamm_metadata::Configs;
 
 use crate::BROKER_SETTINGS;
 use crate::scope::MECHANISMS;
+use crate::source::entries;
 
 /// Bitnami's Kafka image puts this before the name of each setting.
 const BEFORE_SETTINGS_OF_BITNAMI: &str = "CFG_";
@@ -51,10 +52,7 @@ fn swapped(name: &str) -> String {
 
 /// The names in a list of names or of listeners, in lower case.
 pub(super) fn names_in(settings: &Configs, setting: &str) -> Vec<String> {
-    let entries = settings
-        .get(setting)
-        .into_iter()
-        .flat_map(|list| list.split(','));
-    let names = entries.map(|entry| entry.split_once("://").map_or(entry, |(name, _)| name));
+    let names = entries(settings, setting)
+        .map(|entry| entry.split_once("://").map_or(entry, |(name, _)| name));
     names.map(|name| name.trim().to_lowercase()).collect()
 }

@@ -62,7 +62,6 @@ pub(super) const ROWS: &[Setting] = &[
     gone("port", LISTENERS),
     gone("advertised.host.name", LISTENERS),
     gone("advertised.port", LISTENERS),
-    absent("process.roles", CONTROLLER),
     absent("zookeeper.*", ZOOKEEPER),
     absent("control.plane.listener.name", CONTROLLER),
     absent("controller.quorum.*", CONTROLLER),

@@ -7,6 +7,15 @@ use super::{boolean, int, long, string, unset};
 pub(super) const ROWS: &[Setting] = &[
     setting("klamm.seed.brokers", Kind::List, Some(""))
         .says("Addresses of other brokers of the cluster: `host:port` of their `klamm.peer.listener`, separated by commas. The broker's own address may be included, so that all brokers can use the same list. Names are resolved again at each attempt, and one name may stand for several brokers. Empty: the broker is a cluster of its own and opens no peer listener."),
+    unset("controller.quorum.voters", Kind::String)
+        .internal()
+        .says("Kafka's list of `ID@host:port`. Unless `klamm.seed.brokers` is set, several entries [form a cluster](docker.md#several-brokers) through their controller listeners."),
+    unset("controller.quorum.bootstrap.servers", Kind::String)
+        .internal()
+        .says("The same as a list of `host:port`."),
+    unset("process.roles", Kind::String)
+        .internal()
+        .says("Every node of Klamm has both of Kafka's roles. Unless `klamm.seed.brokers` is set, a new node with only one of them is refused."),
     string("klamm.peer.listener", ":9192")
         .valid(ValidValues::NonEmpty)
         .says("Where the broker listens for other brokers, as `host:port`. An empty host means all addresses, port 0 any free port. Opened only if `klamm.seed.brokers` is set. Connections are encrypted and authenticated if `klamm.cluster.secret` is set; otherwise use a network that only brokers can reach."),

@@ -27,7 +27,7 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::NonEmpty)
         .says("Data directory, if `log.dirs` is not set. (Kafka's default is in `/tmp`.)"),
     setting("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"))
-        .says("Where the broker listens for clients: `NAME://host:port`, separated by commas. An empty host or 0.0.0.0 means all addresses, port 0 any free port. (Kafka listens on all addresses by default.) A listener named in `controller.listener.names` is not opened."),
+        .says("Where the broker listens for clients: `NAME://host:port`, separated by commas. An empty host or 0.0.0.0 means all addresses, port 0 any free port. (Kafka listens on all addresses by default.) A listener named in `controller.listener.names` serves no clients."),
     unset("advertised.listeners", Kind::List)
         .says("Addresses that clients connect to, in the same form and with the same names as `listeners`, which is the default. Clients have to be able to reach them."),
     setting(
@@ -37,7 +37,7 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .says("Security protocol of each listener name, as `NAME:PROTOCOL` pairs."),
     setting("controller.listener.names", Kind::List, Some(""))
-        .says("Listeners for Kafka's controllers. They are not opened, because Klamm needs none."),
+        .says("Listeners for Kafka's controllers. They serve no clients. With several `controller.quorum.voters`, the first is the default of `klamm.peer.listener`."),
     string("security.inter.broker.protocol", "PLAINTEXT")
         .ignored("klamm.cluster.secret encrypts the connections between brokers")
         .says("Security protocol between brokers."),

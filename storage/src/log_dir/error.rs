@@ -36,6 +36,12 @@ pub enum LogDirError {
         /// How this was recognized.
         reason: String,
     },
+    /// The directory was written by Apache Kafka.
+    #[error("the directory has Apache Kafka's data, which Klamm has left unchanged: use an empty directory or volume, and copy the topics from a running Kafka with `klamm mirror`, see docs/migration.md path={}", path.display())]
+    OfKafka {
+        /// The directory.
+        path: PathBuf,
+    },
     /// A file in the directory is malformed.
     #[error("malformed file: {reason} path={}", path.display())]
     Damaged {

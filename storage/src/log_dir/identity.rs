@@ -34,11 +34,30 @@ impl LogDir {
         let Some(bytes) = disk::if_exists(read)? else {
             return Ok(None);
         };
+        if is_of_kafka(disk, path)? {
+            return Err(LogDirError::OfKafka {
+                path: path.to_owned(),
+            });
+        }
         match checkpoint::decode_identity(&klamm_properties::decode(&bytes)) {
             Ok(identity) => Ok(Some(identity)),
             Err(reason) => Err(LogDirError::Damaged { path: file, reason }),
         }
     }
+}
+
+/// Apache Kafka's directories have the same identity file and checkpoints, but none of Klamm's own files.
+fn is_of_kafka(disk: &dyn Disk, path: &Path) -> Result<bool, DiskError> {
+    let entries = disk.list(path)?;
+    let has_checkpoints = entries
+        .iter()
+        .any(|entry| entry.name.ends_with("checkpoint"));
+    Ok(has_checkpoints && !entries.iter().any(|entry| entry.name.starts_with("klamm.")))
+}
+
+fn has_journal(disk: &dyn Disk, path: &Path) -> Result<bool, DiskError> {
+    let journal = disk.open(&path.join(JOURNAL_FILE), OpenMode::Existing);
+    Ok(disk::if_exists(journal)?.is_some())
 }
 
 /// Checks that a directory is new or belongs to this broker. Writes nothing. Returns the owner;
@@ -53,9 +72,7 @@ pub(super) fn check(
         return Ok(None);
     };
     check_owner(path, &found, expected)?;
-    // Apache Kafka's directories have the same identity file, but no journal.
-    let journal = disk.open(&path.join(JOURNAL_FILE), OpenMode::Existing);
-    if disk::if_exists(journal)?.is_none() {
+    if !has_journal(disk, path)? {
         return Err(LogDirError::ForeignDirectory {
             path: path.to_owned(),
             reason: format!("it has no {JOURNAL_FILE}"),

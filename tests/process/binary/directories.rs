@@ -75,6 +75,16 @@ fn a_directory_with_other_files_is_refused_and_not_changed() {
         ],
         &["not a log directory of Klamm", "klamm.journal"],
     );
+    let with_zookeeper = "version=0\nbroker.id=7\n";
+    for identity in [of_kafka, with_zookeeper] {
+        check(
+            &[
+                ("meta.properties", identity),
+                ("recovery-point-offset-checkpoint", "0\n0\n"),
+            ],
+            &["Apache Kafka's data", "klamm mirror"],
+        );
+    }
     check(
         &[("meta.properties", "cluster.id=\0\0")],
         &["meta.properties"],

@@ -21,8 +21,10 @@ FROM --platform=$BUILDPLATFORM rust:1.95-bookworm AS files
 # The certificate authorities that are trusted for S3 and schema registries.
 RUN install -D --mode 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
     && install -D --mode 0644 /usr/share/doc/ca-certificates/copyright /image/usr/share/licenses/ca-certificates/copyright \
-    # An empty volume gets the owner of the folder where it is mounted.
-    && install --directory --owner 10001 --group 10001 --mode 0750 /image/data
+    # An empty volume gets the mode of the folder where it is mounted, and the container may run as any user.
+    # All but the first two are where Compose files for Kafka's images mount theirs.
+    && cd /image && install --directory --mode 1777 data tmp tmp/kafka-logs tmp/kraft-combined-logs \
+        var/lib/kafka var/lib/kafka/data bitnami bitnami/kafka bitnami/kafka/data
 
 FROM scratch
 COPY --from=files /image/ /
@@ -39,9 +41,8 @@ LABEL org.opencontainers.image.title="Klamm" \
 USER 10001:10001
 VOLUME /data
 EXPOSE 9092
-# Docker's default stop signal, SIGTERM, stops a broker cleanly.
-ENV KLAMM_LISTENERS=PLAINTEXT://0.0.0.0:9092 \
-    KLAMM_LOG_DIRS=/data
+# Makes the broker read KAFKA_*, and gives it defaults for listeners and log.dirs. Variables for these would override a file.
+ENV KLAMM_IMAGE_ROOT=/
 # Asks the admin port at 127.0.0.1:9644, or at KLAMM_ADMIN. The start period leaves time to catch up.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5m --retries=3 \
     CMD ["/usr/bin/klamm", "cluster", "health", "--self"]

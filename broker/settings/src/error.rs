@@ -56,6 +56,14 @@ pub enum SettingsError {
     /// Kafka's settings describe a cluster that Klamm cannot form.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
+    /// A variable has a meaning in Bitnami's image that it cannot have here.
+    #[error("this would not work as in Bitnami's image: {remedy} given_in={variable}")]
+    OfBitnami {
+        /// The environment variable.
+        variable: String,
+        /// What to do instead.
+        remedy: &'static str,
+    },
     /// A reference to a secret cannot be resolved.
     #[error(transparent)]
     Provider(#[from] ProviderError),

@@ -19,6 +19,7 @@ use klamm_metadata::setting::{CONNECTION_LIMITS, Setting, SupportLevel};
 use klamm_metadata::{BrokerLayers, ConfigSource, Configs, MetadataImage, ResourceKind};
 use klamm_model::BrokerId;
 mod error;
+mod image;
 mod ingest;
 mod initial_users;
 mod listeners;
@@ -86,12 +87,13 @@ impl BrokerConfig {
             mut given,
             written,
             ignored,
+            mut warnings,
         } = sources.gather()?;
         for (key, value) in &given {
             let checked = BROKER_SETTINGS.check("broker", key, value);
             checked.map_err(|error| error::as_written(error, value, written.get(key)))?;
         }
-        let mut warnings = Vec::new();
+
         match quorum::derived_settings(&given) {
             Ok(derived) => given = derived.into_iter().chain(given).collect(),
             // Earlier versions ignored these settings, and their brokers have to keep starting.

@@ -29,6 +29,7 @@ There are three ways to set them. Later ones win:
 The broker does not start with an unknown name, a value out of range, or a contradiction, and says
 what to change. It ignores, and logs, variables that container platforms set for services named
 klamm (`KLAMM_PORT`, `KLAMM_0_SERVICE_HOST`) and those of Kafka's images, such as `KLAMM_HEAP_OPTS`.
+The [image](docker.md#settings) also reads the variables `KAFKA_*`.
 
 **When** says when a change takes effect: *at start*, or *at once* if it is made while the broker
 runs, for one broker or for all (`kafka-configs --alter --entity-type brokers`). *At once for a

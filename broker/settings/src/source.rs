@@ -16,14 +16,15 @@ use std::path::{Path, PathBuf};
 use klamm_identity::providers;
 use klamm_metadata::Configs;
 
-use super::{BROKER_SETTINGS, SettingsError, UnknownSetting, table, variables};
+use super::{BROKER_SETTINGS, SettingsError, UnknownSetting, variables};
+use crate::image::{self, Image, KafkaVariables};
 
 /// The places where settings are given.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
     /// A properties file. The other sources override it.
     pub file: Option<PathBuf>,
-    /// Names and values of environment variables. Those without the prefix `KLAMM_` are ignored.
+    /// Names and values of environment variables. Outside the image, only those with the prefix `KLAMM_` count.
     pub environment: Vec<(String, String)>,
     /// Names and values from the command line. They override the other sources.
     pub set: Vec<(String, String)>,
@@ -64,8 +65,9 @@ pub(super) struct GatheredSettings {
     pub(super) given: Configs,
     /// The same with the values as they were written, which may refer to secrets.
     pub(super) written: Configs,
-    /// Variables with the prefix `KLAMM_` that belong to other programs, and security settings with `KAFKA_`.
+    /// Variables with the prefix `KLAMM_` that belong to other programs, and those of Kafka that are not read.
     pub(super) ignored: Vec<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 /// The process's environment, without variables that are not UTF-8.
@@ -84,6 +86,8 @@ struct MergedSources<'a> {
     secrets: BTreeMap<String, (&'a str, &'a str)>,
     ignored: Vec<String>,
     unknown: Vec<UnknownSetting>,
+    /// Whether `KLAMM_LOG_DIRS` or the command line names the log directories.
+    has_own_log_dirs: bool,
 }
 
 impl MergedSources<'_> {
@@ -104,7 +108,10 @@ impl MergedSources<'_> {
 impl Sources {
     /// Collects the given settings under their own names. Checks the names, but not the values.
     pub(super) fn gather(&self) -> Result<GatheredSettings, SettingsError> {
-        let file = self.file.as_deref().map_or(Ok(Vec::new()), read)?;
+        let file = self
+            .settings_file()
+            .as_deref()
+            .map_or(Ok(Vec::new()), read)?;
         let merged = self.merge(&file, &self.names(&file)?)?;
         if !merged.unknown.is_empty() {
             return Err(SettingsError::Unknown(merged.unknown));
@@ -114,10 +121,41 @@ impl Sources {
             let secret = self.secret(&setting, variable, file)?;
             given.insert(setting, secret);
         }
+        let mut warnings = Vec::new();
+        if let Some(image) = self.image() {
+            Image::add_default_listener(&mut given);
+            if !merged.has_own_log_dirs {
+                warnings.extend(image.choose_log_dir(&mut given));
+            }
+        }
         Ok(GatheredSettings {
             given,
             written: merged.written,
             ignored: merged.ignored,
+            warnings,
+        })
+    }
+
+    fn image(&self) -> Option<Image<'_>> {
+        Image::of(&self.environment)
+    }
+
+    fn settings_file(&self) -> Option<PathBuf> {
+        self.file.clone().or_else(|| self.image()?.settings_file())
+    }
+
+    /// Outside the image, they belong to other programs.
+    fn kafka_variables(&self) -> Result<KafkaVariables, SettingsError> {
+        if let Some(image) = self.image() {
+            return image.kafka_variables(&self.environment);
+        }
+        let names = self.environment.iter().map(|(variable, _)| variable);
+        Ok(KafkaVariables {
+            ignored: names
+                .filter(|variable| is_setting_of_kafka(variable))
+                .cloned()
+                .collect(),
+            ..KafkaVariables::default()
         })
     }
 
@@ -139,18 +177,24 @@ impl Sources {
 
     fn merge(&self, file: &[Line], names: &[String]) -> Result<MergedSources<'_>, SettingsError> {
         let mut merged = MergedSources::default();
-        let path = self.file.as_deref().unwrap_or(Path::new("")).display();
+        let path = self.settings_file().unwrap_or_default();
         for (key, value, line) in file {
-            merged.insert(key, value, || format!("{path}:{line}"));
+            merged.insert(key, value, || format!("{}:{line}", path.display()));
         }
+        let of_kafka = self.kafka_variables()?;
+        merged.written.extend(of_kafka.settings);
+        if let Some(listeners) = of_kafka.default_listeners {
+            merged
+                .written
+                .entry("listeners".to_owned())
+                .or_insert(listeners);
+        }
+        merged.ignored = of_kafka.ignored;
         for (variable, value) in &self.environment {
             let Some(rest) = variable.strip_prefix(PREFIX) else {
-                merged
-                    .ignored
-                    .extend(is_security_of_kafka(variable).then(|| variable.clone()));
                 continue;
             };
-            if OF_THE_CLIENT.contains(&rest) {
+            if OF_THE_CLIENT.contains(&rest) || variable == image::ROOT_VARIABLE {
                 continue;
             }
             if is_of_a_service(rest, value) || is_of_an_image(rest) {
@@ -163,6 +207,7 @@ impl Sources {
             };
             let setting_of = |rest| variables::setting_of(rest, names).map_err(ambiguous);
             let setting = setting_of(rest)?;
+            merged.has_own_log_dirs |= setting == "log.dirs";
             let in_file = rest.strip_suffix(OF_FILE).map(setting_of).transpose()?;
             // Only secrets can be in files.
             let is_secret =
@@ -176,6 +221,7 @@ impl Sources {
         }
         for (key, value) in &self.set {
             merged.secrets.remove(key);
+            merged.has_own_log_dirs |= key == "log.dirs";
             merged.insert(key, value, || "--set".to_owned());
         }
         Ok(merged)
@@ -286,7 +332,7 @@ fn read_bytes(path: &Path, max: u64, kind: &str) -> std::io::Result<Vec<u8>> {
 
 /// Kubernetes, and Docker for linked containers, announce each service in variables of these forms.
 /// The name of the service comes first: `KLAMM_ADMIN_PORT` belongs to one named `klamm-admin`.
-fn is_of_a_service(rest: &str, value: &str) -> bool {
+pub(crate) fn is_of_a_service(rest: &str, value: &str) -> bool {
     if rest.contains("LISTENER_NAME_") {
         return false;
     }
@@ -304,17 +350,13 @@ fn is_of_a_service(rest: &str, value: &str) -> bool {
         || rest.starts_with("SERVICE_")
 }
 
-/// Whether a variable is a security setting in Kafka's images, whose prefix was left as it was.
-fn is_security_of_kafka(variable: &str) -> bool {
-    let setting = variable
-        .strip_prefix("KAFKA_")
-        .and_then(|rest| variables::setting_of(rest, &[]).ok());
-    setting
-        .and_then(|name| BROKER_SETTINGS.get(&name))
-        .is_some_and(table::is_security)
+/// Whether a variable is a setting in Kafka's images, whose prefix was left as it was.
+fn is_setting_of_kafka(variable: &str) -> bool {
+    let setting = variable.strip_prefix("KAFKA_").map(variables::spelled_out);
+    setting.is_some_and(|name| BROKER_SETTINGS.get(&name).is_some())
 }
 
-fn is_of_an_image(rest: &str) -> bool {
+pub(crate) fn is_of_an_image(rest: &str) -> bool {
     OF_IMAGES.contains(&rest) || rest.ends_with("_OPTS")
 }
 

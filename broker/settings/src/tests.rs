@@ -22,6 +22,7 @@ fn load(pairs: &[(&str, &str)]) -> Result<BrokerConfig, String> {
     BrokerConfig::load(&sources(pairs)).map_err(|error| error.to_string())
 }
 
+mod image;
 mod memory;
 mod prefixes;
 mod providers;

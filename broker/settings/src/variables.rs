@@ -14,16 +14,12 @@ use crate::scope::MECHANISMS;
 use crate::source::entries;
 
 /// Bitnami's Kafka image puts this before the name of each setting.
-const BEFORE_SETTINGS_OF_BITNAMI: &str = "CFG_";
+pub(super) const BEFORE_SETTINGS_OF_BITNAMI: &str = "CFG_";
 
 /// The setting for a variable without its prefix `KLAMM_`. `names` are those of the listeners and
 /// providers. Fails with two of them if the variable fits both.
 pub(super) fn setting_of(variable: &str, names: &[String]) -> Result<String, [String; 2]> {
-    let variable = variable
-        .strip_prefix(BEFORE_SETTINGS_OF_BITNAMI)
-        .unwrap_or(variable);
-    let dotted = variable.to_lowercase().replace('_', ".");
-    let key = dotted.replace("...", "-").replace("..", "_");
+    let key = spelled_out(variable);
     let exists = |part: &str| MECHANISMS.contains(&part) || names.iter().any(|name| name == part);
     let parts = key.split('.').map(|part| {
         let old = swapped(part);
@@ -39,6 +35,15 @@ pub(super) fn setting_of(variable: &str, names: &[String]) -> Result<String, [St
         Some(_) => ours,
         None => key,
     })
+}
+
+/// The setting that Kafka's images make of a variable without its prefix.
+pub(super) fn spelled_out(variable: &str) -> String {
+    let variable = variable
+        .strip_prefix(BEFORE_SETTINGS_OF_BITNAMI)
+        .unwrap_or(variable);
+    let dotted = variable.to_lowercase().replace('_', ".");
+    dotted.replace("...", "-").replace("..", "_")
 }
 
 fn swapped(name: &str) -> String {

@@ -1,0 +1,128 @@
+//! Settings in the container image.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests make the files of a container"
+)]
+
+use std::path::PathBuf;
+
+use super::*;
+
+struct Container(tempfile::TempDir);
+
+impl Container {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn with_file(self, name: &str, text: &str) -> Self {
+        std::fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        std::fs::write(self.path(name), text).unwrap();
+        self
+    }
+
+    fn load(&self, variables: &[(&str, &str)]) -> Result<BrokerConfig, SettingsError> {
+        let root = [("KLAMM_IMAGE_ROOT", self.0.path().to_str().unwrap())];
+        let environment = sources(&[&root, variables].concat()).set;
+        BrokerConfig::load(&Sources {
+            environment,
+            ..Sources::default()
+        })
+    }
+
+    fn setting(&self, name: &str, variables: &[(&str, &str)]) -> String {
+        self.load(variables).unwrap().settings.given()[name].clone()
+    }
+}
+
+#[test]
+fn each_source_overrides_those_before_it() {
+    let container = Container::new();
+    assert_eq!(
+        container.setting("listeners", &[]),
+        "PLAINTEXT://0.0.0.0:9092"
+    );
+    let container = container.with_file(
+        "mnt/shared/config/server.properties",
+        "listeners=PLAINTEXT://:1",
+    );
+    let mut variables = vec![("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:5")];
+    assert_eq!(container.setting("listeners", &variables), "PLAINTEXT://:1");
+    for (name, value) in [
+        ("KAFKA_LISTENERS", "PLAINTEXT://:2"),
+        ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:3"),
+        ("KLAMM_LISTENERS", "PLAINTEXT://:4"),
+    ] {
+        variables.insert(0, (name, value));
+        assert_eq!(container.setting("listeners", &variables), value);
+    }
+}
+
+#[test]
+fn only_the_variable_of_apache_and_confluent_gives_listeners_their_advertised_ports() {
+    for (prefix, port) in [("KAFKA", 29092), ("KAFKA_CFG", 9092), ("KLAMM", 9092)] {
+        let variable = format!("{prefix}_ADVERTISED_LISTENERS");
+        let config = Container::new().load(&[(&variable, "PLAINTEXT://kafka:29092")]);
+        assert_eq!(config.unwrap().listeners[0].port, port);
+    }
+}
+
+#[test]
+fn records_go_to_the_volume_that_is_mounted_for_kafka() {
+    for (volume, expected) in [
+        ("/tmp", "data"),
+        ("/bitnami/kafka/config", "data"),
+        ("/bitnami", "bitnami/kafka/data"),
+        ("/var/lib/kafka/data", "var/lib/kafka/data"),
+    ] {
+        let table = format!(
+            "1 0 0:1 / / rw - overlay overlay rw\n2 1 8:1 /v {volume} rw - ext4 /dev/a rw\n"
+        );
+        let container = Container::new().with_file("proc/self/mountinfo", &table);
+        assert_eq!(
+            container.load(&[]).unwrap().identity.log_dirs,
+            [container.path(expected)]
+        );
+    }
+}
+
+#[test]
+fn the_records_of_an_earlier_image_stay_in_use() {
+    let container = Container::new().with_file("data/klamm.journal", "");
+    let config = container.load(&[("KAFKA_LOG_DIRS", "elsewhere")]).unwrap();
+    assert_eq!(config.identity.log_dirs, [container.path("data")]);
+    assert!(config.warnings()[0].contains("stays in use"));
+    assert_eq!(
+        container.setting("log.dirs", &[("KLAMM_LOG_DIRS", "elsewhere")]),
+        "elsewhere"
+    );
+}
+
+#[test]
+fn variables_of_other_programs_are_only_named() {
+    for variable in [
+        ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
+        ("KAFKA_SERVICE_HOST", "10.0.0.1"),
+        ("KAFKA_LOG_LEVEL", "loud"),
+        ("KAFKA_OPTS", "-Xmx1G"),
+    ] {
+        let warnings = Container::new().load(&[variable]).unwrap().warnings();
+        assert!(warnings[0].ends_with(variable.0), "{warnings:?}");
+    }
+}
+
+#[test]
+fn the_security_of_bitnami_is_not_dropped() {
+    for variable in [
+        "KAFKA_CLIENT_PASSWORDS_FILE",
+        "KAFKA_TLS_EXTERNAL_CLIENT_AUTH",
+        "KAFKA_CFG_SSL_KEYSTORE_LOCATION",
+    ] {
+        let error = Container::new().load(&[(variable, "x")]).unwrap_err();
+        assert!(matches!(error, SettingsError::OfBitnami { .. }), "{error}");
+    }
+}

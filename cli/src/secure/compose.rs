@@ -34,7 +34,8 @@ services:
 "
     );
     for member in members.iter() {
-        let (name, listener) = (members.name(member), member.client_listener());
+        let name = members.name(member);
+        let listener = member.client_listener();
         let _ = write!(
             text,
             "
@@ -45,10 +46,12 @@ services:
     restart: unless-stopped
     # Time for a clean shutdown.
     stop_grace_period: 1m
-    # As in the file, because variables of the image override it.
+    # As in the file, because earlier versions of the image override it.
     environment:
       KLAMM_LISTENERS: SASL_SSL://{listener}
       KLAMM_LOG_DIRS: {name}/data
+    # Once initial-users is deleted, Docker mounts an empty folder. That fails if the mount point of the file is still there.
+    tmpfs: /secured:mode=755
     volumes:
       - ./{name}:/secured/{name}
       - ./initial-users:/secured/initial-users:ro

@@ -17,7 +17,7 @@ use klamm_settings::{BrokerConfig, SettingsError, Sources, process_environment, 
 use klamm_table::FirehoseImport;
 use rustix::process::Signal;
 
-use crate::{bucket, catalog_client, https};
+use crate::{bucket, catalog_client, first_process, https};
 
 /// The parsed command line of the process.
 #[derive(Debug, Parser)]
@@ -98,6 +98,9 @@ pub(crate) enum CliError {
     /// The process for push delivery cannot talk to its broker.
     #[error("push delivery has failed: {0}")]
     Push(std::io::Error),
+    /// The first process of a container cannot start or signal its child.
+    #[error("cannot run the command in a child process: {0}")]
+    Child(std::io::Error),
     /// `--with-parent` failed: the process has ended or is not the parent.
     #[error("cannot end together with the process {parent}: {error}")]
     Parent {
@@ -117,6 +120,12 @@ impl Cli {
             Some(Command::Serve(arguments)) => serve(arguments),
             Some(Command::Settings) => print(&settings_page()),
             Some(Command::PushWorker) => klamm_push::run().map_err(CliError::Push),
+            Some(Command::Client(_)) if std::process::id() == 1 => {
+                match first_process::run_as_child() {
+                    Ok(code) => return code,
+                    Err(error) => Err(CliError::Child(error)),
+                }
+            }
             Some(Command::Client(command)) => {
                 return command.run(klamm_cli::BinaryHooks {
                     command_line: Self::command(),

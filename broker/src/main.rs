@@ -5,6 +5,7 @@ mod allocator;
 mod bucket;
 mod catalog_client;
 mod cli;
+mod first_process;
 mod https;
 mod tokens;
 

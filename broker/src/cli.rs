@@ -140,7 +140,7 @@ impl Cli {
             Err(error) => {
                 eprintln!("klamm: {error}");
                 if let CliError::Serve(error) = &error
-                    && let Some(remedy) = error.remedy_for_damage()
+                    && let Some(remedy) = error.remedy()
                 {
                     eprintln!("klamm: {remedy}");
                 }

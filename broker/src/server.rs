@@ -213,8 +213,22 @@ impl ServeError {
         )
     }
 
+    /// What the operator can do, if the message does not say so.
+    pub fn remedy(&self) -> Option<String> {
+        if let Self::LogDir(LogDirError::Disk(klamm_storage::DiskError::Io { source, .. })) = self
+            && source.kind() == io::ErrorKind::PermissionDenied
+        {
+            let user = rustix::process::geteuid().as_raw();
+            return Some(format!(
+                "the broker runs as user {user}: give it the directory (chown -R {user}), or run it as the directory's \
+                 owner (user: in Compose, fsGroup in Kubernetes)"
+            ));
+        }
+        self.remedy_for_damage().map(str::to_owned)
+    }
+
     /// What to do if files are damaged that the broker cannot start without, and cannot repair.
-    pub fn remedy_for_damage(&self) -> Option<&'static str> {
+    fn remedy_for_damage(&self) -> Option<&'static str> {
         let may_be_damage = match self {
             // A directory without its `meta.properties` misses itself.
             Self::LogDir(LogDirError::Missing { path, missing }) => path == missing,

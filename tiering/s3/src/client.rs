@@ -135,9 +135,16 @@ fn region(settings: &S3Settings) -> Option<String> {
         settings
             .endpoint
             .as_ref()
-            .map(|_| REGION_OF_OTHERS.to_owned())
+            .map(|_| region_in_environment().unwrap_or_else(|| REGION_OF_OTHERS.to_owned()))
     };
     settings.region.clone().or_else(of_others)
+}
+
+/// An endpoint may also be one of AWS, for a VPC or for FIPS, and those check the region.
+fn region_in_environment() -> Option<String> {
+    ["AWS_REGION", "AWS_DEFAULT_REGION"]
+        .into_iter()
+        .find_map(|name| std::env::var(name).ok().filter(|region| !region.is_empty()))
 }
 
 pub(crate) fn credentials(keys: &S3Keys) -> Credentials {

@@ -94,7 +94,7 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.archive.s3.endpoint", "")
         .says("Endpoint of an S3-compatible store: `http://` or `https://`, host and port. Empty: `AWS_ENDPOINT_URL`, or AWS."),
     string("klamm.archive.s3.region", "")
-        .says("Region of the bucket. Empty: taken from the environment, the profile or the machine."),
+        .says("Region of the bucket. Empty: taken from the environment, the profile or the machine; with an endpoint, from the environment, or else `us-east-1`."),
     string("klamm.archive.s3.path.style", "auto")
         .valid(ValidValues::OneOf(&["auto", "true", "false"]))
         .says("Whether requests name the bucket in the path instead of the host name. `auto` does if an endpoint is set."),

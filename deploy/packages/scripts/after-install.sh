@@ -10,6 +10,7 @@ if [ -d /run/systemd/system ]; then
     if systemctl --quiet is-active klamm.service 'klamm@*.service'; then
         echo "The broker still runs the previous version. Restart one broker at a time:"
         echo "  klamm cluster health --before-stop self --wait 10m && systemctl restart klamm"
+        echo "A single broker is unavailable meanwhile, and needs only the second command."
         exit 0
     fi
 fi

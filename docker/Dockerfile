@@ -26,6 +26,25 @@ RUN install -D --mode 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/cer
     && cd /image && install --directory --mode 1777 data tmp tmp/kafka-logs tmp/kraft-combined-logs \
         var/lib/kafka var/lib/kafka/data bitnami bitnami/kafka bitnami/kafka/data
 
+# The variant for Testcontainers and for commands that need a shell: `docker build --target dev`.
+FROM debian:bookworm-slim AS dev
+COPY --from=files /image/ /
+COPY --from=binary /klamm /usr/bin/klamm
+COPY --from=binary /LICENSE /THIRD-PARTY-LICENSES.txt /RUST-LICENSES.html /usr/share/licenses/klamm/
+# Testcontainers' modules call these scripts of Kafka's images, and edit some of them first.
+COPY docker/dev/run /etc/kafka/docker/run
+COPY --chown=10001:10001 docker/dev/ /etc/confluent/docker/
+COPY docker/dev/run /etc/confluent/docker/launch
+USER 10001:10001
+WORKDIR /tmp
+VOLUME /data
+EXPOSE 9092
+ENV KLAMM_IMAGE_ROOT=/
+# Node's module waits for this check.
+HEALTHCHECK --interval=1s --timeout=5s --retries=300 \
+    CMD ["/usr/bin/klamm", "cluster", "health", "--self"]
+CMD ["/etc/kafka/docker/run"]
+
 FROM scratch
 COPY --from=files /image/ /
 COPY --from=binary /klamm /usr/bin/klamm

@@ -44,6 +44,7 @@ pub(crate) const KCAT: Package = Package("kcat", "command -v kcat");
 pub(crate) const LOGGERS: Package =
     Package("rsyslog and syslog-ng", "test -f target/ci/loggers/done");
 pub(crate) const MAVEN: Package = Package("maven", "command -v mvn");
+pub(crate) const MMDEBSTRAP: Package = Package("mmdebstrap", "command -v mmdebstrap");
 pub(crate) const MOSQUITTO: Package = Package("mosquitto", "test -x /usr/sbin/mosquitto");
 pub(crate) const MOSQUITTO_CLIENTS: Package =
     Package("mosquitto-clients", "command -v mosquitto_pub");

@@ -5,8 +5,8 @@ use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages::{
     ARM64_COMPILER, CHROMIUM, CURL, EXT4, FAKETIME, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT,
-    LOGGERS, MAVEN, MOSQUITTO, MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OPENSSL, PIP, PROMTOOL, PYTHON,
-    Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
+    LOGGERS, MAVEN, MMDEBSTRAP, MOSQUITTO, MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OPENSSL, PIP,
+    PROMTOOL, PYTHON, Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
 };
 use crate::step::Lane::{Alone, Background, Main, Side};
 use crate::step::Scope::{Always, Full, Named, Short};
@@ -215,6 +215,12 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT])
         .uses(&[GO])
         .download("python3 tests/deploy/aws --list"),
+    step("docker", Full, Main, Tests("python3 tests/deploy/docker"))
+        .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL])
+        .uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO])
+        .download("python3 tests/deploy/docker --list"),
     step("kubernetes", Full, Main, Tests("python3 tests/deploy/kubernetes --jobs 2"))
         .what("the Helm chart creates, scales and upgrades a cluster under a real control plane")
         .after(BUILD_AND_S3)

@@ -33,6 +33,6 @@ metadata:
   name: {{ include "klamm.name" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ toJson $labels }}
-{{- /* A link to deploy/alarms.yml, which `helm package` follows. */}}
+{{- /* deploy/alarms.yml is a link to this file. Flux drops links, so the chart has none. */}}
 spec: {{- .Files.Get "alarms.yml" | nindent 2 }}
 {{- end }}

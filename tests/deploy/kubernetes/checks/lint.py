@@ -89,6 +89,10 @@ def test_a_package_has_its_version_and_the_alerts():
     assert found["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["image"].endswith("/klamm:7.8.9")
 
 
+def test_the_chart_has_no_links_which_flux_would_drop():
+    assert [file for file in CHART.rglob("*") if file.is_symlink()] == []
+
+
 def test_the_examples_of_the_manual_are_valid_values():
     examples = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
     assert examples

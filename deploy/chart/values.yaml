@@ -3,7 +3,7 @@
 image:
   # Required: where you have pushed Klamm's image.
   repository: ""
-  # Empty: the chart's app version.
+  # A tag, or a digest such as sha256:…. Empty: the chart's app version.
   tag: ""
   pullPolicy: IfNotPresent
   # Names of secrets.

@@ -93,6 +93,12 @@ def test_the_chart_has_no_links_which_flux_would_drop():
     assert [file for file in CHART.rglob("*") if file.is_symlink()] == []
 
 
+def test_the_tag_may_be_a_digest():
+    digest = "sha256:" + "0" * 64
+    pod = _pod(OFFLINE | {"image": {"repository": "registry.test/klamm", "tag": digest}})
+    assert pod["spec"]["containers"][0]["image"] == f"registry.test/klamm@{digest}"
+
+
 def test_the_examples_of_the_manual_are_valid_values():
     examples = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
     assert examples

@@ -56,13 +56,12 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels:
-        {{- include "klamm.release" $ | nindent 8 }}
-        app.kubernetes.io/component: hook
+      labels: {{ merge (dict "app.kubernetes.io/component" "hook") (include "klamm.release" $ | fromYaml) $.Values.podLabels | toJson }}
+      annotations: {{ toJson $.Values.podAnnotations }}
     spec:
       {{- include "klamm.commonPod" $ | nindent 6 }}
       restartPolicy: Never
-      # As process 1, a command ignores SIGTERM. It has nothing to clean up.
+      # The commands have nothing to clean up.
       terminationGracePeriodSeconds: 1
       containers:
         - name: klamm

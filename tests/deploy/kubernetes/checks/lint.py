@@ -99,6 +99,13 @@ def test_the_tag_may_be_a_digest():
     assert pod["spec"]["containers"][0]["image"] == f"registry.test/klamm@{digest}"
 
 
+def test_the_pods_of_hooks_get_labels_and_annotations():
+    job = _render(OFFLINE | {"podLabels": {"team": "a"}, "podAnnotations": {"mesh": "off"}})["Job"]
+    metadata = job["spec"]["template"]["metadata"]
+    assert metadata["labels"].items() >= {"team": "a", "app.kubernetes.io/component": "hook"}.items()
+    assert metadata["annotations"] == {"mesh": "off"}
+
+
 def test_the_examples_of_the_manual_are_valid_values():
     examples = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
     assert examples

@@ -1,8 +1,7 @@
 # A small image with one static binary. It has no shell, and the broker does not run as root.
 #
 #   docker build --file docker/Dockerfile --tag klamm .
-#   docker run --publish 9092:9092 --volume klamm-data:/data \
-#       --env KLAMM_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 klamm
+#   docker run --publish 9092:9092 --volume klamm-data:/data klamm
 #
 # Podman needs `--format docker`, or it drops the health check.
 

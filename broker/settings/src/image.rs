@@ -3,12 +3,14 @@
 //! Later sources win: the image's defaults, the settings file, `KAFKA_*`, `KLAMM_*`, the command line.
 
 mod data;
+mod network;
 mod variables;
 
 use std::path::{Path, PathBuf};
 
 use klamm_metadata::Configs;
 
+pub(crate) use self::network::UnnamedContainer;
 pub(crate) use self::variables::KafkaVariables;
 
 /// Only the image sets this variable, to `/`. All paths of this module are below its value.

@@ -13,6 +13,7 @@
 //! groups are in the crate `klamm-metadata`.
 #![forbid(unsafe_code)]
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use klamm_metadata::setting::{CONNECTION_LIMITS, Setting, SupportLevel};
@@ -41,6 +42,7 @@ mod variables;
 mod tests;
 
 pub use error::{SettingsConflict, SettingsError, UnknownSetting};
+use image::{Image, UnnamedContainer};
 pub use ingest::{DeviceListeners, INGEST_LISTENER, IngestConfig, MQTT_LISTENER};
 pub use initial_users::{InitialUsers, InitialUsersError};
 pub use klamm_identity::tls::ClientTls;
@@ -73,6 +75,7 @@ pub struct Settings {
     ignored: Arc<[String]>,
     /// What was noticed while the settings were gathered.
     warnings: Arc<[String]>,
+    container: Option<Arc<UnnamedContainer>>,
 }
 
 static NOTHING: Configs = Configs::new();
@@ -110,6 +113,10 @@ impl BrokerConfig {
             given: Arc::new(given),
             ignored: ignored.into(),
             warnings: warnings.into(),
+            container: sources
+                .image()
+                .and_then(Image::unnamed_container)
+                .map(Arc::new),
         };
         let config = resolve::resolve(&settings, settings.at_start())?;
         scope::check(&config)?;
@@ -279,6 +286,19 @@ impl BrokerConfig {
 }
 
 impl Settings {
+    /// The host to tell this client in place of an advertised one.
+    ///
+    /// A container without settings has to be reachable through `docker run --publish 9092:9092`, as Apache's is, and
+    /// also from the containers beside it. No single name works for both.
+    pub fn host_for_client<'a>(&self, advertised: &'a str, client: IpAddr) -> &'a str {
+        match &self.container {
+            Some(container) if container.has_name(advertised) && container.is_its_host(client) => {
+                "localhost"
+            }
+            _ => advertised,
+        }
+    }
+
     /// The names and values as they were given.
     pub fn given(&self) -> &Configs {
         &self.given

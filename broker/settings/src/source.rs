@@ -136,7 +136,7 @@ impl Sources {
         })
     }
 
-    fn image(&self) -> Option<Image<'_>> {
+    pub(super) fn image(&self) -> Option<Image<'_>> {
         Image::of(&self.environment)
     }
 

@@ -16,6 +16,7 @@ use klamm_protocol::{RequestHeader, Response};
 use klamm_storage::FileRange;
 
 use self::metered::MeteredCall;
+use super::cluster::Origin;
 use crate::access::{AuditedRequest, Auditor, Client, Rights};
 use crate::broker::Broker;
 
@@ -143,6 +144,13 @@ impl Call {
     /// Index of the listener that the client connected to.
     pub(crate) fn listener(&self) -> usize {
         self.slot.connection().listener
+    }
+
+    pub(crate) fn origin(&self) -> Origin {
+        Origin {
+            listener: self.listener(),
+            client: self.rights.client.address.ip(),
+        }
     }
 
     /// Notes where the records of the response come from.

@@ -13,6 +13,14 @@ use klamm_metadata::{BrokerImage, ListenerAddress, MetadataImage};
 use klamm_model::{BrokerId, PartitionIndex, TopicId};
 use klamm_protocol::messages::{LeaderIdAndEpoch, NodeEndpoint, text_of};
 
+/// Where a request comes from, which decides the addresses in the response.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    /// Index of the listener that the client connected to.
+    pub(crate) listener: usize,
+    pub(crate) client: IpAddr,
+}
+
 /// A broker with its address for the listener that the client uses.
 pub(crate) struct BrokerAddress {
     pub(crate) id: BrokerId,
@@ -35,12 +43,12 @@ fn is_named(shard: &Shard, broker: BrokerId) -> bool {
     shard.peers.was_reached(broker, NAMED_TIME, now) || shard.is_presumed_running(broker)
 }
 
-/// All brokers that [clients should know](is_named), with their addresses for the listener with
-/// this index. Brokers without a listener of that name are left out.
-pub(crate) fn brokers(shard: &Shard, image: &MetadataImage, listener: usize) -> Vec<BrokerAddress> {
+/// All brokers that [clients should know](is_named), with their addresses for the client's
+/// listener. Brokers without a listener of that name are left out.
+pub(crate) fn brokers(shard: &Shard, image: &MetadataImage, origin: Origin) -> Vec<BrokerAddress> {
     let brokers = image.brokers().filter(|broker| is_named(shard, broker.id));
     brokers
-        .filter_map(|broker| address_of(shard, broker, listener))
+        .filter_map(|broker| address_of(shard, broker, origin))
         .collect()
 }
 
@@ -49,11 +57,11 @@ pub(crate) fn brokers(shard: &Shard, image: &MetadataImage, listener: usize) -> 
 pub(crate) fn fenced_brokers(
     shard: &Shard,
     image: &MetadataImage,
-    listener: usize,
+    origin: Origin,
 ) -> Vec<BrokerAddress> {
     let brokers = image.brokers().filter(|broker| !is_named(shard, broker.id));
     brokers
-        .filter_map(|broker| address_of(shard, broker, listener))
+        .filter_map(|broker| address_of(shard, broker, origin))
         .collect()
 }
 
@@ -68,26 +76,30 @@ pub(crate) fn controller(shard: &Shard) -> BrokerId {
 pub(crate) fn broker(
     shard: &Shard,
     image: &MetadataImage,
-    listener: usize,
+    origin: Origin,
     id: BrokerId,
 ) -> Option<BrokerAddress> {
     let may_serve = shard.peers.is_alive(id) || shard.is_presumed_running(id);
     let broker = image.broker(id).filter(|_| may_serve)?;
-    address_of(shard, broker, listener)
+    address_of(shard, broker, origin)
 }
 
-/// The address of a broker for a client that is connected to this listener.
-fn address_of(shard: &Shard, broker: &BrokerImage, listener: usize) -> Option<BrokerAddress> {
-    let used = shard.advertised(listener);
+/// The address of a broker for this client.
+fn address_of(shard: &Shard, broker: &BrokerImage, origin: Origin) -> Option<BrokerAddress> {
+    let used = shard.advertised(origin.listener);
     let (host, port) = match &broker.peer {
-        _ if listener != shard.internal_listener() => listener_of(broker, used)?,
+        _ if origin.listener != shard.internal_listener() => listener_of(broker, used)?,
         Some(port) => (&port.host, port.port),
         // A broker that is a cluster of its own.
         None => (&used.host, used.port),
     };
     Some(BrokerAddress {
         id: broker.id,
-        host: host.clone(),
+        host: shard
+            .config()
+            .settings
+            .host_for_client(host, origin.client)
+            .to_owned(),
         port,
         rack: broker.rack.clone(),
     })
@@ -191,7 +203,7 @@ impl LeaderHints {
     pub(crate) fn add(
         &mut self,
         shard: &Shard,
-        listener: usize,
+        origin: Origin,
         topic_id: TopicId,
         partition: PartitionIndex,
     ) -> Option<LeaderIdAndEpoch> {
@@ -201,7 +213,7 @@ impl LeaderHints {
         };
         let leader = leader_to_ask(shard, group)?;
         if let Entry::Vacant(place) = self.brokers.entry(leader.broker) {
-            place.insert(broker(shard, &shard.image(), listener, leader.broker)?);
+            place.insert(broker(shard, &shard.image(), origin, leader.broker)?);
         }
         Some(LeaderIdAndEpoch {
             leader_id: leader.broker.0,

@@ -32,9 +32,9 @@ pub(crate) fn handle(call: Call, request: &DescribeClusterRequest) {
         return call.reply(response);
     }
     let image = call.broker.shard.image();
-    let reached = cluster::brokers(&call.broker.shard, &image, call.listener());
+    let reached = cluster::brokers(&call.broker.shard, &image, call.origin());
     let fenced = match request.include_fenced_brokers {
-        true => cluster::fenced_brokers(&call.broker.shard, &image, call.listener()),
+        true => cluster::fenced_brokers(&call.broker.shard, &image, call.origin()),
         false => Vec::new(),
     };
     let reached = reached.iter().map(|broker| described(broker, false));

@@ -162,6 +162,6 @@ fn broker_of(call: &Call, key: &str, topic: Option<&str>) -> Result<BrokerAddres
     let (topic_id, partition) = place;
     let known = cluster::leader_of(shard, topic_id, partition).map(|leader| leader.broker);
     let leader = known.or_else(|| cluster::presumed_coordinator(shard, topic_id, partition));
-    let found = leader.and_then(|id| cluster::broker(shard, &shard.image(), call.listener(), id));
+    let found = leader.and_then(|id| cluster::broker(shard, &shard.image(), call.origin(), id));
     found.ok_or(ErrorCode::CoordinatorNotAvailable)
 }

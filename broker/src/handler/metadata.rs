@@ -91,7 +91,7 @@ fn is_succession_open(call: &Call, asked: &MetadataQuery) -> bool {
 fn answer(call: &Call, request: &MetadataRequest, asked: &MetadataQuery) -> MetadataResponse {
     let shard = &call.broker.shard;
     let image = shard.image();
-    let brokers = cluster::brokers(shard, &image, call.listener())
+    let brokers = cluster::brokers(shard, &image, call.origin())
         .into_iter()
         .map(|broker| {
             MetadataResponseBroker::default()

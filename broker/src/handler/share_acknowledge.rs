@@ -276,7 +276,7 @@ impl Leaders {
             succession::ended(is_open).await;
         }
         let leaders = misled.into_iter().map(|key| {
-            let hint = hints.add(shard, call.listener(), key.0, PartitionIndex(key.1));
+            let hint = hints.add(shard, call.origin(), key.0, PartitionIndex(key.1));
             let (leader_id, leader_epoch) =
                 hint.map_or((-1, -1), |hint| (hint.leader_id, hint.leader_epoch));
             (

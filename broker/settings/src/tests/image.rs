@@ -126,3 +126,21 @@ fn the_security_of_bitnami_is_not_dropped() {
         assert!(matches!(error, SettingsError::OfBitnami { .. }), "{error}");
     }
 }
+
+#[test]
+fn only_the_host_of_a_container_is_told_localhost_and_only_for_a_generated_name() {
+    const GENERATED: &str = "0123456789ab";
+    let routes =
+        "Iface\tDestination\tGateway\neth0\t000011AC\t00000000\neth0\t00000000\t010011AC\n";
+    let told = |name: &str, advertised, client: &str| {
+        let container = Container::new()
+            .with_file("proc/net/route", routes)
+            .with_file("etc/hostname", &format!("{name}\n"));
+        let settings = container.load(&[]).unwrap().settings;
+        settings.host_for_client(advertised, client.parse().unwrap())
+    };
+    assert_eq!(told(GENERATED, GENERATED, "172.17.0.1"), "localhost");
+    assert_eq!(told(GENERATED, GENERATED, "172.17.0.3"), GENERATED);
+    assert_eq!(told(GENERATED, "kafka", "172.17.0.1"), "kafka");
+    assert_eq!(told("kafka", "kafka", "172.17.0.1"), "kafka");
+}

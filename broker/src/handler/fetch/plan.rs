@@ -21,7 +21,7 @@ use super::nearby;
 use super::read::PlanReadResult;
 use crate::broker::Broker;
 use crate::handler::call::Call;
-use crate::handler::cluster::LeaderHints;
+use crate::handler::cluster::{LeaderHints, Origin};
 use crate::handler::{lookup, succession};
 
 /// The first version in which requests name topics by id only (KIP-516).
@@ -45,7 +45,7 @@ pub(super) struct Plan {
     /// Whether the consumer may read from followers (KIP-392).
     pub(super) may_follow: bool,
     pub(super) shard: Rc<Shard>,
-    listener: usize,
+    origin: Origin,
     context: FetchContext,
 }
 
@@ -92,7 +92,7 @@ impl Plan {
             version: call.version(),
             may_follow: call.version() >= RACK_FROM,
             shard: shard.clone(),
-            listener: call.listener(),
+            origin: call.origin(),
             context,
         }
     }
@@ -237,7 +237,7 @@ impl Plan {
         }
         let topic = &self.context.topics()[planned.nth_topic];
         let index = PartitionIndex(planned.index);
-        found.current_leader = hints.add(shard, self.listener, topic.topic_id, index);
+        found.current_leader = hints.add(shard, self.origin, topic.topic_id, index);
     }
 }
 

@@ -248,7 +248,7 @@ fn hint_at_leaders(call: &Call, response: &mut ProduceResponse) {
                 continue;
             };
             let index = PartitionIndex(partition.index);
-            partition.current_leader = hints.add(&call.broker.shard, call.listener(), id, index);
+            partition.current_leader = hints.add(&call.broker.shard, call.origin(), id, index);
         }
     }
     response.node_endpoints = hints.into_endpoints();

@@ -26,6 +26,16 @@ def check_needs_login(engine, folder, client_settings):
     assert attempt(*engine.host.in_network(binary(), "topic", "list", *BOOTSTRAP, "--timeout", "3s")).returncode != 0
 
 
+def test_a_broker_without_settings_serves_its_host_and_other_containers():
+    with empty_engine() as engine:
+        engine.docker("network", "create", "shop")
+        start(engine, "--network=shop", "--name=kafka", "klamm")
+        engine.klamm("produce", "t", *BOOTSTRAP, stdin="1\n")
+        assert engine.klamm("consume", "t", "--group=outside", "--exit-at-end", *BOOTSTRAP) == "1\n"
+        consume = ["consume", "t", "--group=inside", "--exit-at-end", "--bootstrap=kafka:9092"]
+        assert engine.docker("run", "--network=shop", "klamm", *consume) == "1"
+
+
 def test_a_mounted_file_keeps_its_logins_and_its_directory():
     with empty_engine() as engine:
         folder = engine.folder()

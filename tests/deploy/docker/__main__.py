@@ -10,7 +10,8 @@ from Debian. They share one engine and its ports, so they run one at a time.
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
+# For the packages `containers` and `runner`.
+sys.path.extend(map(str, Path(__file__).resolve().parents[1:3]))
 from runner import suite
 
 suite.main(__doc__, Path(__file__).parent)

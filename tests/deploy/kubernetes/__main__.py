@@ -12,7 +12,8 @@ checks. A failed check leaves its logs in `target/kubernetes`.
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
+# For the packages `containers` and `runner`.
+sys.path.extend(map(str, Path(__file__).resolve().parents[1:3]))
 from runner import suite
 
 suite.main(__doc__, Path(__file__).parent)

@@ -4,7 +4,7 @@ import functools
 import shutil
 from pathlib import Path
 
-from engine import empty_engine
+from containers.engine import empty_engine
 from runner.programs import ROOT
 
 FILES = Path(__file__).parents[1] / "compose"

@@ -1,6 +1,6 @@
 """Single containers: users, signals, mounted settings, and security."""
 
-from engine import empty_engine
+from containers.engine import empty_engine
 from runner.programs import attempt, binary, eventually, run
 
 BOOTSTRAP = ["--bootstrap", "127.0.0.1:9092"]

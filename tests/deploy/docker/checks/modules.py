@@ -5,7 +5,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from engine import DEV_IMAGE, empty_engine
+from containers.engine import DEV_IMAGE, empty_engine
 from runner.install import digest, once
 from runner.programs import binary, need, run
 

@@ -1,4 +1,4 @@
-"""The Docker engine that all checks share, with both variants of the image."""
+"""A Docker engine with both variants of the image."""
 
 import atexit
 import contextlib
@@ -10,8 +10,9 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from host import Host
 from runner.programs import ROOT, attempt, binary, eventually, need, run
+
+from .host import Host, temporary_folder
 
 # Node's module for Testcontainers needs a version in the tag.
 DEV_IMAGE = "klamm:0.1.0-dev"
@@ -24,8 +25,7 @@ class Engine:
         self.host = host
         self.address = f"unix://{host.shared}/docker.sock"
         # Without --dns, containers would be given public name servers. This is the address of docker0.
-        daemon = f"exec dockerd --host {self.address} --dns 172.17.0.1 >/var/log/dockerd.log 2>&1"
-        run(*host.inside("setsid", "--fork", "sh", "-c", daemon))
+        host.start_daemon("dockerd", "--host", self.address, "--dns", "172.17.0.1")
         eventually("Docker answers", lambda: self.try_docker("version").returncode == 0)
         self._import_base_images()
         self._build_images()
@@ -79,7 +79,7 @@ class Engine:
 @contextlib.contextmanager
 def empty_engine() -> Iterator[Engine]:
     """Afterwards, all containers and volumes are removed. An error gets the ends of their logs."""
-    engine = _engine()
+    engine = _shared_engine()
     try:
         yield engine
     except Exception as error:
@@ -93,12 +93,19 @@ def empty_engine() -> Iterator[Engine]:
         engine.docker("network", "prune", "--force")
 
 
+@contextlib.contextmanager
+def new_engine() -> Iterator[Engine]:
+    with temporary_folder() as folder, Host(Path(folder), Path(folder, "shared")) as host:
+        host.shared.mkdir()
+        host.start()
+        yield Engine(host)
+
+
 @functools.cache
-def _engine() -> Engine:
-    host = Host()
-    atexit.register(host.close)
-    host.start()
-    return Engine(host)
+def _shared_engine() -> Engine:
+    lifetime = contextlib.ExitStack()
+    atexit.register(lifetime.close)
+    return lifetime.enter_context(new_engine())
 
 
 def _copy_libraries(program: Path, root: Path) -> None:

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The first process of a host: makes SYSTEM its root, prints "ready", and ends with its standard input.
 set -euo pipefail
-system=$1 folder=$2
+system=$1 folder=$2 shared=$3
 # Outside new namespaces, this would change the real machine.
 [[ $$ == 1 ]]
 
@@ -38,7 +38,7 @@ mount_cgroups() {
 
 ip link set lo up
 mkdir -p "$folder"/{root,tmp,var/{lib,log,tmp}}
-ln -s /run "$folder/var/run"
+ln -sfn /run "$folder/var/run"
 cp -a "$system/etc" "$folder/"
 echo "nameserver 127.0.0.1" >"$folder/etc/resolv.conf"
 echo "127.0.0.1 localhost" >"$folder/etc/hosts"
@@ -46,8 +46,8 @@ mount -n --bind "$system" "$folder/root"
 cd "$folder/root"
 for own in etc var tmp; do mount -n --bind "$folder/$own" $own; done
 # The shared folder has the same path inside.
-mkdir -p ".$folder/shared"
-mount -n --bind "$folder/shared" ".$folder/shared"
+mkdir -p ".$shared"
+mount -n --bind "$shared" ".$shared"
 mount -n -t tmpfs -o mode=755 tmpfs run
 mount_devices
 mount_kernel

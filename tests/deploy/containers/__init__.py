@@ -1,0 +1,1 @@
+"""Throwaway machines with Docker and containerd, for the suites `docker` and `kubernetes`."""

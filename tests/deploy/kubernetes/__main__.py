@@ -1,12 +1,12 @@
-"""Tests of the Helm chart: real Helm, a real control plane of Kubernetes, and real brokers in namespaces.
+"""Tests of the Helm chart: real Helm, and a real Kubernetes whose kubelets run the image.
 
     python3 tests/deploy/kubernetes                 all checks
     python3 tests/deploy/kubernetes lint. scaling   those whose name or file contains one of these words
 
 Brokers come from `target/release/klamm` (or `KLAMM_BINARY`). The checks need micromamba, which installs Helm and
-Kubernetes. All but `lint` also need root, iproute2 and Go.
-`cluster` starts the control plane, `node` has stand-ins for the kubelet, DNS, kube-proxy and volumes, and `checks` the
-checks. A failed check leaves its logs in `target/kubernetes`.
+Kubernetes. All but `lint` also need what `tests/deploy/docker` needs, and Go.
+`cluster` starts Kubernetes, with stand-ins for disks and load balancers, and `checks` has the checks.
+A failed check leaves its logs in `target/kubernetes`.
 """
 
 import sys

@@ -41,6 +41,15 @@ def control_plane(version: str) -> Path:
     return _conda("kubernetes-server", version, "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
 
+def node(version: str) -> Path:
+    """Returns the folder with the two programs."""
+    return _conda("kubernetes-node", version, "kubelet", "kube-proxy")
+
+
+def coredns() -> Path:
+    return _conda("coredns", "1.8.4", "coredns") / "coredns"
+
+
 def definitions() -> list[Path]:
     """Returns the files with the custom resource definitions of cert-manager and the Prometheus operator."""
 
@@ -59,7 +68,7 @@ def s3_server() -> Path:
 
 
 def _conda(package: str, version: str, *programs: str) -> Path:
-    """Keeps only these programs of a package. They are static, so they need none of its dependencies."""
+    """Keeps only these programs of a package. They need none of its dependencies."""
     if platform.machine() != "x86_64":
         raise Skipped("needs x86_64, for which conda-forge has these versions")
 

@@ -1,7 +1,7 @@
 """Sets of values that together take each branch of the templates."""
 
 from cluster.api import Object
-from node.image import REPOSITORY
+from cluster.image import REPOSITORY
 
 ROLE = "arn:aws:iam::123456789012:role/klamm"
 # What `helm template` needs.

@@ -14,79 +14,102 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import tools
+from cluster import image, network
 from cluster.api import Object
+from cluster.balancers import Balancers
 from cluster.control_plane import ControlPlane
+from cluster.history import History, is_broker
 from cluster.isolation import isolated
-from node import image, network
-from node.dns import Dns
-from node.kubelet import Kubelet
-from node.services import Services
-from node.storage import ZONE, Storage
+from cluster.node import Node, provide_programs
+from cluster.storage import Storage
+from containers.cgroups import Cgroups, new_cgroups
+from containers.host import system, temporary_folder
 from runner import programs
-from runner.programs import DEPLOY, ROOT, attempt
-from runner.suite import scratch
+from runner.programs import DEPLOY, ROOT, attempt, run
 
 CHART = DEPLOY / "chart"
 NAMESPACE = "streams"
 BOOTSTRAP = f"klamm.{NAMESPACE}.svc.cluster.local"
 # Only a failure takes this long.
 LIMIT_SECONDS = 300
+# A name begins with the letter of the zone.
+THREE_NODES = ("a1", "b1", "c1")
+SIX_NODES = (*THREE_NODES, "a2", "b2", "c2")
 
 _Value = TypeVar("_Value")
 _Test = Callable[["World"], str | None]
 
 
 def in_kubernetes(
-    version: str = tools.NEWEST, helm: str = tools.HELM_4, gates: str = "", needs: tuple[Callable[[], object], ...] = ()
+    version: str = tools.NEWEST,
+    helm: str = tools.HELM_4,
+    nodes: tuple[str, ...] = THREE_NODES,
+    gates: str = "",
+    needs: tuple[Callable[[], object], ...] = (),
 ) -> Callable[[_Test], Callable[[], str | None]]:
     """Gives a test a `World`. `needs` fetch further tools: inside, there is no network."""
 
     def wrap(test: _Test) -> Callable[[], str | None]:
-        def inside(folder: Path) -> str | None:
+        def inside(folder: Path, cgroups: Cgroups) -> str | None:
+            cgroups.join()
             world = World(folder, version, helm, gates)
+            world.add_nodes(*nodes)
             result = test(world)
             world.check()
             return result
 
         @functools.wraps(test)
         def outside() -> str | None:
-            if os.geteuid() == 0:
-                programs.binary(), tools.etcd(), tools.control_plane(version), tools.kubectl(version), tools.helm(helm)
-                for fetch in needs:
-                    fetch()
-            folder, kept = scratch(), ROOT / "target/kubernetes" / test.__name__
+            _fetch_programs(version, helm)
+            for fetch in needs:
+                fetch()
+            kept = ROOT / "target/kubernetes" / test.__name__
             shutil.rmtree(kept, ignore_errors=True)
-            try:
-                return isolated(lambda: inside(folder))
-            except AssertionError:
-                kept.mkdir(parents=True)
-                for log in folder.glob("*.log"):
-                    shutil.copy(log, kept)
-                raise
-            finally:
-                shutil.rmtree(folder)
+            with temporary_folder() as root, new_cgroups(Path(root).name) as cgroups:
+                folder = Path(root, "shared")
+                folder.mkdir()
+                try:
+                    return isolated(lambda: inside(folder, cgroups))
+                except AssertionError:
+                    kept.mkdir(parents=True)
+                    for log in folder.glob("*.log"):
+                        shutil.copy(log, kept)
+                    raise
 
         return outside
 
     return wrap
 
 
+def _fetch_programs(version: str, helm: str) -> None:
+    system()
+    image.archive()
+    tools.etcd()
+    tools.coredns()
+    tools.control_plane(version)
+    tools.node(version)
+    tools.kubectl(version)
+    tools.helm(helm)
+
+
 class World:
-    """Has six nodes in three zones, and a namespace that admits only pods of the security level `restricted`."""
+    """Has a namespace that admits only pods of the security level `restricted`. All nodes see `folder`."""
 
     def __init__(self, folder: Path, version: str, helm: str, gates: str) -> None:
-        self.folder, self._helm, self._kubectl = folder, tools.helm(helm), tools.kubectl(version)
+        self.folder = folder
+        self._helm = tools.helm(helm)
+        self._kubectl = tools.kubectl(version)
         self._crashes: list[str] = []
         threading.excepthook = lambda crash: self._crashes.append("".join(traceback.format_exception(crash.exc_value)))
         os.umask(0o022)
         network.create(folder)
+        provide_programs(folder, version)
         self._control_plane = ControlPlane(folder, version, gates)
         self.api = self._control_plane.api
-        self.storage, self._services = Storage(self.api, folder), Services(self.api)
-        self.kubelet = Kubelet(self.api, self.storage, folder)
-        Dns(self._services)
-        for node in ("a1", "a2", "b1", "b2", "c1", "c2"):
-            self.kubelet.add_node(node, {ZONE: f"zone-{node[0]}"})
+        self.storage = Storage(self.api, folder)
+        self._balancers = Balancers(self.api, self._control_plane.hosts_file)
+        self.history = History(self.api, folder)
+        self.nodes: dict[str, Node] = {}
         labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
         self.api.call("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE, "labels": labels}})
         threading.Thread(target=self._reconcile, daemon=True).start()
@@ -95,7 +118,7 @@ class World:
         self.values: Object = {"image": {"repository": image.REPOSITORY}}
 
     def check(self) -> None:
-        assert not self._crashes, f"a stand-in has crashed\n{self._crashes[0]}"
+        assert not self._crashes, f"a thread has crashed\n{self._crashes[0]}"
         self._control_plane.check()
 
     def eventually(self, what: str, find: Callable[[], _Value | None]) -> _Value:
@@ -103,9 +126,26 @@ class World:
 
     def _reconcile(self) -> None:
         while True:
-            for part in (self.storage, self._services, self.kubelet):
-                part.reconcile()
-            time.sleep(0.1)
+            self.storage.reconcile()
+            self._balancers.reconcile()
+            for node in list(self.nodes.values()):
+                self.history.keep_logs(node)
+            time.sleep(0.25)
+
+    def add_nodes(self, *names: str) -> None:
+        """The test reaches services through the very first node, so that one has to stay up."""
+        for name in names:
+            node = Node(name, len(self.nodes), self.folder)
+            self.nodes[name] = node
+            node.start()
+            if len(self.nodes) == 1:
+                network.route(network.SERVICES, node.address)
+
+        def untainted() -> set[str]:
+            found = self.api.call("GET", "/api/v1/nodes")["items"]
+            return {node["metadata"]["name"] for node in found if not node["spec"].get("taints")}
+
+        self.eventually("the nodes are ready", lambda: untainted() >= set(names))
 
     # Helm and kubectl
 
@@ -164,7 +204,7 @@ class World:
     def pod_ids(self) -> dict[str, str]:
         """The uid of each broker's pod, which changes when the pod is replaced."""
         pods = self.objects("pods").items()
-        return {name: pod["metadata"]["uid"] for name, pod in pods if name.removeprefix("klamm-").isdigit()}
+        return {name: pod["metadata"]["uid"] for name, pod in pods if is_broker(name)}
 
     def cordon(self, *nodes: str, is_on: bool = True) -> None:
         self.kubectl("cordon" if is_on else "uncordon", *nodes)
@@ -172,19 +212,30 @@ class World:
     def node_of(self, pod: str) -> str:
         return self.objects("pods")[pod]["spec"]["nodeName"]
 
+    def kill(self, pod: str) -> None:
+        """Sends SIGKILL to its broker. No process outside this test is visible."""
+        run("pkill", "-KILL", "--full", rf"klamm\.peer\.advertised={pod}\.")
+
     def lose_volumes(self, *pods: str) -> None:
         """Ends these pods without warning, and replaces their volumes as the manual says."""
+        before = {pod: self.pod_ids()[pod] for pod in pods}
         self.kubectl("delete", "--wait=false", *(f"persistentvolumeclaim/data-{pod}" for pod in pods))
-        lost, before = [self.kubelet.pod(pod) for pod in pods], self.pod_ids()
+        for pod in pods:
+            self.kill(pod)
         self.kubectl("delete", "--wait=false", "--grace-period=1", *(f"pod/{pod}" for pod in pods))
-        for pod in lost:
-            pod.kill()
-        self.eventually("there are new pods", lambda: all(self.pod_ids().get(n, before[n]) != before[n] for n in pods))
+        self.await_replacements(before)
+
+    def await_replacements(self, old_ids: dict[str, str]) -> None:
+        def are_new() -> bool:
+            ids = self.pod_ids()
+            return all(ids.get(pod, old_id) != old_id for pod, old_id in old_ids.items())
+
+        self.eventually(f"there are new pods for {', '.join(old_ids)}", are_new)
 
     # Klamm
 
     def try_klamm(self, *words: object, pod: str = "klamm-0", stdin: str = "") -> subprocess.CompletedProcess[str]:
-        return self.kubelet.pod(pod).execute("klamm", *map(str, words), stdin=stdin)
+        return self.try_kubectl("exec", "--stdin", pod, "--", "klamm", *words, stdin=stdin)
 
     def klamm(self, *words: object, pod: str = "klamm-0", stdin: str = "") -> str:
         return _output(self.try_klamm(*words, pod=pod, stdin=stdin))
@@ -217,8 +268,8 @@ class World:
         self.eventually("all pods are ready", is_complete)
 
     def log(self, pod: str) -> str:
-        found = self.kubelet.pod(pod)
-        return found.log.read_text() if found else ""
+        found = self.objects("pods").get(pod)
+        return self.history.log(found) if found else ""
 
     def await_log(self, pod: str, text: str) -> None:
         self.eventually(f"{pod} logs {text!r}", lambda: text in self.log(pod))

@@ -66,7 +66,7 @@ def test_renewed_certificates_are_used_without_a_restart_and_prometheus_trusts_t
     world.await_health()
     load = Load(world, ca=inside.pem)
     load.start()
-    since = len(world.kubelet.events)
+    since = len(world.history.events)
 
     renewed = issue()
     world.put_secret("public", public := outside.issue(f"*.{_DOMAIN}"))
@@ -75,7 +75,7 @@ def test_renewed_certificates_are_used_without_a_restart_and_prometheus_trusts_t
         for port in (9093, 9644, 8080):
             _await_certificate(world, (host, port), inside, renewed)
         _await_certificate(world, (f"{pod}.{_DOMAIN}", 9094), outside, public["tls.crt"])
-    assert not world.kubelet.events[since:]
+    assert not world.history.events[since:]
 
     (endpoint,) = world.objects("podmonitors", "apis/monitoring.coreos.com/v1")["klamm"]["spec"]["podMetricsEndpoints"]
     tls, pod = endpoint["tlsConfig"], world.objects("pods")["klamm-1"]

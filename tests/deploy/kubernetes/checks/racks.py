@@ -1,6 +1,6 @@
 """A broker has the zone of its node as its rack, or does not start."""
 
-from node.storage import ZONE
+from cluster.storage import ZONE
 from world import World, in_kubernetes
 
 _SINGLE = {"replicas": 1, "replicationFactor": 1}
@@ -19,12 +19,12 @@ def test_a_broker_without_its_rack_does_not_start_until_an_upgrade_repairs_that(
     world.values |= _SINGLE
     assert world.try_apply(rack={"source": "pod"}).returncode == 0
     world.await_log("klamm-0", "broker.rack")
-    world.eventually("the broker ends", lambda: ("klamm-0", "klamm exits with 1") in world.kubelet.events)
+    world.eventually("the broker ends", lambda: ("klamm-0", "exits with 1") in world.history.events)
 
     # Without the jobs, which would wait for a cluster.
     assert world.try_apply("--no-hooks", rack={"label": "room", "spread": "preferred"}).returncode == 0
     world.await_log("klamm-0", "has no label room")
-    assert ("klamm-0", "is ready") not in world.kubelet.events
+    assert ("klamm-0", "is ready") not in world.history.events
 
     world.apply(rack={"label": ZONE})
     assert [one["rack"] for one in world.brokers()] == [f"zone-{world.node_of('klamm-0')[0]}"]

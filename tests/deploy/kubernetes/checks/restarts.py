@@ -1,6 +1,7 @@
 """Upgrades and drains of nodes never take a second broker away."""
 
 from load import Load
+from runner.programs import attempt
 from world import World, in_kubernetes
 
 
@@ -13,8 +14,6 @@ def test_a_broker_stops_only_when_the_others_can_do_without_it(world: World):
 
     # Its volume ties the pod to a zone, which has no other node to offer.
     node = world.node_of("klamm-2")
-    zone = [f"{node[0]}1", f"{node[0]}2"]
-    world.cordon(*zone)
     world.kubectl("drain", node, "--delete-emptydir-data", "--timeout=4m")
     load.await_progress()
     pods = world.pod_ids()
@@ -29,14 +28,14 @@ def test_a_broker_stops_only_when_the_others_can_do_without_it(world: World):
     assert world.objects("statefulsets", "apis/apps/v1")["klamm"]["metadata"]["generation"] == 1
 
     # No budget applies to a deletion, but the hook does.
-    since = len(world.kubelet.events)
+    since = len(world.history.events)
     world.kubectl("delete", "pod", "klamm-1", "--wait=false")
-    world.eventually("the hook runs", lambda: ("klamm-1", "preStop starts") in world.kubelet.events[since:])
+    world.eventually("the hook runs", lambda: attempt("pgrep", "--full", "health --before-stop").stdout)
     load.await_progress()
-    world.cordon(*zone, is_on=False)
-    world.eventually("the pod is replaced", lambda: world.pod_ids().get("klamm-1", pods["klamm-1"]) != pods["klamm-1"])
-    events = world.kubelet.events[since:]
-    assert events.index(("klamm-2", "is ready")) < events.index(("klamm-1", "preStop exits with 0")), events
+    world.cordon(node, is_on=False)
+    world.await_replacements({"klamm-1": pods["klamm-1"]})
+    events = world.history.events[since:]
+    assert events.index(("klamm-2", "is ready")) < events.index(("klamm-1", "exits with 0")), events
     world.await_health()
     load.stop()
     return load.verify()
@@ -47,13 +46,12 @@ def test_pods_that_are_deleted_at_once_stop_one_after_the_other(world: World):
     world.apply()
     load = Load(world)
     load.start()
-    pods, since = world.pod_ids(), len(world.kubelet.events)
+    pods, since = world.pod_ids(), len(world.history.events)
     world.kubectl("delete", "pod", *pods, "--wait=false")
-    world.eventually("all are new", lambda: all(world.pod_ids().get(name, uid) != uid for name, uid in pods.items()))
+    world.await_replacements(pods)
     world.await_health()
-    steps = ["preStop exits with 0", "is ready"]
-    happened = [event for _, event in world.kubelet.events[since:] if event in steps]
-    assert happened == steps * 3, world.kubelet.events[since:]
+    happened = world.history.of("exits", "is ready", since=since)
+    assert [event.what for event in happened] == ["exits with 0", "is ready"] * 3, happened
     load.stop()
     return load.verify()
 

@@ -1,15 +1,15 @@
 """The size of a cluster changes while clients produce and consume."""
 
 import tools
+from cluster.storage import ZONE
 from load import Load
-from node.storage import ZONE
-from world import World, in_kubernetes
+from world import SIX_NODES, World, in_kubernetes
 
 # Replicas move even if other programs have used up most of this machine's disk.
 _ANY_DISK = {"klamm.balance.disk.percent": 100}
 
 
-@in_kubernetes()
+@in_kubernetes(nodes=SIX_NODES)
 def test_a_cluster_is_created_scaled_upgraded_and_loses_a_volume(world: World):
     world.apply(settings=_ANY_DISK)
     _assert_brokers(world, 3)
@@ -34,10 +34,10 @@ def test_a_cluster_is_created_scaled_upgraded_and_loses_a_volume(world: World):
     _assert_brokers(world, 3)
     assert world.pod_ids() == pods, "scaling has restarted a broker"
 
-    since = len(world.kubelet.events)
+    since = len(world.history.events)
     world.apply(image=world.values["image"] | {"tag": "next"})
-    steps = ["preStop starts", "preStop exits with 0", "klamm exits with 0", "klamm starts", "is ready"]
-    happened = [(pod, event) for pod, event in world.kubelet.events[since:] if pod in pods and event in steps]
+    steps = ["is deleted", "exits with 0", "starts", "is ready"]
+    happened = world.history.of(*steps, since=since)
     assert happened == [(f"klamm-{number}", step) for number in (2, 1, 0) for step in steps], happened
     assert [world.secret(name) for name in ("klamm-auth", "klamm-ca", "klamm-tls")] == secrets
     load.await_progress()
@@ -49,11 +49,11 @@ def test_a_cluster_is_created_scaled_upgraded_and_loses_a_volume(world: World):
     world.await_health()
     _assert_brokers(world, 3)
     load.stop()
-    assert not [event for event in world.kubelet.events if event[1] == "is not alive"]
+    assert "failed liveness probe" not in world.kubectl("events")
     return load.verify()
 
 
-@in_kubernetes(tools.OLDEST, tools.HELM_3)
+@in_kubernetes(tools.OLDEST, tools.HELM_3, SIX_NODES)
 def test_scaling_down_can_be_refused_interrupted_and_bypassed(world: World):
     world.apply(settings=_ANY_DISK)
     load = Load(world)

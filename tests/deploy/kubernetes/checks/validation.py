@@ -11,12 +11,12 @@ from world import CHART, World, in_kubernetes
 _AUTH = {"cluster-secret": "x" * 52, "admin-password": "password"}
 
 
-@in_kubernetes(tools.OLDEST, tools.HELM_3, needs=(tools.definitions,))
+@in_kubernetes(tools.OLDEST, tools.HELM_3, nodes=(), needs=(tools.definitions,))
 def test_the_oldest_kubernetes_accepts_each_variant(world: World):
     _accepts_each_variant(world)
 
 
-@in_kubernetes(needs=(tools.definitions,))
+@in_kubernetes(nodes=(), needs=(tools.definitions,))
 def test_the_newest_kubernetes_accepts_each_variant(world: World):
     _accepts_each_variant(world)
 
@@ -51,7 +51,7 @@ def _accepts_each_variant(world: World) -> None:
         assert expected in problems(rendered["eks"].replace(old, new)), new
 
 
-@in_kubernetes(needs=(tools.definitions,))
+@in_kubernetes(nodes=(), needs=(tools.definitions,))
 def test_what_the_cluster_lacks_is_refused_before_anything_is_created(world: World):
     def check(fix: str, **values: Object) -> None:
         before = world.kubectl("get", "all,secrets,configmaps,serviceaccounts,pdb", "--output=name")
@@ -76,8 +76,7 @@ def test_what_the_cluster_lacks_is_refused_before_anything_is_created(world: Wor
     world.install_definitions()
     check("has no Issuer company", tls=issuer)
 
-    # No pod can start, so none changes what the checks list.
-    world.cordon("--selector=kubernetes.io/hostname")
+    # Without nodes, no pod starts and changes what the checks list.
     assert world.try_apply().returncode == 0
     world.eventually("the pods exist", lambda: len(world.pod_ids()) == 3)
     check("add --reset-then-reuse-values", image={"tag": "next"})

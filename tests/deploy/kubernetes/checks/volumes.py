@@ -5,7 +5,7 @@ import json
 import aws
 import tools
 from load import PARTITIONS, TOPIC, Load
-from world import BOOTSTRAP, World, in_kubernetes
+from world import BOOTSTRAP, SIX_NODES, World, in_kubernetes
 
 
 @in_kubernetes(helm=tools.HELM_3)
@@ -31,7 +31,7 @@ def test_a_reinstall_continues_with_the_volumes(world: World):
     return result
 
 
-@in_kubernetes()
+@in_kubernetes(nodes=SIX_NODES)
 def test_empty_pods_found_no_second_cluster(world: World):
     world.apply(stopWaitSeconds=5)
     cluster = _cluster_id(world)
@@ -39,18 +39,17 @@ def test_empty_pods_found_no_second_cluster(world: World):
     world.eventually("the pods are gone", lambda: not world.names("pods"))
 
     # The three old brokers cannot start, while three new ones do.
-    world.storage.unavailable = world.names("persistentvolumeclaims")
-    assert world.try_apply(replicas=6).returncode == 0
-    for pod in ("klamm-3", "klamm-4", "klamm-5"):
-        world.await_log(pod, "found 3 of the 6 brokers")
-    world.storage.unavailable = set()
+    with world.storage.unavailable():
+        assert world.try_apply(replicas=6).returncode == 0
+        for pod in ("klamm-3", "klamm-4", "klamm-5"):
+            world.await_log(pod, "found 3 of the 6 brokers")
     world.await_health()
     assert (_cluster_id(world, "klamm-5"), len(world.brokers())) == (cluster, 6)
 
 
 @in_kubernetes(needs=(tools.s3_server,))
 def test_the_archive_restores_a_cluster_that_has_lost_all_volumes(world: World):
-    world.apply(**aws.start(world))
+    world.apply(oneBrokerPerNode=False, **aws.start(world))
     load = Load(world, "--config=remote.storage.enable=true")
     load.start()
     load.stop()

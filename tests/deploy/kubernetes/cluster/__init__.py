@@ -1,1 +1,1 @@
-"""The real control plane of Kubernetes, in namespaces that nothing else can reach."""
+"""A real Kubernetes, in namespaces that nothing else can reach."""

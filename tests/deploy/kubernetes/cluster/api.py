@@ -4,6 +4,7 @@ import http.client
 import json
 import ssl
 import threading
+from collections.abc import Callable
 from typing import Any
 
 Object = dict[str, Any]
@@ -33,8 +34,8 @@ class Api:
         except (OSError, Refused):
             return False
 
-    def watch(self, path: str) -> "Cache":
-        return Cache(self, path)
+    def watch(self, path: str, on_change: Callable[[Object], None] = lambda _: None) -> "Cache":
+        return Cache(self, path, on_change)
 
     def _open(self, method: str, path: str, body: Object | None = None) -> http.client.HTTPResponse:
         connection = http.client.HTTPSConnection(*self._address, context=self._tls)
@@ -52,8 +53,10 @@ class Cache:
 
     See kubernetes.io/docs/reference/using-api/api-concepts, "Efficient detection of changes"."""
 
-    def __init__(self, api: Api, path: str) -> None:
-        self._api, self._path = api, path
+    def __init__(self, api: Api, path: str, on_change: Callable[[Object], None]) -> None:
+        self._api = api
+        self._path = path
+        self._on_change = on_change
         threading.Thread(target=self._follow, args=[self._list()], daemon=True).start()
 
     def all(self) -> list[Object]:
@@ -71,9 +74,12 @@ class Cache:
         while True:
             for line in self._api._open("GET", f"{self._path}?watch=true&resourceVersion={version}"):
                 event = json.loads(line)
+                if event["type"] == "ERROR":
+                    break
+                self._on_change(event["object"])
                 if event["type"] == "DELETED":
                     self._objects.pop(_key(event["object"]), None)
-                elif event["type"] != "ERROR":
+                else:
                     self._objects[_key(event["object"])] = event["object"]
             version = self._list()
 

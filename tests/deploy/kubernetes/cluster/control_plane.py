@@ -1,4 +1,4 @@
-"""Starts etcd, the API server, the controller manager and the scheduler."""
+"""Starts etcd, the API server, the controller manager, the scheduler and CoreDNS."""
 
 import json
 import secrets
@@ -8,15 +8,21 @@ from pathlib import Path
 import tools
 from certificates import Authority
 from cluster.api import Api
-from node.network import GATEWAY, SERVICES
+from cluster.network import GATEWAY, SERVICES
 from runner.programs import eventually
 
 PORT = 6443
-# Not those that would miss the heartbeats of kubelets, or attach volumes.
-_CONTROLLERS = (
-    "statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,root-ca-cert-publisher,"
-    "persistentvolume-binder,pvc-protection,pv-protection"
-)
+# With the cache and the TTL that EKS has.
+_COREFILE = f""".:53 {{
+    bind {GATEWAY}
+    kubernetes cluster.local in-addr.arpa {{
+        kubeconfig kubeconfig
+    }}
+    hosts hosts example.test {{
+        reload 1s
+    }}
+    cache 30
+}}"""
 
 
 class ControlPlane:
@@ -39,13 +45,17 @@ class ControlPlane:
             *["--service-account-key-file=tls.key", "--service-account-signing-key-file=tls.key"],
             *["--service-account-issuer=https://kubernetes.default.svc", f"--feature-gates={gates}"],
             *["--token-auth-file=tokens", "--authorization-mode=RBAC", "--enable-priority-and-fairness=false"],
+            "--kubelet-preferred-address-types=InternalIP",
         )
         eventually("the API server is ready", lambda: self.check() or self.api.is_ready(), seconds=300)
         common = ["--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0"]
         self._start(programs / "kube-scheduler", *common)
-        self._start(
-            programs / "kube-controller-manager", *common, f"--controllers={_CONTROLLERS}", "--root-ca-file=ca.crt"
-        )
+        self._start(programs / "kube-controller-manager", *common, "--root-ca-file=ca.crt")
+        # For names outside the cluster.
+        self.hosts_file = folder / "hosts"
+        self.hosts_file.touch()
+        (folder / "Corefile").write_text(_COREFILE)
+        self._start(tools.coredns())
 
     def check(self) -> None:
         """Fails if one of the programs has ended."""

@@ -16,7 +16,8 @@ _PR_SET_PDEATHSIG = 1
 
 
 def isolated(function: Callable[[], str | None]) -> str | None:
-    """Returns the function's result. Its exception becomes an `AssertionError` with the same text."""
+    """Returns the function's result. Its exception becomes an `AssertionError` with the same text, or stays
+    `Skipped`."""
     if os.geteuid() != 0:
         raise Skipped("needs root, for namespaces")
     need("ip")
@@ -28,13 +29,14 @@ def isolated(function: Callable[[], str | None]) -> str | None:
             os._exit(0)
     writer.close()
     try:
-        failure, result = reader.recv()
+        result = reader.recv()
     except KeyboardInterrupt:
         os.kill(child, signal.SIGKILL)
         raise
     finally:
         os.waitpid(child, 0)
-    assert not failure, failure
+    if isinstance(result, Exception):
+        raise result
     return result
 
 
@@ -42,7 +44,7 @@ def _enter(function: Callable[[], str | None], results: Connection) -> None:
     try:
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
         if _LIBC.unshare(_CLONE_NEWNS | _CLONE_NEWPID | _CLONE_NEWNET):
-            raise OSError(ctypes.get_errno(), "cannot create namespaces")
+            raise Skipped(f"the machine refuses namespaces: {os.strerror(ctypes.get_errno())}")
         # Only a child is in the new namespace of processes. The kernel kills all others there when it ends.
         if first := os.fork():
             os.waitpid(first, 0)
@@ -50,6 +52,9 @@ def _enter(function: Callable[[], str | None], results: Connection) -> None:
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
         run("mount", "--make-rprivate", "/")
         run("mount", "-t", "proc", "proc", "/proc")
-        results.send((None, function()))
+        results.send(function())
+    except Skipped as reason:
+        results.send(reason)
     except Exception as error:
-        results.send((f"{str(error).partition(chr(10))[0] or repr(error)}\n{traceback.format_exc()}", None))
+        summary = str(error).partition("\n")[0] or repr(error)
+        results.send(AssertionError(f"{summary}\n{traceback.format_exc()}"))

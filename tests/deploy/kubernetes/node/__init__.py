@@ -1,1 +1,0 @@
-"""Stand-ins for what runs on the nodes. Each names the pages or sources of Kubernetes that it follows."""

@@ -17,6 +17,8 @@ from world import NAMESPACE, World
 
 ROLE = "arn:aws:iam::123456789012:role/klamm-archive"
 _KEY, _SECRET = "role-key", "role-secret"
+# Not the default: the server refuses requests that are signed for another region.
+_REGION = "eu-west-1"
 _S3_PORT = 7070
 _STS_PORT = 7071
 _WEBHOOK_PORT = 7072
@@ -32,7 +34,7 @@ def start(world: World) -> dict[str, object]:
     (world.folder / "s3/archive").mkdir(parents=True)
     words = ["--access", _KEY, "--secret", _SECRET, "--port", f"{GATEWAY}:{_S3_PORT}", "posix", world.folder / "s3"]
     with (world.folder / "s3.log").open("w") as log:
-        subprocess.Popen([tools.s3_server(), *words], env={}, stdout=log, stderr=log)
+        subprocess.Popen([tools.s3_server(), "--region", _REGION, *words], env={}, stdout=log, stderr=log)
 
     def listens() -> bool:
         with socket.socket() as probe:
@@ -96,7 +98,7 @@ def _add_role(pod_spec: Object, role: str) -> None:
     variables = {
         "AWS_ROLE_ARN": role,
         "AWS_WEB_IDENTITY_TOKEN_FILE": f"{_TOKEN_FOLDER}/token",
-        "AWS_REGION": "us-east-1",
+        "AWS_REGION": _REGION,
         "AWS_STS_REGIONAL_ENDPOINTS": "regional",
     }
     for container in pod_spec["containers"]:

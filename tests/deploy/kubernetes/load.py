@@ -13,7 +13,7 @@ from world import BOOTSTRAP, World
 TOPIC = "orders"
 PARTITIONS = 12
 _PASSWORD = "the password of app"
-_PAUSE_SECONDS = 0.01
+_PAUSE_SECONDS = 0.005
 
 # Partition and offset.
 _Place = tuple[int, int]

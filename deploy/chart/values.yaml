@@ -34,7 +34,10 @@ rack:
   source: auto
   # The label of the nodes.
   label: topology.kubernetes.io/zone
-  # required: pods wait until they can be spread evenly over at least three racks.
+  # The values of that label where brokers may run, such as [eu-west-1a, eu-west-1b, eu-west-1c]. Empty: all.
+  zones: []
+  # Pods are spread evenly over the racks that have room.
+  # required: the first three wait until each has a rack of its own.
   # preferred: they start anyway, and scaling down may leave partitions in fewer racks.
   spread: required
 
@@ -108,6 +111,8 @@ serviceAccount:
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
+# For the pods of brokers, in addition to rack.zones and oneBrokerPerNode.
+affinity: {}
 tolerations: []
 priorityClassName: ""
 # The image's user. Remove the three ids with `null` where the platform assigns them.

@@ -14,28 +14,7 @@ spec:
   serviceAccountName: {{ $name }}
   # The wait of the hook, its last request, and the stop itself.
   terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 75 }}
-  {{- if .Values.oneBrokerPerNode }}
-  affinity:
-    podAntiAffinity:
-      requiredDuringSchedulingIgnoredDuringExecution:
-        - topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels: {{- include "klamm.selector" . | nindent 14 }}
-  {{- end }}
-  {{- if ne $rack "none" }}
-  topologySpreadConstraints:
-    - topologyKey: {{ quote .Values.rack.label }}
-      maxSkew: 1
-      {{- if eq .Values.rack.spread "required" }}
-      minDomains: 3
-      whenUnsatisfiable: DoNotSchedule
-      {{- else }}
-      whenUnsatisfiable: ScheduleAnyway
-      {{- end }}
-      nodeTaintsPolicy: Honor
-      labelSelector:
-        matchLabels: {{- include "klamm.selector" . | nindent 10 }}
-  {{- end }}
+  {{- include "klamm.placement" . | nindent 2 }}
   {{- if eq $rack "node" }}
   initContainers:
     - name: rack

@@ -36,6 +36,11 @@
 {{- end }}
 {{- end }}
 
+{{- with $values.rack.zones }}
+{{- if and (ne $values.rack.source "none") (eq $values.rack.spread "required") (lt (len .) (min 3 (int $values.replicas))) }}
+- rack.zones has too few zones for rack.spread=required: list three, or set rack.spread to preferred
+{{- end }}
+{{- end }}
 {{- if and (eq $values.rack.source "pod") (not (has $values.rack.label (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region"))) }}
 - Kubernetes does not copy the label {{ $values.rack.label }} to pods: set rack.source to node
 {{- end }}

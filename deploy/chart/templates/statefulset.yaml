@@ -10,6 +10,7 @@ metadata:
     klamm/ca-secret: {{ include "klamm.caSecret" . | quote }}
     klamm/archive: {{ quote .Values.archive.url }}
     klamm/domain: {{ include "klamm.domain" . }}
+    klamm/first-racks: {{ include "klamm.firstRacks" . }}
     klamm/storage: {{ toJson .Values.storage | quote }}
 spec:
   replicas: {{ int .Values.replicas }}

@@ -4,6 +4,7 @@ from cluster.api import Object
 from cluster.image import REPOSITORY
 
 ROLE = "arn:aws:iam::123456789012:role/klamm"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 # What `helm template` needs.
 OFFLINE: Object = {
     "image": {"repository": REPOSITORY},
@@ -33,7 +34,8 @@ VARIANTS: dict[str, Object] = {
         "image": {"repository": "registry.test:5000/klamm", "tag": "1.2.3", "pullSecrets": ["pull"]},
         "tls": {"certManager": {"issuerRef": {"name": "company", "kind": "ClusterIssuer"}}},
         "storage": {"size": "1Ti", "className": "gp3"},
-        "rack": {"source": "node", "label": "topology.k8s.aws/zone-id"},
+        "rack": {"source": "node", "label": "topology.k8s.aws/zone-id", "zones": ["euw1-az1", "euw1-az2", "euw1-az3"]},
+        "affinity": {"podAntiAffinity": {REQUIRED: [{"topologyKey": "room", "labelSelector": {}}]}},
         "archive": {"url": "s3://bucket/klamm", "roleArn": ROLE},
         "external": {
             "enabled": True,

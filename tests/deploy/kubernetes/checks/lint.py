@@ -12,7 +12,7 @@ import tools
 from cluster.api import Object
 from runner.programs import DEPLOY, ROOT, attempt, run
 from runner.suite import scratch
-from variants import OFFLINE, ROLE, VARIANTS
+from variants import OFFLINE, REQUIRED, ROLE, VARIANTS
 from world import CHART
 
 _EXTERNAL = {"enabled": True, "domain": "kafka.example.com", "sourceRanges": ["10.0.0.0/8"]}
@@ -30,6 +30,7 @@ _REFUSED = [
     ({"settings": {"min.insync.replicas": 4}}, "above replicationFactor (3): lower it"),
     ({"settings": {"offsets.topic.replication.factor": "5"}}, "above replicas (3)"),
     ({"settings": {"sasl.enabled.mechanisms": "PLAIN"}}, "lacks SCRAM-SHA-512"),
+    ({"rack": {"zones": ["a", "b"]}}, "list three, or set rack.spread to preferred"),
     ({"rack": {"source": "pod", "label": "room"}}, "set rack.source to node"),
     ({"tls": {"existingSecret": "tls", "certManager": {"issuerRef": {"name": "ca"}}}}, "both set: keep one"),
     ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "issuerRef has no name"),
@@ -69,6 +70,20 @@ def test_settings_arrive_as_they_are_written():
     (container,) = _pod(OFFLINE | {"settings": settings})["spec"]["containers"]
     expected = ["log.retention.ms=604800000", "auto.create.topics.enable=false", "a=$$(POD_NAME) $${env:B}"]
     assert {f"--set={setting}" for setting in expected} <= set(container["args"]), container["args"]
+
+
+def test_an_affinity_is_added_to_the_rules_of_the_chart():
+    pools = [{"key": pool, "operator": "Exists"} for pool in ("large", "fast")]
+    affinity = {
+        "nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [pool]} for pool in pools]}},
+        "podAntiAffinity": {REQUIRED: [{"topologyKey": "room"}]},
+    }
+    rack = {"label": "zone", "zones": ["a", "b", "c"]}
+    found = _pod(OFFLINE | {"affinity": affinity, "rack": rack})["spec"]["affinity"]
+    zones = {"key": "zone", "operator": "In", "values": ["a", "b", "c"]}
+    terms = found["nodeAffinity"][REQUIRED]["nodeSelectorTerms"]
+    assert [term["matchExpressions"] for term in terms] == [[pool, zones] for pool in pools]
+    assert [rule["topologyKey"] for rule in found["podAntiAffinity"][REQUIRED]] == ["room", "kubernetes.io/hostname"]
 
 
 def test_scaling_changes_no_pod():

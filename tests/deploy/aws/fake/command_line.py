@@ -16,6 +16,7 @@ SERVICES = [
     "ec2",
     "ecr",
     "ecs",
+    "iam",
     "route53",
     "s3",
     "secretsmanager",

@@ -9,6 +9,12 @@ from ..template import Stack, arn
 from .autoscaling import Group
 from .route53 import HostedZone
 
+LINKED_SERVICES = {
+    "AutoScaling::AutoScalingGroup": "autoscaling.amazonaws.com",
+    "ECS::Cluster": "ecs.amazonaws.com",
+    "ElasticLoadBalancingV2::LoadBalancer": "elasticloadbalancing.amazonaws.com",
+}
+
 
 class CloudFormation:
     def __init__(self):
@@ -60,15 +66,21 @@ class CloudFormation:
         return {"Status": "CREATE_COMPLETE"}
 
     def cloudformation_execute_change_set(self, need, request):
-        """API_ExecuteChangeSet. Simpler: it succeeds at once. No stack waits for instances, fails or rolls back."""
+        """API_ExecuteChangeSet. Simpler: it succeeds at once. No stack waits for instances, fails or rolls back.
+        Stricter: a new stack needs its service-linked roles, which AWS sometimes creates in time.
+        """
         need()
-        self.apply(self._change_sets.pop(request["StackName"]))
+        stack = self._change_sets.pop(request["StackName"])
+        for kind, service in LINKED_SERVICES.items():
+            assert not stack.of_type(kind) or service in self.linked_services, f"{kind} needs the role of {service}"
+        self.apply(stack)
 
     def apply(self, stack):
         """API_CreateAutoScalingGroup of Auto Scaling: a new group wants its minimum. Assumed: an update keeps the
         capacity. Simpler: an update neither replaces nor deletes a resource.
         """
         self.stacks[stack.name] = stack
+        self.linked_services |= {service for kind, service in LINKED_SERVICES.items() if stack.of_type(kind)}
         self.parameters |= {each["Name"]: each["Value"] for each in stack.of_type("SSM::Parameter").values()}
         self.buckets |= set(stack.of_type("S3::Bucket"))
         self.keys |= {f"{key}.arn": "Enabled" for key in stack.of_type("KMS::Key")}

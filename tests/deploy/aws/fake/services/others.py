@@ -1,8 +1,8 @@
-"""The few calls of CloudWatch, ECR, KMS and the price list.
+"""The few calls of CloudWatch, ECR, IAM, KMS and the price list.
 
 API references, read as the command line's models, under https://docs.aws.amazon.com/:
-AmazonCloudWatch/latest/APIReference, AmazonECR/latest/APIReference, kms/latest/APIReference and
-aws-cost-management/latest/APIReference.
+AmazonCloudWatch/latest/APIReference, AmazonECR/latest/APIReference, IAM/latest/APIReference, kms/latest/APIReference
+and aws-cost-management/latest/APIReference.
 """
 
 import base64
@@ -19,6 +19,8 @@ class Others:
         self.metrics, self.images = [], []
         # The state of each key.
         self.keys = {}
+        # The services that have their linked role. A new account has none.
+        self.linked_services = set()
 
     def cloudwatch_put_metric_data(self, need, request):
         """API_PutMetricData. Assumed: the condition key."""
@@ -29,6 +31,18 @@ class Others:
         """API_GetAuthorizationToken; API_AuthorizationData for the token's format."""
         need()
         return {"authorizationData": [{"authorizationToken": base64.b64encode(b"AWS:password").decode()}]}
+
+    def iam_list_roles(self, need, request):
+        """API_ListRoles. Simpler: only service-linked roles, all with one name."""
+        need()
+        paths = [f"/aws-service-role/{service}/" for service in self.linked_services]
+        return {"Roles": [{"RoleName": "AWSServiceRole"} for path in paths if path.startswith(request["PathPrefix"])]}
+
+    def iam_create_service_linked_role(self, need, request):
+        """API_CreateServiceLinkedRole. Stricter: AWS only refuses a second one."""
+        need()
+        assert request["AWSServiceName"] not in self.linked_services
+        self.linked_services.add(request["AWSServiceName"])
 
     def kms_describe_key(self, need, request):
         """API_DescribeKey. Only by ARN."""

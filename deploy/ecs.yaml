@@ -111,6 +111,7 @@ Resources:
       DeploymentConfiguration:
         MinimumHealthyPercent: !Ref MinimumHealthyPercent
         MaximumPercent: 100
+        # It may not apply to a daemon. deploy/roll does not rely on it.
         DeploymentCircuitBreaker: {Enable: true, Rollback: true}
         Alarms:
           AlarmNames: [{Fn::ImportValue: !Sub "${ClusterName}-unhealthy-alarm"}]

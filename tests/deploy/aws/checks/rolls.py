@@ -74,7 +74,7 @@ def test_ecs_rolls_one_task_at_a_time_and_rolls_back():
 
         world.publish("1.2.0")
         world.crashes = lambda _, version: version == "1.2.0"
-        assert "circuit breaker" in world.script("roll", CLUSTER, "1.2.0", code=1)
+        assert "tasks have failed" in world.script("roll", CLUSTER, "1.2.0", code=1)
         assert [machine.versions[-1] for machine in machines] == [NEW] * 3
         assert sum("1.2.0" in machine.versions for machine in machines) == 1
         assert world.cloud.parameters[VERSION] == NEW

@@ -12,8 +12,6 @@ from runner.programs import binary
 
 RESTART_SECONDS = 2
 HEALTH_CHECK_SECONDS = 0.5
-# The smallest threshold of the circuit breaker.
-FAILED_TASKS_MAX = 3
 
 
 class Service:
@@ -45,6 +43,7 @@ class Service:
     def tick(self):
         """API_DeploymentConfiguration: the minimum is rounded up, and a task counts when its health check passes.
         Assumed: this also holds for a daemon. Simpler: unhealthy tasks are not replaced, and alarms have no effect.
+        Stricter: neither has the circuit breaker, which is reported not to apply to daemons (aws-cdk issue 38102).
         """
         with self._cloud.lock:
             if not (machines := self._machines()):
@@ -80,7 +79,9 @@ class Service:
         if task and task.returncode != 0:
             if task.restart_at is None:
                 task.restart_at = time.monotonic() + RESTART_SECONDS
-                self._count_failure(task.deployment)
+                # Assumed: a task that ends with an error counts. API_Deployment names only those that do not start
+                # or fail their health check.
+                task.deployment["failedTasks"] += 1
             if time.monotonic() < task.restart_at:
                 return
         definition = self._cloud.task_definitions[self.deployments[0]["taskDefinition"]]
@@ -100,17 +101,6 @@ class Service:
             word.replace("127.0.0.1:9644", machine.admin).replace("/etc/klamm", mounts["/etc/klamm"])
             for word in container["healthCheck"]["command"][2:]
         ]
-
-    def _count_failure(self, deployment):
-        """deployment-circuit-breaker.html; the threshold is from API_ServiceDeploymentCircuitBreaker (2026). Assumed: a
-        task that ends with an error counts. API_Deployment names only those that do not start or fail their health
-        check, and there a running task resets the count.
-        """
-        deployment["failedTasks"] += 1
-        if deployment["rolloutState"] == "IN_PROGRESS" and deployment["failedTasks"] >= FAILED_TASKS_MAX:
-            deployment |= {"rolloutState": "FAILED", "rolloutStateReason": "circuit breaker: tasks failed to start"}
-            last = next(each for each in self.deployments if each["rolloutState"] == "COMPLETED")
-            self.deploy(self.cluster, self.name, last["taskDefinition"], self.configuration)
 
     def _is_healthy(self, machine):
         """Simpler: one check decides, without the start period and the retries of the task definition."""

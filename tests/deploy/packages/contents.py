@@ -15,7 +15,7 @@ from runner.suite import scratch
 # The build deletes its context, so this lists the files in it.
 FAKE_DOCKER = """#!/bin/sh
 [ "$1" = info ] && exit
-echo "$@ $BUILDAH_FORMAT" > "$0.called"
+echo "$@ $BUILDAH_FORMAT" >> "$0.called"
 for word; do case $word in binary=*) ls "${word#*=}" > "$0.context" ;; esac; done
 """
 
@@ -102,6 +102,7 @@ def test_the_image_is_built_from_a_static_binary_only():
     build("-static")
     arguments = called.read_text()
     assert "--tag klamm:1.2.3 " in arguments and f"--platform linux/{DEB_ARCH} " in arguments, arguments
+    assert "--tag klamm:1.2.3-dev --target dev " in arguments, arguments
     assert arguments.endswith(" docker\n"), "Podman would drop the health check"
     passed = dict(re.findall(r"--build-arg (\w+)=(\S+)", arguments))
     assert passed["VERSION"] == "1.2.3", arguments

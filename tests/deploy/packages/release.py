@@ -17,7 +17,7 @@ RELEASE = ROOT / "deploy/packages/release"
 LOGIN = {"REGISTRY": "registry.example.com/team", "REGISTRY_USER": "robot", "REGISTRY_PASSWORD": "pass word"}
 PROGRAMS = {
     "apt_get": 'echo "$2" >source.deb',
-    "docker": 'case $1 in save) echo "image $2" ;; login) [ "$(cat)" = "pass word" ] ;; esac',
+    "docker": 'case $1 in save) echo "image $2 $3" ;; login) [ "$(cat)" = "pass word" ] ;; esac',
     "gh": '[ "$2" != view ]',
     "helm": 'case $1 in package) echo chart >"$8/klamm-$4.tgz" ;; registry) [ "$(cat)" = "pass word" ] ;; esac',
 }
@@ -49,7 +49,7 @@ def test_one_file_of_checksums_covers_the_whole_release():
 def test_a_release_has_the_image_and_the_source_of_its_c_library():
     version, folder = current_version(), collected()
     image = gzip.decompress((folder / f"klamm-image-{version}-{ARCH}.tar.gz").read_bytes())
-    assert image.decode() == f"image klamm:{version}\n"
+    assert image.decode() == f"image klamm:{version} klamm:{version}-dev\n"
     requested = (folder / f"glibc-source-{ARCH}.deb").read_text().strip()
     linked = components((Packages(version, folder).unpack_tarball() / THIRD_PARTY).read_text())
     assert requested.replace("-source=", " ") in linked, requested
@@ -78,10 +78,15 @@ def test_both_images_get_one_name_before_the_release_is_created():
         f"docker load --input {folder}/klamm-image-{version}-x86_64.tar.gz",
         f"docker tag klamm:{version} {image}-amd64",
         f"docker push {image}-amd64",
+        f"docker tag klamm:{version}-dev {image}-dev-amd64",
+        f"docker push {image}-dev-amd64",
         f"docker load --input {folder}/klamm-image-{version}-aarch64.tar.gz",
         f"docker tag klamm:{version} {image}-arm64",
         f"docker push {image}-arm64",
+        f"docker tag klamm:{version}-dev {image}-dev-arm64",
+        f"docker push {image}-dev-arm64",
         f"docker buildx imagetools create --tag {image} {image}-amd64 {image}-arm64",
+        f"docker buildx imagetools create --tag {image}-dev {image}-dev-amd64 {image}-dev-arm64",
         f"helm push {folder}/klamm-{version}.tgz oci://registry.example.com/team/charts",
     ], calls
     assert calls[-1].startswith(f"gh release create v{version} --verify-tag "), calls

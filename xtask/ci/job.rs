@@ -36,7 +36,7 @@ impl Job<'_> {
     pub(crate) fn tests(&self, mut command: Command, profile: &str) -> Outcome {
         let binary = match std::env::var_os(BINARY) {
             Some(path) => std::path::absolute(&path).unwrap_or_else(|_| path.into()),
-            None => target_directory().join(profile).join("klamm"),
+            None => built_binary(profile),
         };
         command.env(BINARY, binary);
         Outcome::of_tests(self.run(command))
@@ -51,6 +51,11 @@ impl Job<'_> {
         };
         command::run(self.step.name, command, Duration::from_secs(minutes * 60))
     }
+}
+
+/// The `klamm` in this folder of the target directory.
+pub(crate) fn built_binary(profile: &str) -> PathBuf {
+    target_directory().join(profile).join("klamm")
 }
 
 fn target_directory() -> PathBuf {

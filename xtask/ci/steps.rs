@@ -1,7 +1,7 @@
 //! The table of steps. Each lane runs its steps in this order.
 
 use crate::command::words;
-use crate::job::Job;
+use crate::job::{Job, built_binary};
 use crate::outcome::Outcome;
 use crate::packages::{
     ARM64_COMPILER, CHROMIUM, CURL, EXT4, FAKETIME, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT,
@@ -70,6 +70,9 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD),
     step("release", Full, Background, Check("cargo build --release"))
         .what("compiles the release binary"),
+    step("static", Full, Background, Function(static_binary))
+        .what("links the release binary statically, for the image")
+        .after(&["release"]),
     step("unit", Always, Main, Function(unit_tests))
         .what("unit, property and fuzz tests, and simulations of one crate")
         .after(BUILD),
@@ -215,18 +218,6 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT])
         .uses(&[GO])
         .download("python3 tests/deploy/aws --list"),
-    step("docker", Full, Main, Tests("python3 tests/deploy/docker"))
-        .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL])
-        .uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO])
-        .download("python3 tests/deploy/docker --list"),
-    step("kubernetes", Full, Main, Tests("python3 tests/deploy/kubernetes --jobs 2"))
-        .what("the Helm chart creates, scales and upgrades a cluster under a real control plane")
-        .after(BUILD_AND_S3)
-        .needs(&[PYTHON, GO])
-        .uses(&[IP])
-        .download("python3 tests/deploy/kubernetes --list"),
     step("tutorial", Full, Main, Tests("python3 tests/tutorial"))
         .what("the commands of the tutorial print what it shows")
         .after(BUILD)
@@ -235,6 +226,18 @@ pub(crate) const STEPS: &[Step] = &[
         .what("a compaction of 7 million keys and tables of 300 MB fit into 128 MiB")
         .after(BUILD)
         .uses(&[UTIL_LINUX]),
+    step("docker", Full, Alone, Function(|job| with_image(job, "python3 tests/deploy/docker")))
+        .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
+        .after(&["static"])
+        .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL])
+        .uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO])
+        .download("python3 tests/deploy/docker --list"),
+    step("kubernetes", Full, Alone, Function(|job| with_image(job, "python3 tests/deploy/kubernetes --jobs 2")))
+        .what("the Helm chart creates, scales and upgrades a cluster on real kubelets")
+        .after(&["static", "versitygw"])
+        .needs(&[PYTHON, GO])
+        .uses(&[MMDEBSTRAP, UTIL_LINUX, IP])
+        .download("python3 tests/deploy/kubernetes --list"),
     step("soak", Full, Alone, Target("process", "binary::cluster::soak"))
         .what("the heaps of three brokers stay small and flat under ten minutes of mixed load")
         .after(BUILD)
@@ -393,6 +396,16 @@ fn long_comparison(job: &Job) -> Outcome {
 fn costs(job: &Job) -> Outcome {
     let arguments = "binary::cluster::costs --test-threads 1";
     job.tests(executables::target("process", arguments), "release")
+}
+
+fn static_binary(job: &Job) -> Outcome {
+    let mut command = words("deploy/packages/static-binary --relink");
+    command.arg(built_binary("static"));
+    Outcome::of_check(job.run(command))
+}
+
+fn with_image(job: &Job, line: &str) -> Outcome {
+    job.tests(words(line), "static")
 }
 
 /// Includes private items, because the readers of this documentation work on the code. Links to

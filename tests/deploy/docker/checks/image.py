@@ -96,6 +96,11 @@ def test_a_volume_with_the_data_of_kafka_is_left_unchanged():
         assert {file.name: file.read_text() for file in folder.iterdir()} == files
 
 
+def test_the_demo_runs():
+    with empty_engine() as engine:
+        assert "acknowledged" in engine.docker("run", "klamm", "demo", "--rate=100", "--seconds=15")
+
+
 def test_a_command_ends_on_sigterm():
     with empty_engine() as engine:
         container = engine.docker("run", "--detach", "klamm", "cluster", "health", "--wait", "10m")

@@ -11,7 +11,6 @@
 
 mod apis;
 mod commands;
-mod compose;
 mod dashboard;
 mod headers;
 mod layers;

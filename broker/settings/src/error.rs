@@ -56,6 +56,12 @@ pub enum SettingsError {
     /// Kafka's settings describe a cluster that Klamm cannot form.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
+    /// A container has got a volume after it had written records elsewhere.
+    #[error(
+        "the records are in an anonymous volume at /data, not in the one that you have mounted: copy them there, \
+         or give them up with `docker compose down`, or stay with KLAMM_LOG_DIRS=/data mounted={}", .0.display()
+    )]
+    RecordsBesideVolume(PathBuf),
     /// A variable has a meaning in Bitnami's image that it cannot have here.
     #[error("this would not work as in Bitnami's image: {remedy} given_in={variable}")]
     OfBitnami {

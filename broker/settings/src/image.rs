@@ -3,6 +3,7 @@
 //! Later sources win: the image's defaults, the settings file, `KAFKA_*`, `KLAMM_*`, the command line.
 
 mod data;
+mod mounts;
 mod network;
 mod variables;
 

@@ -125,7 +125,7 @@ impl Sources {
         if let Some(image) = self.image() {
             Image::add_default_listener(&mut given);
             if !merged.has_own_log_dirs {
-                warnings.extend(image.choose_log_dir(&mut given));
+                warnings.extend(image.choose_log_dir(&mut given)?);
             }
         }
         Ok(GatheredSettings {
@@ -280,6 +280,17 @@ pub(crate) fn log_dirs(given: &Configs) -> Vec<&Path> {
 /// Whether a broker of Klamm has used this directory.
 pub(crate) fn has_own_data(log_dir: &Path) -> bool {
     log_dir.join("klamm.journal").exists()
+}
+
+/// Apart from what a new file system has, and what a broker creates before it has joined a cluster.
+pub(crate) fn is_empty_dir(dir: &Path) -> bool {
+    let is_harmless =
+        |name: &str| name == "lost+found" || name.starts_with('.') || name.starts_with("klamm.");
+    std::fs::read_dir(dir).is_ok_and(|entries| {
+        entries
+            .flatten()
+            .all(|entry| is_harmless(&entry.file_name().to_string_lossy()))
+    })
 }
 
 /// A name and its value, with the number of their line.

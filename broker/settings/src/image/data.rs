@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use klamm_metadata::Configs;
 
 use super::Image;
-use crate::source::{has_own_data, log_dirs, read_text};
+use super::mounts::{Medium, Mounts};
+use crate::SettingsError;
+use crate::source::{has_own_data, is_empty_dir, log_dirs};
 
 const OWN_DIR: &str = "data";
 /// The defaults of Kafka's images. `docker/Dockerfile` creates them, so that new volumes there can be written.
@@ -17,68 +19,102 @@ const DIRS_OF_KAFKA: [&str; 4] = [
 ];
 
 impl Image<'_> {
-    /// Sets `log.dirs` if that is needed, and may return a warning. Not for `KLAMM_LOG_DIRS` and `--set`, which always apply.
-    pub(crate) fn choose_log_dir(self, given: &mut Configs) -> Option<String> {
-        if !given.contains_key("log.dirs") && !given.contains_key("log.dir") {
-            given.insert(
-                "log.dirs".to_owned(),
-                self.default_dir().display().to_string(),
-            );
-            return None;
-        }
-        let named = log_dirs(given);
+    /// Sets `log.dirs`, and may return a warning. Not for `KLAMM_LOG_DIRS` and `--set`, which always apply.
+    pub(crate) fn choose_log_dir(
+        self,
+        given: &mut Configs,
+    ) -> Result<Option<String>, SettingsError> {
+        let mounts = self.mounts();
         let own = self.root.join(OWN_DIR);
-        // Earlier images overrode these settings. Following them now would start an empty broker.
-        if has_own_data(&own) && !named.iter().any(|dir| has_own_data(dir)) {
+        let wanted: Vec<_> = match given.contains_key("log.dirs") || given.contains_key("log.dir") {
+            true => log_dirs(given)
+                .into_iter()
+                .map(|dir| self.usable_part_of(dir))
+                .collect(),
+            false => vec![self.default_dir(&mounts)],
+        };
+        let list = joined(&wanted);
+        if uses_own_dir_instead(&own, &wanted, &mounts)? {
             given.insert("log.dirs".to_owned(), own.display().to_string());
-            return Some(format!(
-                "the records are in {}, which stays in use: stop the broker, and move its content to your log.dirs",
+            return Ok(Some(format!(
+                "the records are in {}: to have them in {list}, mount a volume there, and move them while the broker is stopped",
                 own.display()
-            ));
+            )));
         }
-        let volumes = self.volumes();
-        let temporary = named
+        given.insert("log.dirs".to_owned(), list);
+        let temporary = wanted
             .iter()
-            .find(|dir| dir.is_absolute() && !is_on(&volumes, dir))?;
-        Some(format!(
-            "the records end with this container: mount a volume at {}",
-            temporary.display()
-        ))
+            .find(|dir| **dir != own && mounts.medium_of(dir) == Medium::Container);
+        Ok(temporary.map(|dir| {
+            format!(
+                "the records end with this container: mount a volume at {}",
+                dir.display()
+            )
+        }))
     }
 
-    fn default_dir(self) -> PathBuf {
+    /// A new volume at `/var/lib/kafka` gets the image's empty folder `data`, and a new log directory has to be empty.
+    fn usable_part_of(self, dir: &Path) -> PathBuf {
+        let inner = dir.join("data");
+        let is_of_image = DIRS_OF_KAFKA
+            .iter()
+            .any(|known| self.root.join(known) == inner);
+        match is_of_image && inner.is_dir() && !is_in_use(dir) {
+            true => inner,
+            false => dir.to_owned(),
+        }
+    }
+
+    fn default_dir(self, mounts: &Mounts) -> PathBuf {
         let own = self.root.join(OWN_DIR);
-        if has_own_data(&own) {
+        let own_is_mounted = mounts.medium_of(&own) == Medium::Volume;
+        if own_is_mounted && has_own_data(&own) {
             return own;
         }
-        let volumes = self.volumes();
         let of_kafka = DIRS_OF_KAFKA.map(|dir| self.root.join(dir));
         // Also one with Kafka's data, which then stops the start.
-        let with_data = of_kafka
+        let in_use = of_kafka.iter().find(|dir| is_in_use(dir));
+        let mounted = of_kafka
             .iter()
-            .find(|dir| dir.join("meta.properties").exists());
-        let mounted = of_kafka.iter().find(|dir| is_on(&volumes, dir));
-
-        with_data.or(mounted).unwrap_or(&own).clone()
-    }
-
-    /// The mount points, except those that say nothing about where records belong.
-    fn volumes(self) -> Vec<PathBuf> {
-        const MOUNT_POINT_FIELD: usize = 4;
-        let table = read_text(&self.root.join("proc/self/mountinfo")).unwrap_or_default();
-        let points = table
-            .lines()
-            .filter_map(|line| line.split(' ').nth(MOUNT_POINT_FIELD));
-        points
-            .filter(|point| !["/", "/tmp"].contains(point))
-            .map(|point| {
-                self.root
-                    .join(point.trim_start_matches('/').replace(r"\040", " "))
-            })
-            .collect()
+            .filter(|dir| !(own_is_mounted && dir.starts_with(self.root.join("tmp"))))
+            .find(|dir| mounts.medium_of(dir) == Medium::Volume);
+        in_use.or(mounted).unwrap_or(&own).clone()
     }
 }
 
-fn is_on(volumes: &[PathBuf], dir: &Path) -> bool {
-    volumes.iter().any(|volume| dir.starts_with(volume))
+/// Whether the image's own volume has the records already, or would keep them longer than the wanted directories.
+fn uses_own_dir_instead(
+    own: &Path,
+    wanted: &[PathBuf],
+    mounts: &Mounts,
+) -> Result<bool, SettingsError> {
+    if wanted.iter().any(|dir| dir == own || has_own_data(dir)) {
+        return Ok(false);
+    }
+    if !is_in_use(own) {
+        let are_temporary = wanted
+            .iter()
+            .all(|dir| mounts.medium_of(dir) == Medium::Container && !is_in_use(dir));
+        // Compose files for Kafka also mount other things there.
+        return Ok(are_temporary && is_empty_dir(own));
+    }
+    // Changing to the new volume would start an empty broker, and staying would lose records that the user believes safe.
+    if mounts.medium_of(own) == Medium::AnonymousVolume
+        && let Some(volume) = wanted
+            .iter()
+            .find(|dir| mounts.medium_of(dir) == Medium::Volume)
+    {
+        return Err(SettingsError::RecordsBesideVolume(volume.clone()));
+    }
+    Ok(true)
+}
+
+/// By Klamm or by Kafka.
+fn is_in_use(dir: &Path) -> bool {
+    has_own_data(dir) || dir.join("meta.properties").exists()
+}
+
+fn joined(dirs: &[PathBuf]) -> String {
+    let names: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
+    names.join(",")
 }

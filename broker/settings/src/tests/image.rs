@@ -25,6 +25,30 @@ impl Container {
         self
     }
 
+    /// Besides the image's anonymous one at `/data`.
+    fn with_volumes(self, points: &[&str]) -> Self {
+        let mount = |name: &str, point| {
+            format!("2 1 8:1 /volumes/{name}/_data {point} rw - ext4 /dev/a rw")
+        };
+        let mut table = vec![
+            "1 0 0:1 / / rw - overlay overlay rw".to_owned(),
+            mount(&"0".repeat(64), "/data"),
+        ];
+        table.extend(points.iter().map(|point| mount("records", *point)));
+        self.with_file("proc/self/mountinfo", &table.join("\n"))
+            .with_file("data/lost+found", "")
+    }
+
+    #[track_caller]
+    fn assert_uses(&self, named: Option<&str>, expected: &str) {
+        let named = named.map(|dir| self.path(dir).display().to_string());
+        let variable = named.as_deref().map(|dir| ("KAFKA_LOG_DIRS", dir));
+        assert_eq!(
+            self.load(variable.as_slice()).unwrap().identity.log_dirs,
+            [self.path(expected)]
+        );
+    }
+
     fn load(&self, variables: &[(&str, &str)]) -> Result<BrokerConfig, SettingsError> {
         let root = [("KLAMM_IMAGE_ROOT", self.0.path().to_str().unwrap())];
         let environment = sources(&[&root, variables].concat()).set;
@@ -74,20 +98,50 @@ fn only_the_variable_of_apache_and_confluent_gives_listeners_their_advertised_po
 #[test]
 fn records_go_to_the_volume_that_is_mounted_for_kafka() {
     for (volume, expected) in [
-        ("/tmp", "data"),
+        ("/tmp", "tmp/kraft-combined-logs"),
         ("/bitnami/kafka/config", "data"),
         ("/bitnami", "bitnami/kafka/data"),
         ("/var/lib/kafka/data", "var/lib/kafka/data"),
     ] {
-        let table = format!(
-            "1 0 0:1 / / rw - overlay overlay rw\n2 1 8:1 /v {volume} rw - ext4 /dev/a rw\n"
-        );
-        let container = Container::new().with_file("proc/self/mountinfo", &table);
-        assert_eq!(
-            container.load(&[]).unwrap().identity.log_dirs,
-            [container.path(expected)]
-        );
+        Container::new()
+            .with_volumes(&[volume])
+            .assert_uses(None, expected);
     }
+    Container::new()
+        .with_volumes(&["/tmp", "/data"])
+        .assert_uses(None, "data");
+}
+
+#[test]
+fn a_log_directory_without_a_volume_gives_way_to_an_empty_volume_of_the_image() {
+    let container = Container::new().with_volumes(&["/logs"]);
+    container.assert_uses(Some("logs/a"), "logs/a");
+    container.assert_uses(Some("tmp/a"), "data");
+    container
+        .with_file("data/orders.csv", "")
+        .assert_uses(Some("tmp/a"), "tmp/a");
+}
+
+#[test]
+fn a_volume_that_has_got_a_folder_of_the_image_is_usable() {
+    let container = Container::new()
+        .with_volumes(&["/var/lib/kafka"])
+        .with_file("var/lib/kafka/data/.lock", "");
+    container.assert_uses(Some("var/lib/kafka"), "var/lib/kafka/data");
+}
+
+#[test]
+fn a_volume_that_is_added_later_needs_the_records() {
+    let container = Container::new()
+        .with_volumes(&["/var/lib/kafka/data"])
+        .with_file("data/klamm.journal", "");
+    assert!(matches!(
+        container.load(&[]),
+        Err(SettingsError::RecordsBesideVolume(_))
+    ));
+    container
+        .with_file("var/lib/kafka/data/klamm.journal", "")
+        .assert_uses(None, "var/lib/kafka/data");
 }
 
 #[test]
@@ -95,7 +149,7 @@ fn the_records_of_an_earlier_image_stay_in_use() {
     let container = Container::new().with_file("data/klamm.journal", "");
     let config = container.load(&[("KAFKA_LOG_DIRS", "elsewhere")]).unwrap();
     assert_eq!(config.identity.log_dirs, [container.path("data")]);
-    assert!(config.warnings()[0].contains("stays in use"));
+    assert!(config.warnings()[0].contains("the records are in"));
     assert_eq!(
         container.setting("log.dirs", &[("KLAMM_LOG_DIRS", "elsewhere")]),
         "elsewhere"

@@ -1,6 +1,7 @@
 """Klamm's Compose files, and those in `compose/`, which have the shapes that are usual for Kafka's images."""
 
 import functools
+import json
 import shutil
 from pathlib import Path
 
@@ -57,6 +58,24 @@ def test_one_broker_for_bitnami():
 
 def test_three_brokers_for_bitnami():
     check_keeps_records(FILES / "bitnami-three.yaml", 9001, 9002, 9003)
+
+
+def test_records_without_a_volume_outlive_a_container_and_do_not_hide_behind_a_later_volume():
+    with empty_engine() as engine:
+        file = engine.folder() / "compose.json"
+
+        def up(*options, **changes):
+            kafka = {"image": "klamm", "ports": ["9092:9092"], "environment": ["KAFKA_LOG_DIRS=/tmp/kafka-logs"]}
+            file.write_text(json.dumps({"services": {"kafka": kafka | changes}, "volumes": {"records": {}}}))
+            compose_with(engine, file)(*UP, *options)
+
+        up("--wait")
+        engine.klamm("produce", "t", stdin="1\n")
+        up("--wait", "--force-recreate")
+        assert engine.klamm("consume", "t", "--exit-at-end") == "1\n"
+        up(volumes=["records:/tmp/kafka-logs"])
+        assert engine.docker("wait", "test-kafka-1") == "1"
+        assert "anonymous volume" in engine.log("test-kafka-1")
 
 
 def test_separate_controllers_are_refused_with_the_remedy():

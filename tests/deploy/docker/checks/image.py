@@ -41,14 +41,14 @@ def test_a_mounted_file_keeps_its_logins_and_its_directory():
         folder = engine.folder()
         (folder / "server.properties").write_text(
             "listeners=SASL_PLAINTEXT://:9092\nadvertised.listeners=SASL_PLAINTEXT://127.0.0.1:9092\n"
-            "log.dirs=/var/lib/kafka/data\nsasl.enabled.mechanisms=PLAIN\n"
+            "log.dirs=/bitnami/logs\nsasl.enabled.mechanisms=PLAIN\n"
             f"listener.name.sasl_plaintext.plain.sasl.jaas.config={USERS}\n"
         )
         named = [f"--volume={folder}:/settings", "klamm", "serve", "--config", "/settings/server.properties"]
         for options in [named, [f"--volume={folder}:/mnt/shared/config", "klamm"]]:
-            container = start(engine, *options)
+            container = start(engine, "--volume=records:/bitnami", *options)
             check_needs_login(engine, folder, "security.protocol=SASL_PLAINTEXT\n")
-            assert "mount a volume at /var/lib/kafka/data" in engine.log(container)
+            engine.docker("cp", f"{container}:/bitnami/logs/meta.properties", engine.folder())
             engine.docker("rm", "--force", container)
 
 

@@ -31,14 +31,16 @@ impl LogDir {
     ) -> Result<Option<LogDirIdentity>, LogDirError> {
         let file = path.join(IDENTITY_FILE);
         let read = disk::read_small(disk, &file, SMALL_FILE_BYTES_MAX);
-        let Some(bytes) = disk::if_exists(read)? else {
+        let Some(read) = disk::if_exists(read).transpose() else {
             return Ok(None);
         };
+        // Before a failure to read is reported: its remedy would take the files away from Kafka's user.
         if is_of_kafka(disk, path)? {
             return Err(LogDirError::OfKafka {
                 path: path.to_owned(),
             });
         }
+        let bytes = read?;
         match checkpoint::decode_identity(&klamm_properties::decode(&bytes)) {
             Ok(identity) => Ok(Some(identity)),
             Err(reason) => Err(LogDirError::Damaged { path: file, reason }),

@@ -91,8 +91,9 @@ def test_a_volume_with_the_data_of_kafka_is_left_unchanged():
         folder = engine.folder()
         for name, text in files.items():
             (folder / name).write_text(text)
-        refused = engine.try_docker("run", "--user", "0", "--volume", f"{folder}:/var/lib/kafka/data", "klamm")
-        assert "klamm mirror" in refused.stderr, refused
+        for user in [0, 10001]:
+            refused = engine.try_docker("run", "--user", user, "--volume", f"{folder}:/var/lib/kafka/data", "klamm")
+            assert "klamm mirror" in refused.stderr, refused
         assert {file.name: file.read_text() for file in folder.iterdir()} == files
 
 

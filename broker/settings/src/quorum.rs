@@ -6,7 +6,7 @@
 use klamm_metadata::Configs;
 
 use crate::listeners::{Endpoint, host_and_port};
-use crate::resolve::machine_name;
+use crate::resolve::{is_loopback, machine_name};
 use crate::source::entries;
 
 const SEEDS: &str = "klamm.seed.brokers";
@@ -26,9 +26,7 @@ pub enum QuorumError {
     #[error("Klamm has no separate controllers that this broker could join: {REMEDY}")]
     OnlyBroker,
     /// The broker seems to be one of several, which this setting does not list.
-    #[error(
-        "this broker seems to be one of several, and cannot find the others through {0}: {REMEDY}"
-    )]
+    #[error("this broker may be one of several, and cannot find the others through {0}: {REMEDY}")]
     UnknownMembers(&'static str),
     /// An entry of the voters is malformed.
     #[error("an entry of controller.quorum.voters must look like 1@host:9093 value={0}")]
@@ -49,6 +47,12 @@ struct Controller<'a> {
     address: &'a str,
 }
 
+impl Controller<'_> {
+    fn is_on_loopback(&self) -> bool {
+        host_and_port(self.address).is_some_and(|(host, _)| is_loopback(host))
+    }
+}
+
 /// The settings of Klamm that follow from those of Kafka. They apply unless they are given.
 pub(crate) fn derived_settings(given: &Configs) -> Result<Configs, QuorumError> {
     if given.contains_key(SEEDS) {
@@ -66,7 +70,9 @@ pub(crate) fn derived_settings(given: &Configs) -> Result<Configs, QuorumError> 
     let listener = controller_endpoint(given, "listeners").ok_or(QuorumError::NoListener)?;
     let own = controllers
         .iter()
-        .find(|controller| controller.id.is_some() && controller.id == node_id(given));
+        .find(|controller| controller.id.is_some() && controller.id == node_id(given))
+        // In some files, each broker lists itself as localhost, where the others would not find it.
+        .filter(|own| !own.is_on_loopback() || controllers.iter().all(Controller::is_on_loopback));
     let advertised = own.map_or_else(
         || advertised_address(given, &listener),
         |own| own.address.to_owned(),
@@ -128,7 +134,10 @@ fn check_membership(given: &Configs, controllers: &[Controller<'_>]) -> Result<(
         name.ends_with(".replication.factor")
             && value.trim().parse().is_ok_and(|factor: i32| factor > 1)
     });
-    match has_replicas || node_id(given).is_some_and(|id| id > 1) {
+    // With ZooKeeper, several brokers may all be without an id. A single one has to lower this default of 3.
+    let may_be_several =
+        controllers.is_empty() && !given.contains_key("offsets.topic.replication.factor");
+    match has_replicas || may_be_several || node_id(given).is_some_and(|id| id > 1) {
         true => Err(QuorumError::UnknownMembers(meeting_point)),
         false => Ok(()),
     }

@@ -18,10 +18,12 @@ pub(crate) use self::variables::KafkaVariables;
 pub(crate) const ROOT_VARIABLE: &str = "KLAMM_IMAGE_ROOT";
 
 /// Where Kafka's images look for a mounted settings file.
-const SETTINGS_FILES: [&str; 3] = [
+const SETTINGS_FILES: [&str; 5] = [
     "mnt/shared/config/server.properties",
     "bitnami/kafka/config/server.properties",
     "opt/bitnami/kafka/config/server.properties",
+    "opt/kafka/config/server.properties",
+    "etc/kafka/docker/server.properties",
 ];
 const LISTENERS: &str = "PLAINTEXT://0.0.0.0:9092";
 

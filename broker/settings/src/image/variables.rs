@@ -38,9 +38,13 @@ impl Meaning {
     /// `name` is without the prefix.
     fn of(name: &str, value: &str) -> Self {
         match name.strip_suffix("_FILE").unwrap_or(name) {
+            // Compose passes on variables that are not set as empty ones.
+            "CLIENT_USERS" | "CLIENT_PASSWORDS" | "ADVERTISED_LISTENERS" if value.is_empty() => {
+                return Self::Ignored;
+            }
             "CLIENT_USERS" | "CLIENT_PASSWORDS" => {
                 return Self::Unsupported(
-                    "give the users in KLAMM_INITIAL_USERS, and their mechanisms in KAFKA_CFG_SASL_ENABLED_MECHANISMS",
+                    "set KLAMM_INITIAL_USERS to alice=SCRAM-SHA-512=[password=...] or to a file of such lines, and KAFKA_CFG_SASL_ENABLED_MECHANISMS to PLAIN,SCRAM-SHA-512",
                 );
             }
             "CERTIFICATE_PASSWORD" | "TLS_TYPE" | "TLS_CLIENT_AUTH" | "TLS_TRUSTSTORE" => {
@@ -89,9 +93,14 @@ impl Image<'_> {
         for (name, value) in ordered {
             self.translate(name, value, &mut found)?;
         }
+        // Bitnami's image needs one of these, and listens on 9092 whatever it advertises.
+        let is_for_bitnami = ["CFG_PROCESS_ROLES", "CFG_ZOOKEEPER_CONNECT"]
+            .iter()
+            .any(|name| by_name.contains_key(name));
         found.default_listeners = by_name
             .get("ADVERTISED_LISTENERS")
             .copied()
+            .filter(|advertised| !advertised.is_empty() && !is_for_bitnami)
             .map(on_all_addresses);
         check_client_auth(&by_name)?;
         if environment

@@ -93,6 +93,14 @@ fn only_the_variable_of_apache_and_confluent_gives_listeners_their_advertised_po
         let config = Container::new().load(&[(&variable, "PLAINTEXT://kafka:29092")]);
         assert_eq!(config.unwrap().listeners[0].port, port);
     }
+    let of_bitnami = [
+        ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:29092"),
+        ("KAFKA_CFG_PROCESS_ROLES", "broker,controller"),
+    ];
+    assert_eq!(
+        Container::new().load(&of_bitnami).unwrap().listeners[0].port,
+        9092
+    );
 }
 
 #[test]
@@ -163,6 +171,8 @@ fn variables_of_other_programs_are_only_named() {
         ("KAFKA_SERVICE_HOST", "10.0.0.1"),
         ("KAFKA_LOG_LEVEL", "loud"),
         ("KAFKA_OPTS", "-Xmx1G"),
+        ("KAFKA_CLIENT_USERS", ""),
+        ("KAFKA_ADVERTISED_LISTENERS", ""),
     ] {
         let warnings = Container::new().load(&[variable]).unwrap().warnings();
         assert!(warnings[0].ends_with(variable.0), "{warnings:?}");

@@ -99,6 +99,9 @@ hooks:
   enabled: true
   # Whether an upgrade that restarts brokers waits until the cluster is healthy.
   requireHealth: true
+  # Their pods get podLabels and podAnnotations, except those that inject a sidecar, and then these.
+  podLabels: {}
+  podAnnotations: {}
 
 # How long a pod that has to stop waits for `klamm cluster health --before-stop`.
 stopWaitSeconds: 300

@@ -57,3 +57,14 @@ resources:
           name: {{ include "klamm.caSecret" . | quote }}
           items: [{key: ca.crt, path: ca.crt}]
 {{- end }}
+
+{{/* Labels or annotations as JSON, without those that ask for a sidecar, which would keep a job from ending. */}}
+{{- define "klamm.withoutSidecars" -}}
+{{- $kept := dict }}
+{{- range $name, $value := . }}
+{{- if or (not (contains "inject" $name)) (has $value (list "false" "disabled")) }}
+{{- $_ := set $kept $name $value }}
+{{- end }}
+{{- end }}
+{{- toJson $kept }}
+{{- end }}

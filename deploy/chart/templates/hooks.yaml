@@ -32,6 +32,9 @@ They wait without a limit: Helm's --timeout ends the upgrade, and the next one r
 {{- $jobs = prepend $jobs (dict "name" "check" "args" (list "cluster" "health" "--wait=2m") "events" "pre-upgrade") }}
 {{- end }}
 
+{{- $labels := mergeOverwrite (include "klamm.withoutSidecars" .Values.podLabels | fromJson) (.Values.hooks.podLabels | default dict) }}
+{{- $annotations := mergeOverwrite (include "klamm.withoutSidecars" .Values.podAnnotations | fromJson) (.Values.hooks.podAnnotations | default dict) }}
+
 {{- range $weight, $job := $jobs }}
 ---
 apiVersion: batch/v1
@@ -56,8 +59,8 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: {{ merge (dict "app.kubernetes.io/component" "hook") (include "klamm.release" $ | fromYaml) $.Values.podLabels | toJson }}
-      annotations: {{ toJson $.Values.podAnnotations }}
+      labels: {{ merge (dict "app.kubernetes.io/component" "hook") (include "klamm.release" $ | fromYaml) $labels | toJson }}
+      annotations: {{ toJson $annotations }}
     spec:
       {{- include "klamm.commonPod" $ | nindent 6 }}
       restartPolicy: Never

@@ -121,6 +121,17 @@ def test_the_pods_of_hooks_get_labels_and_annotations():
     assert metadata["annotations"] == {"mesh": "off"}
 
 
+def test_the_pods_of_hooks_get_a_sidecar_only_on_request():
+    def annotations(values):
+        return _render(OFFLINE | values)["Job"]["spec"]["template"]["metadata"]["annotations"]
+
+    enabled = {"linkerd.io/inject": "enabled"}
+    disabled = {"linkerd.io/inject": "disabled"}
+    assert annotations({"podAnnotations": enabled}) == {}
+    assert annotations({"podAnnotations": disabled}) == disabled
+    assert annotations({"podAnnotations": disabled, "hooks": {"podAnnotations": enabled}}) == enabled
+
+
 def test_the_examples_of_the_manual_are_valid_values():
     examples = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
     assert examples

@@ -151,7 +151,7 @@ pub enum Refusal {
     #[error("Broker {broker} is already registered with directory {disk}")]
     DiskOfOtherBroker { broker: i32, disk: TopicId },
     #[error(
-        "Broker {broker} is registered with directory {disk}, which this broker does not have. If that disk is lost, run `klamm cluster remove {broker} --dead`, and start this one with empty disks and another node.id."
+        "Broker {broker} is registered with directory {disk}, which this broker does not have. If that disk is lost, start this one with empty disks and another node.id, also in controller.quorum.voters if that is set. Then run `klamm cluster remove {broker} --dead`."
     )]
     OtherDisk { broker: i32, disk: TopicId },
     #[error(

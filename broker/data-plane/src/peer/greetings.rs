@@ -51,7 +51,7 @@ impl Peers {
         let own = &self.own;
         if !greeting.cluster_id.is_empty() && greeting.cluster_id != own.cluster_id {
             return Err(GreetingRefusal::because(format!(
-                "this broker belongs to cluster {}, but the connecting one to cluster {}: its klamm.seed.brokers or its log.dirs belong to another cluster",
+                "this broker belongs to cluster {}, but the connecting one to cluster {}: its klamm.seed.brokers or its log.dirs belong to another cluster; to keep it alone despite controller.quorum.voters, set klamm.seed.brokers to an empty value",
                 own.cluster_id, greeting.cluster_id
             )));
         }

@@ -113,7 +113,8 @@ fn an_id_belongs_to_its_disks() {
         let disk = disk(missing);
         format!(
             "Broker {broker} is registered with directory {disk}, which this broker does not have. If that disk is \
-             lost, run `klamm cluster remove {broker} --dead`, and start this one with empty disks and another node.id."
+             lost, start this one with empty disks and another node.id, also in controller.quorum.voters if that is set. \
+             Then run `klamm cluster remove {broker} --dead`."
         )
     };
     refused(world.register(with(2, &[5])), 101, &other(2, 2));

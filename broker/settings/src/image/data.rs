@@ -1,5 +1,6 @@
 //! Chooses the log directory, so that the records are on the volume that was mounted for them.
 
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use klamm_metadata::Configs;
@@ -7,7 +8,7 @@ use klamm_metadata::Configs;
 use super::Image;
 use super::mounts::{Medium, Mounts};
 use crate::SettingsError;
-use crate::source::{has_own_data, is_empty_dir, log_dirs};
+use crate::source::{has_own_data, is_empty_and_writable, log_dirs};
 
 const OWN_DIR: &str = "data";
 /// The defaults of Kafka's images. `docker/Dockerfile` creates them, so that new volumes there can be written.
@@ -67,7 +68,8 @@ impl Image<'_> {
 
     fn default_dir(self, mounts: &Mounts) -> PathBuf {
         let own = self.root.join(OWN_DIR);
-        let own_is_mounted = mounts.medium_of(&own) == Medium::Volume;
+        let own_medium = mounts.medium_of(&own);
+        let own_is_mounted = own_medium >= Medium::Temporary;
         if own_is_mounted && has_own_data(&own) {
             return own;
         }
@@ -76,8 +78,9 @@ impl Image<'_> {
         let in_use = of_kafka.iter().find(|dir| is_in_use(dir));
         let mounted = of_kafka
             .iter()
+            .filter(|dir| mounts.medium_of(dir) >= Medium::Temporary.max(own_medium))
             .filter(|dir| !(own_is_mounted && dir.starts_with(self.root.join("tmp"))))
-            .find(|dir| mounts.medium_of(dir) == Medium::Volume);
+            .min_by_key(|dir| Reverse(mounts.medium_of(dir)));
         in_use.or(mounted).unwrap_or(&own).clone()
     }
 }
@@ -92,11 +95,11 @@ fn uses_own_dir_instead(
         return Ok(false);
     }
     if !is_in_use(own) {
-        let are_temporary = wanted
+        let is_better = wanted
             .iter()
-            .all(|dir| mounts.medium_of(dir) == Medium::Container && !is_in_use(dir));
+            .all(|dir| mounts.medium_of(dir) < mounts.medium_of(own) && !is_in_use(dir));
         // Compose files for Kafka also mount other things there.
-        return Ok(are_temporary && is_empty_dir(own));
+        return Ok(is_better && is_empty_and_writable(own));
     }
     // Changing to the new volume would start an empty broker, and staying would lose records that the user believes safe.
     if mounts.medium_of(own) == Medium::AnonymousVolume

@@ -8,13 +8,16 @@ use crate::source::read_text;
 /// Engines name an anonymous volume by this many hexadecimal digits.
 const ANONYMOUS_NAME_LENGTH: usize = 64;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// From the worst place for records to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Medium {
     /// The content ends with the container.
     Container,
     /// Compose passes it on when it replaces the container, but not after `down`.
     AnonymousVolume,
-    /// The user has mounted it.
+    /// A `tmpfs` or an `emptyDir`, which the user has chosen.
+    Temporary,
+    /// Anything else that the user has mounted.
     Volume,
 }
 
@@ -51,11 +54,12 @@ impl Image<'_> {
         let [_id, _parent, _device, source, point, ..] = fields[..] else {
             return None;
         };
-        let is_temporary = line.contains(" - tmpfs ") || source.contains("kubernetes.io~empty-dir");
+        let is_in_memory = line.contains(" - tmpfs ");
         let medium = match point {
             "/" => Medium::Container,
             // It goes with a read-only root, and says nothing about where records belong.
-            "/tmp" if is_temporary => Medium::Container,
+            "/tmp" if is_in_memory => Medium::Container,
+            _ if is_in_memory || source.contains("kubernetes.io~empty-dir") => Medium::Temporary,
             _ if is_anonymous(source) => Medium::AnonymousVolume,
             _ => Medium::Volume,
         };

@@ -126,7 +126,7 @@ fn a_log_directory_without_a_volume_gives_way_to_an_empty_volume_of_the_image() 
     container.assert_uses(Some("logs/a"), "logs/a");
     container.assert_uses(Some("tmp/a"), "data");
     container
-        .with_file("data/orders.csv", "")
+        .with_file("data/.gitkeep", "")
         .assert_uses(Some("tmp/a"), "tmp/a");
 }
 
@@ -207,4 +207,31 @@ fn only_the_host_of_a_container_is_told_localhost_and_only_for_a_generated_name(
     assert_eq!(told(GENERATED, GENERATED, "172.17.0.3"), GENERATED);
     assert_eq!(told(GENERATED, "kafka", "172.17.0.1"), "kafka");
     assert_eq!(told("kafka", "kafka", "172.17.0.1"), "kafka");
+}
+
+#[test]
+fn temporary_volumes_rank_between_anonymous_and_named_ones() {
+    let anonymous = format!(
+        "2 1 8:1 /volumes/{} /data rw - ext4 /dev/a rw",
+        "0".repeat(64)
+    );
+    let named = "2 1 8:1 /volumes/records/_data /data rw - ext4 /dev/a rw";
+    for (mount, dir) in [
+        (
+            "3 1 0:2 / /var/lib/kafka rw - tmpfs tmpfs rw",
+            "var/lib/kafka/data",
+        ),
+        (
+            "3 1 8:1 /volumes/kubernetes.io~empty-dir/a /tmp rw - ext4 /dev/a rw",
+            "tmp/kraft-combined-logs",
+        ),
+    ] {
+        for (own, expected) in [(anonymous.as_str(), dir), (named, "data")] {
+            let container = Container::new()
+                .with_file("data/lost+found", "")
+                .with_file("proc/self/mountinfo", &format!("{own}\n{mount}"));
+            container.assert_uses(None, expected);
+            container.assert_uses(Some(dir), expected);
+        }
+    }
 }

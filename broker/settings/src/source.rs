@@ -122,11 +122,10 @@ impl Sources {
             given.insert(setting, secret);
         }
         let mut warnings = Vec::new();
-        if let Some(image) = self.image() {
-            Image::add_default_listener(&mut given);
-            if !merged.has_own_log_dirs {
-                warnings.extend(image.choose_log_dir(&mut given)?);
-            }
+        if let Some(image) = self.image()
+            && !merged.has_own_log_dirs
+        {
+            warnings.extend(image.choose_log_dir(&mut given)?);
         }
         Ok(GatheredSettings {
             given,
@@ -183,12 +182,6 @@ impl Sources {
         }
         let of_kafka = self.kafka_variables()?;
         merged.written.extend(of_kafka.settings);
-        if let Some(listeners) = of_kafka.default_listeners {
-            merged
-                .written
-                .entry("listeners".to_owned())
-                .or_insert(listeners);
-        }
         merged.ignored = of_kafka.ignored;
         for (variable, value) in &self.environment {
             let Some(rest) = variable.strip_prefix(PREFIX) else {
@@ -223,6 +216,9 @@ impl Sources {
             merged.secrets.remove(key);
             merged.has_own_log_dirs |= key == "log.dirs";
             merged.insert(key, value, || "--set".to_owned());
+        }
+        if let Some(image) = self.image() {
+            image.add_defaults(&mut merged.written, of_kafka.advertised.as_deref());
         }
         Ok(merged)
     }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_metadata::Configs;
 
-use super::Image;
-use crate::listeners::Endpoint;
+use super::{Image, SETTINGS_FILE_OF_BITNAMI};
 use crate::source::{is_of_a_service, is_of_an_image, read_text};
 use crate::{BROKER_SETTINGS, SettingsError, variables};
 
@@ -17,8 +16,8 @@ const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 #[derive(Default)]
 pub(crate) struct KafkaVariables {
     pub(crate) settings: Configs,
-    /// They apply unless any source has `listeners`.
-    pub(crate) default_listeners: Option<String>,
+    /// The advertised listeners, if the image that they were written for derives `listeners` from them.
+    pub(crate) advertised: Option<String>,
     pub(crate) ignored: Vec<String>,
 }
 
@@ -66,6 +65,11 @@ impl Meaning {
             "SSL_KEYSTORE_CREDENTIALS" => Self::ContentOfSecret("ssl.keystore.password"),
             "SSL_TRUSTSTORE_CREDENTIALS" => Self::ContentOfSecret("ssl.truststore.password"),
             "OPTS" if value.contains(JAAS_OPTION) => Self::JavaOptions,
+            "NODE_ID_COMMAND" | "BROKER_ID_COMMAND" | "CONTROLLER_QUORUM_VOTERS_COMMAND" => {
+                Self::Unsupported(
+                    "Klamm runs no commands, so give the value itself, in a variable without _COMMAND",
+                )
+            }
             _ if name.starts_with("TLS_") && name.ends_with("_CLIENT_AUTH") => {
                 Self::Unsupported("use KAFKA_CFG_LISTENER_NAME_…_SSL_CLIENT_AUTH")
             }
@@ -82,11 +86,20 @@ impl Image<'_> {
         self,
         environment: &[(String, String)],
     ) -> Result<KafkaVariables, SettingsError> {
-        let by_name: BTreeMap<_, _> = environment
+        let mut by_name: BTreeMap<_, _> = environment
             .iter()
             .filter_map(|(variable, value)| Some((variable.strip_prefix(PREFIX)?, value.as_str())))
             .collect();
         let mut found = KafkaVariables::default();
+        // A variable that has had no effect so far must not take the logins out of the file.
+        if self.root.join(SETTINGS_FILE_OF_BITNAMI).exists() {
+            let unread = by_name.extract_if(.., |name, value| {
+                matches!(Meaning::of(name, value), Meaning::Setting(_))
+            });
+            found
+                .ignored
+                .extend(unread.map(|(name, _)| format!("{PREFIX}{name}")));
+        }
         // Bitnami's names come last, because its image reads only those.
         let mut ordered: Vec<_> = by_name.iter().collect();
         ordered.sort_by_key(|(name, _)| name.starts_with(variables::BEFORE_SETTINGS_OF_BITNAMI));
@@ -97,11 +110,11 @@ impl Image<'_> {
         let is_for_bitnami = ["CFG_PROCESS_ROLES", "CFG_ZOOKEEPER_CONNECT"]
             .iter()
             .any(|name| by_name.contains_key(name));
-        found.default_listeners = by_name
+        found.advertised = by_name
             .get("ADVERTISED_LISTENERS")
             .copied()
             .filter(|advertised| !advertised.is_empty() && !is_for_bitnami)
-            .map(on_all_addresses);
+            .map(str::to_owned);
         check_client_auth(&by_name)?;
         if environment
             .iter()
@@ -153,17 +166,6 @@ impl Image<'_> {
         }
         Ok(())
     }
-}
-
-/// The default of `listeners` in the images of Apache and Confluent.
-fn on_all_addresses(advertised: &str) -> String {
-    let listeners = advertised
-        .split(',')
-        .map(|text| match Endpoint::parse(text) {
-            Some(Endpoint { name, port, .. }) => format!("{name}://0.0.0.0:{port}"),
-            None => text.to_owned(),
-        });
-    listeners.collect::<Vec<_>>().join(",")
 }
 
 /// Bitnami's image demands certificates from clients by default, and Kafka does not.

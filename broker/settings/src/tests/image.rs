@@ -180,9 +180,10 @@ fn variables_of_other_programs_are_only_named() {
 }
 
 #[test]
-fn the_security_of_bitnami_is_not_dropped() {
+fn variables_of_bitnami_that_matter_are_not_dropped() {
     for variable in [
         "KAFKA_CLIENT_PASSWORDS_FILE",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND",
         "KAFKA_TLS_EXTERNAL_CLIENT_AUTH",
         "KAFKA_CFG_SSL_KEYSTORE_LOCATION",
     ] {
@@ -234,4 +235,30 @@ fn temporary_volumes_rank_between_anonymous_and_named_ones() {
             container.assert_uses(Some(dir), expected);
         }
     }
+}
+
+#[test]
+fn an_overridden_variable_does_not_move_the_listener() {
+    let variables = [
+        ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:29092"),
+        ("KLAMM_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:9092"),
+    ];
+    assert_eq!(
+        Container::new().load(&variables).unwrap().listeners[0].port,
+        9092
+    );
+}
+
+#[test]
+fn the_mounted_files_of_bitnami_apply_whatever_its_variables_say() {
+    let settings = "listeners=SASL_PLAINTEXT://:9092\nsasl.enabled.mechanisms=PLAIN";
+    let users = r#"KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b"; };"#;
+    let container = Container::new()
+        .with_file("bitnami/kafka/config/server.properties", settings)
+        .with_file("bitnami/kafka/config/kafka_jaas.conf", users);
+    let config = container
+        .load(&[("KAFKA_CFG_LISTENERS", "PLAINTEXT://:9092")])
+        .unwrap();
+    assert!(config.listeners[0].security.sasl.is_some());
+    assert!(config.settings.given()["klamm.jaas.path"].ends_with("kafka_jaas.conf"));
 }

@@ -514,10 +514,15 @@ pub(crate) fn is_loopback(host: &str) -> bool {
 
 /// The host name that a broker advertises if it listens on every address, as in Kafka.
 pub(crate) fn machine_name() -> String {
-    rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned()
+    let system = rustix::system::uname();
+    let name = system.nodename().to_string_lossy();
+    let hosts = crate::read_text("/etc/hosts".as_ref()).unwrap_or_default();
+    // Only a pod itself can resolve its short name. In a StatefulSet, the kubelet also lists the full one.
+    let prefix = format!("{name}.");
+    let of_pod = hosts
+        .split_whitespace()
+        .find(|host| host.starts_with(&prefix) && host.contains(".svc."));
+    of_pod.unwrap_or(&name).to_owned()
 }
 
 fn clamp(number: i64) -> usize {

@@ -62,7 +62,7 @@ resources:
 {{- define "klamm.withoutSidecars" -}}
 {{- $kept := dict }}
 {{- range $name, $value := . }}
-{{- if or (not (contains "inject" $name)) (has $value (list "false" "disabled")) }}
+{{- if or (not (regexMatch "inject|^istio.io/rev$|^dapr.io/enabled$" $name)) (has $value (list "false" "disabled")) }}
 {{- $_ := set $kept $name $value }}
 {{- end }}
 {{- end }}

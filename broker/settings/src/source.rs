@@ -281,7 +281,7 @@ pub(crate) fn has_own_data(log_dir: &Path) -> bool {
 /// Apart from what a new file system has, and what a broker creates before it has joined a cluster.
 pub(crate) fn is_empty_and_writable(dir: &Path) -> bool {
     let is_harmless =
-        |name: &str| name == "lost+found" || name == ".lock" || name.starts_with("klamm.");
+        |name: &str| name == "lost+found" || name.starts_with('.') || name.starts_with("klamm.");
     let is_writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK).is_ok();
     is_writable
         && std::fs::read_dir(dir).is_ok_and(|entries| {

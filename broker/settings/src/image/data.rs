@@ -27,13 +27,7 @@ impl Image<'_> {
     ) -> Result<Option<String>, SettingsError> {
         let mounts = self.mounts();
         let own = self.root.join(OWN_DIR);
-        let wanted: Vec<_> = match given.contains_key("log.dirs") || given.contains_key("log.dir") {
-            true => log_dirs(given)
-                .into_iter()
-                .map(|dir| self.usable_part_of(dir))
-                .collect(),
-            false => vec![self.default_dir(&mounts)],
-        };
+        let wanted = self.wanted_dirs(given, &mounts);
         let list = joined(&wanted);
         if uses_own_dir_instead(&own, &wanted, &mounts)? {
             given.insert("log.dirs".to_owned(), own.display().to_string());
@@ -52,6 +46,25 @@ impl Image<'_> {
                 dir.display()
             )
         }))
+    }
+
+    /// Where the settings and the mounts say that the records belong.
+    fn wanted_dirs(self, given: &Configs, mounts: &Mounts) -> Vec<PathBuf> {
+        let default = self.default_dir(mounts);
+        if !given.contains_key("log.dirs") && !given.contains_key("log.dir") {
+            return vec![default];
+        }
+        let named: Vec<_> = log_dirs(given)
+            .into_iter()
+            .map(|dir| self.usable_part_of(dir))
+            .collect();
+        // Many files mount a volume at Kafka's default, and name a directory in /tmp.
+        let is_usable = has_own_data(&default) || is_empty_and_writable(&default);
+        match default != self.root.join(OWN_DIR) && is_usable && is_better(&default, &named, mounts)
+        {
+            true => vec![default],
+            false => named,
+        }
     }
 
     /// A new volume at `/var/lib/kafka` gets the image's empty folder `data`, and a new log directory has to be empty.
@@ -76,10 +89,14 @@ impl Image<'_> {
         let of_kafka = DIRS_OF_KAFKA.map(|dir| self.root.join(dir));
         // Also one with Kafka's data, which then stops the start.
         let in_use = of_kafka.iter().find(|dir| is_in_use(dir));
+        // A folder at /tmp is often for scripts. A new volume there gets the image's directories.
+        let tmp = self.root.join("tmp");
+        let tmp_is_for_records =
+            |dir: &Path| !own_is_mounted && (dir.is_dir() || is_empty_and_writable(&tmp));
         let mounted = of_kafka
             .iter()
             .filter(|dir| mounts.medium_of(dir) >= Medium::Temporary.max(own_medium))
-            .filter(|dir| !(own_is_mounted && dir.starts_with(self.root.join("tmp"))))
+            .filter(|dir| !dir.starts_with(&tmp) || tmp_is_for_records(dir))
             .min_by_key(|dir| Reverse(mounts.medium_of(dir)));
         in_use.or(mounted).unwrap_or(&own).clone()
     }
@@ -95,11 +112,8 @@ fn uses_own_dir_instead(
         return Ok(false);
     }
     if !is_in_use(own) {
-        let is_better = wanted
-            .iter()
-            .all(|dir| mounts.medium_of(dir) < mounts.medium_of(own) && !is_in_use(dir));
         // Compose files for Kafka also mount other things there.
-        return Ok(is_better && is_empty_and_writable(own));
+        return Ok(is_better(own, wanted, mounts) && is_empty_and_writable(own));
     }
     // Changing to the new volume would start an empty broker, and staying would lose records that the user believes safe.
     if mounts.medium_of(own) == Medium::AnonymousVolume
@@ -110,6 +124,13 @@ fn uses_own_dir_instead(
         return Err(SettingsError::RecordsBesideVolume(volume.clone()));
     }
     Ok(true)
+}
+
+/// Whether `dir` keeps records longer than each of the others, and these have none yet.
+fn is_better(dir: &Path, others: &[PathBuf], mounts: &Mounts) -> bool {
+    others
+        .iter()
+        .all(|other| mounts.medium_of(other) < mounts.medium_of(dir) && !is_in_use(other))
 }
 
 /// By Klamm or by Kafka.

@@ -12,7 +12,7 @@ struct Container(tempfile::TempDir);
 
 impl Container {
     fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
+        Self(tempfile::tempdir().unwrap()).with_file("tmp/.keep", "")
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -126,7 +126,7 @@ fn a_log_directory_without_a_volume_gives_way_to_an_empty_volume_of_the_image() 
     container.assert_uses(Some("logs/a"), "logs/a");
     container.assert_uses(Some("tmp/a"), "data");
     container
-        .with_file("data/.gitkeep", "")
+        .with_file("data/orders.csv", "")
         .assert_uses(Some("tmp/a"), "tmp/a");
 }
 
@@ -261,4 +261,24 @@ fn the_mounted_files_of_bitnami_apply_whatever_its_variables_say() {
         .unwrap();
     assert!(config.listeners[0].security.sasl.is_some());
     assert!(config.settings.given()["klamm.jaas.path"].ends_with("kafka_jaas.conf"));
+}
+
+#[test]
+fn a_volume_for_kafka_wins_over_a_log_directory_without_one() {
+    let container = Container::new()
+        .with_volumes(&["/bitnami"])
+        .with_file("bitnami/kafka/data/.gitkeep", "");
+    container.assert_uses(Some("tmp/a"), "bitnami/kafka/data");
+    let container = container
+        .with_file("bitnami/kafka/data/klamm.journal", "")
+        .with_file("bitnami/kafka/data/meta.properties", "");
+    container.assert_uses(Some("tmp/a"), "bitnami/kafka/data");
+}
+
+#[test]
+fn scripts_in_tmp_are_no_volume_for_records() {
+    let container = Container::new()
+        .with_volumes(&["/tmp"])
+        .with_file("tmp/start.sh", "");
+    container.assert_uses(None, "data");
 }

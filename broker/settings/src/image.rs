@@ -19,13 +19,19 @@ use crate::listeners::Endpoint;
 pub(crate) const ROOT_VARIABLE: &str = "KLAMM_IMAGE_ROOT";
 
 /// Where Kafka's images look for a mounted settings file.
-const SETTINGS_FILES: [&str; 7] = [
+const SETTINGS_FILES: [&str; 5] = [
     "mnt/shared/config/server.properties",
     SETTINGS_FILE_OF_BITNAMI,
     "opt/bitnami/kafka/config/server.properties",
     "opt/kafka/config/server.properties",
     "etc/kafka/docker/server.properties",
+];
+/// Kafka's images read these only with a command of the user's, which goes when the image is changed.
+const SETTINGS_FILES_OF_COMMANDS: [&str; 5] = [
     "opt/kafka/config/kraft/server.properties",
+    "opt/bitnami/kafka/config/kraft/server.properties",
+    "bitnami/kafka/config/kraft/server.properties",
+    "etc/kafka/kraft/server.properties",
     "etc/kafka/server.properties",
 ];
 /// With this file, Bitnami's image takes no settings from variables.
@@ -53,8 +59,15 @@ impl<'a> Image<'a> {
         })
     }
 
-    pub(crate) fn settings_file(self) -> Option<PathBuf> {
-        self.first_existing(&SETTINGS_FILES)
+    pub(crate) fn settings_file(self, environment: &[(String, String)]) -> Option<PathBuf> {
+        let is_set_up_by_variables = environment.iter().any(|(name, _)| {
+            name.starts_with("KAFKA_")
+                && (name.ends_with("_PROCESS_ROLES") || name.ends_with("_ZOOKEEPER_CONNECT"))
+        });
+        match self.first_existing(&SETTINGS_FILES) {
+            None if !is_set_up_by_variables => self.first_existing(&SETTINGS_FILES_OF_COMMANDS),
+            file => file,
+        }
     }
 
     /// `of_kafka` is the value of `advertised.listeners` from which Kafka's image would derive its listeners.

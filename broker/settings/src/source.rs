@@ -140,7 +140,9 @@ impl Sources {
     }
 
     fn settings_file(&self) -> Option<PathBuf> {
-        self.file.clone().or_else(|| self.image()?.settings_file())
+        self.file
+            .clone()
+            .or_else(|| self.image()?.settings_file(&self.environment))
     }
 
     /// Outside the image, they belong to other programs.

@@ -38,22 +38,25 @@ impl Meaning {
     fn of(name: &str, value: &str) -> Self {
         match name.strip_suffix("_FILE").unwrap_or(name) {
             // Compose passes on variables that are not set as empty ones.
-            "CLIENT_USERS" | "CLIENT_PASSWORDS" | "ADVERTISED_LISTENERS" if value.is_empty() => {
+            "CLIENT_USERS" | "CLIENT_PASSWORDS" | "ADVERTISED_LISTENERS" | "NODE_ID_COMMAND"
+                if value.is_empty() =>
+            {
                 return Self::Ignored;
             }
+            "TLS_CLIENT_AUTH" if value == "none" => return Self::Ignored,
             "CLIENT_USERS" | "CLIENT_PASSWORDS" => {
                 return Self::Unsupported(
-                    "set KLAMM_INITIAL_USERS to alice=SCRAM-SHA-512=[password=...] or to a file of such lines, and KAFKA_CFG_SASL_ENABLED_MECHANISMS to PLAIN,SCRAM-SHA-512",
+                    "remove it; set KLAMM_INITIAL_USERS to alice=SCRAM-SHA-512=[password=...] or to a file of such lines, and KAFKA_CFG_SASL_ENABLED_MECHANISMS to PLAIN,SCRAM-SHA-512",
                 );
             }
             "CERTIFICATE_PASSWORD" | "TLS_TYPE" | "TLS_CLIENT_AUTH" | "TLS_TRUSTSTORE" => {
                 return Self::Unsupported(
-                    "use KAFKA_CFG_SSL_KEYSTORE_LOCATION, KAFKA_CFG_SSL_CLIENT_AUTH and Kafka's other settings for TLS",
+                    "remove it, and use KAFKA_CFG_SSL_KEYSTORE_LOCATION, KAFKA_CFG_SSL_CLIENT_AUTH and Kafka's other settings for TLS",
                 );
             }
             "MOUNTED_CONF_DIR" => {
                 return Self::Unsupported(
-                    "mount the settings at /bitnami/kafka/config/server.properties",
+                    "remove it, and mount the settings at /bitnami/kafka/config/server.properties",
                 );
             }
             _ => {}
@@ -64,6 +67,10 @@ impl Meaning {
             "SSL_KEY_CREDENTIALS" => Self::ContentOfSecret("ssl.key.password"),
             "SSL_KEYSTORE_CREDENTIALS" => Self::ContentOfSecret("ssl.keystore.password"),
             "SSL_TRUSTSTORE_CREDENTIALS" => Self::ContentOfSecret("ssl.truststore.password"),
+            // Bitnami's aliases.
+            "LOGS_DIRS" => Self::Setting("log.dirs".to_owned()),
+            "SEGMENT_BYTES" => Self::Setting("log.segment.bytes".to_owned()),
+            "MAX_MESSAGE_BYTES" => Self::Setting("message.max.bytes".to_owned()),
             "OPTS" if value.contains(JAAS_OPTION) => Self::JavaOptions,
             "NODE_ID_COMMAND" | "BROKER_ID_COMMAND" | "CONTROLLER_QUORUM_VOTERS_COMMAND" => {
                 Self::Unsupported(
@@ -71,10 +78,10 @@ impl Meaning {
                 )
             }
             _ if name.starts_with("TLS_") && name.ends_with("_CLIENT_AUTH") => {
-                Self::Unsupported("use KAFKA_CFG_LISTENER_NAME_…_SSL_CLIENT_AUTH")
+                Self::Unsupported("remove it, and use KAFKA_CFG_LISTENER_NAME_…_SSL_CLIENT_AUTH")
             }
             _ if is_of_a_service(name, value) || is_of_an_image(name) => Self::Ignored,
-            _ => Some(variables::spelled_out(name))
+            _ => Some(setting_of(name))
                 .filter(|setting| BROKER_SETTINGS.get(setting).is_some())
                 .map_or(Self::Ignored, Self::Setting),
         }
@@ -100,9 +107,9 @@ impl Image<'_> {
                 .ignored
                 .extend(unread.map(|(name, _)| format!("{PREFIX}{name}")));
         }
-        // Bitnami's names come last, because its image reads only those.
+        // Names without CFG_ come last: they are aliases that win in Bitnami's image, and the others read only them.
         let mut ordered: Vec<_> = by_name.iter().collect();
-        ordered.sort_by_key(|(name, _)| name.starts_with(variables::BEFORE_SETTINGS_OF_BITNAMI));
+        ordered.sort_by_key(|(name, _)| !name.starts_with(variables::BEFORE_SETTINGS_OF_BITNAMI));
         for (name, value) in ordered {
             self.translate(name, value, &mut found)?;
         }
@@ -166,6 +173,20 @@ impl Image<'_> {
         }
         Ok(())
     }
+}
+
+/// In Bitnami's image, these two listeners need no double underscore.
+fn setting_of(name: &str) -> String {
+    let setting = variables::spelled_out(name);
+    if !name.starts_with(variables::BEFORE_SETTINGS_OF_BITNAMI) {
+        return setting;
+    }
+    setting
+        .replace("listener.name.sasl.ssl.", "listener.name.sasl_ssl.")
+        .replace(
+            "listener.name.sasl.plaintext.",
+            "listener.name.sasl_plaintext.",
+        )
 }
 
 /// Bitnami's image demands certificates from clients by default, and Kafka does not.

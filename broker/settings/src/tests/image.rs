@@ -77,8 +77,8 @@ fn each_source_overrides_those_before_it() {
     let mut variables = vec![("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:5")];
     assert_eq!(container.setting("listeners", &variables), "PLAINTEXT://:1");
     for (name, value) in [
-        ("KAFKA_LISTENERS", "PLAINTEXT://:2"),
-        ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:3"),
+        ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:2"),
+        ("KAFKA_LISTENERS", "PLAINTEXT://:3"),
         ("KLAMM_LISTENERS", "PLAINTEXT://:4"),
     ] {
         variables.insert(0, (name, value));
@@ -281,4 +281,38 @@ fn scripts_in_tmp_are_no_volume_for_records() {
         .with_volumes(&["/tmp"])
         .with_file("tmp/start.sh", "");
     container.assert_uses(None, "data");
+}
+
+#[test]
+fn a_file_for_a_command_is_read_unless_variables_set_the_broker_up() {
+    let container = Container::new().with_file(
+        "etc/kafka/kraft/server.properties",
+        "listeners=PLAINTEXT://:1",
+    );
+    assert_eq!(container.setting("listeners", &[]), "PLAINTEXT://:1");
+    let roles = [("KAFKA_PROCESS_ROLES", "broker,controller")];
+    assert_eq!(
+        container.setting("listeners", &roles),
+        "PLAINTEXT://0.0.0.0:9092"
+    );
+}
+
+#[test]
+fn the_own_spellings_of_bitnami_are_settings() {
+    let listeners = ("KAFKA_CFG_LISTENERS", "SASL_PLAINTEXT://:9092");
+    let mechanisms = (
+        "KAFKA_CFG_LISTENER_NAME_SASL_PLAINTEXT_SASL_ENABLED_MECHANISMS",
+        "SCRAM-SHA-512",
+    );
+    let variables = [
+        listeners,
+        mechanisms,
+        ("KAFKA_MAX_MESSAGE_BYTES", "5000000"),
+    ];
+    let setting = |name| Container::new().setting(name, &variables);
+    assert_eq!(
+        setting("listener.name.sasl_plaintext.sasl.enabled.mechanisms"),
+        "SCRAM-SHA-512"
+    );
+    assert_eq!(setting("message.max.bytes"), "5000000");
 }

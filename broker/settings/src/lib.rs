@@ -97,7 +97,7 @@ impl BrokerConfig {
             checked.map_err(|error| error::as_written(error, value, written.get(key)))?;
         }
 
-        match quorum::derived_settings(&given) {
+        match quorum::derived_settings(&given, sources.image().is_some()) {
             Ok(derived) => given = derived.into_iter().chain(given).collect(),
             // Earlier versions ignored these settings, and their brokers have to keep starting.
             Err(error)

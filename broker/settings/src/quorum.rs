@@ -54,12 +54,12 @@ impl Controller<'_> {
 }
 
 /// The settings of Klamm that follow from those of Kafka. They apply unless they are given.
-pub(crate) fn derived_settings(given: &Configs) -> Result<Configs, QuorumError> {
+pub(crate) fn derived_settings(given: &Configs, is_in_image: bool) -> Result<Configs, QuorumError> {
     if given.contains_key(SEEDS) {
         return Ok(Configs::new());
     }
     let controllers = controllers(given)?;
-    check_membership(given, &controllers)?;
+    check_membership(given, &controllers, is_in_image)?;
     if controllers.len() <= 1 {
         return Ok(Configs::new());
     }
@@ -108,7 +108,11 @@ fn parse_voter(entry: &str) -> Option<Controller<'_>> {
     })
 }
 
-fn check_membership(given: &Configs, controllers: &[Controller<'_>]) -> Result<(), QuorumError> {
+fn check_membership(
+    given: &Configs,
+    controllers: &[Controller<'_>],
+    is_in_image: bool,
+) -> Result<(), QuorumError> {
     match entries(given, "process.roles").collect::<Vec<_>>()[..] {
         ["controller"] => return Err(QuorumError::OnlyController),
         ["broker"] if !controllers.is_empty() => return Err(QuorumError::OnlyBroker),
@@ -135,8 +139,10 @@ fn check_membership(given: &Configs, controllers: &[Controller<'_>]) -> Result<(
             && value.trim().parse().is_ok_and(|factor: i32| factor > 1)
     });
     // With ZooKeeper, several brokers may all be without an id. A single one has to lower this default of 3.
-    let may_be_several =
-        controllers.is_empty() && !given.contains_key("offsets.topic.replication.factor");
+    // Outside the image, earlier versions have promised that such a file starts.
+    let may_be_several = is_in_image
+        && controllers.is_empty()
+        && !given.contains_key("offsets.topic.replication.factor");
     match has_replicas || may_be_several || node_id(given).is_some_and(|id| id > 1) {
         true => Err(QuorumError::UnknownMembers(meeting_point)),
         false => Ok(()),

@@ -146,7 +146,6 @@ fn settings_for_kafka_work_with_warnings_for_those_without_effect() {
         ("log.segment.bytes", "1073741824"),
         ("log.retention.check.interval.ms", "300000"),
         ("zookeeper.connect", "localhost:2181"),
-("offsets.topic.replication.factor", "1"),
     ])
     .expect("it is Kafka's own example");
     assert_eq!(config.listeners.len(), 1);

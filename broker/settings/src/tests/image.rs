@@ -316,3 +316,15 @@ fn the_own_spellings_of_bitnami_are_settings() {
     );
     assert_eq!(setting("message.max.bytes"), "5000000");
 }
+
+#[test]
+fn zookeeper_is_ignored_only_for_a_broker_that_is_set_up_to_be_alone() {
+    let zookeeper = ("KAFKA_ZOOKEEPER_CONNECT", "z:2181");
+    assert!(matches!(
+        Container::new().load(&[zookeeper]),
+        Err(SettingsError::Quorum(_))
+    ));
+    let alone =
+        Container::new().load(&[zookeeper, ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR", "1")]);
+    assert!(alone.unwrap().cluster.is_none());
+}

@@ -100,14 +100,6 @@ fn a_broker_that_an_earlier_version_has_started_alone_continues() {
 }
 
 #[test]
-fn zookeeper_is_ignored_only_for_a_broker_that_is_set_up_to_be_alone() {
-    let zookeeper = ("zookeeper.connect", "z:2181");
-    assert!(load(&[zookeeper]).unwrap_err().contains("one of several"));
-    let alone = load(&[zookeeper, ("offsets.topic.replication.factor", "1")]);
-    assert!(alone.unwrap().cluster.is_none());
-}
-
-#[test]
 fn localhost_is_advertised_only_to_voters_on_the_same_machine() {
     for (voters, expected) in [
         ("1@a:1,2@localhost:2", "b"),

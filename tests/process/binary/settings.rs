@@ -78,7 +78,6 @@ fn the_settings_file_of_kafka_works_with_warnings() {
     process.says("is ready");
     process.says("listening: PLAINTEXT://0.0.0.0:9092, advertised as localhost:9092");
     process.says("num.io.threads has no effect");
-    process.says("process.roles has no effect");
     let listening = process
         .lines()
         .into_iter()

@@ -150,6 +150,20 @@ mod tests {
     }
 
     #[test]
+    fn stores_with_the_same_process_id_keep_their_unfinished_objects_apart() {
+        let directory = tempfile::tempdir().unwrap();
+        let key = ObjectKey::new("whatever").unwrap();
+        let begin = || {
+            let store = DirStore::open(directory.path()).unwrap();
+            store
+                .place
+                .write(&key, &Bytes::from_static(b"half of"))
+                .unwrap()
+        };
+        assert_ne!(begin(), begin());
+    }
+
+    #[test]
     fn keys_cannot_use_the_stores_own_directory() {
         let directory = tempfile::tempdir().unwrap();
         let store = DirStore::open(directory.path()).unwrap();

@@ -116,15 +116,28 @@ impl StoreRoot {
         key: &ObjectKey,
         body: &dyn ObjectBody,
     ) -> Result<PathBuf, StoreError> {
-        let number = self.unfinished.fetch_add(1, Ordering::Relaxed);
-        let name = format!("unfinished-{}-{number}", std::process::id());
-        let path = self.root.join(OWN_DIRECTORY).join(name);
-        let file = File::create(&path).map_err(|error| because(error, key))?;
+        let (path, file) = self
+            .create_unfinished()
+            .map_err(|error| because(error, key))?;
         let written = copy(body, file, key);
         if written.is_err() {
             let _ = fs::remove_file(&path);
         }
         written.map(|()| path)
+    }
+
+    /// Another store may have the same process id: one in this process, or a broker in another container. With a
+    /// shared file, one would publish the other's content.
+    fn create_unfinished(&self) -> io::Result<(PathBuf, File)> {
+        loop {
+            let number = self.unfinished.fetch_add(1, Ordering::Relaxed);
+            let name = format!("unfinished-{}-{number}", std::process::id());
+            let path = self.root.join(OWN_DIRECTORY).join(name);
+            match File::create_new(&path) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                created => return created.map(|file| (path, file)),
+            }
+        }
     }
 
     /// Creates the directories for a key, and syncs each from the root down.

@@ -26,7 +26,7 @@ const SETTINGS_FILES: [&str; 5] = [
     "opt/kafka/config/server.properties",
     "etc/kafka/docker/server.properties",
 ];
-/// Kafka's images read these only with a command of the user's, which goes when the image is changed.
+/// Kafka's images read these only through a custom `command`, which users remove when they switch to Klamm.
 const SETTINGS_FILES_OF_COMMANDS: [&str; 5] = [
     "opt/kafka/config/kraft/server.properties",
     "opt/bitnami/kafka/config/kraft/server.properties",

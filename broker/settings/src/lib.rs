@@ -73,7 +73,7 @@ pub struct Settings {
     given: Arc<Configs>,
     /// Environment variables that look like settings but are not.
     ignored: Arc<[String]>,
-    /// What was noticed while the settings were gathered.
+    /// Warnings from reading the settings.
     warnings: Arc<[String]>,
     container: Option<Arc<UnnamedContainer>>,
 }

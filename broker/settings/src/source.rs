@@ -275,7 +275,7 @@ pub(crate) fn log_dirs(given: &Configs) -> Vec<&Path> {
         .collect()
 }
 
-/// Whether a broker of Klamm has used this directory.
+/// Whether a Klamm broker has used this directory.
 pub(crate) fn has_own_data(log_dir: &Path) -> bool {
     log_dir.join("klamm.journal").exists()
 }
@@ -361,7 +361,7 @@ pub(crate) fn is_of_a_service(rest: &str, value: &str) -> bool {
         || rest.starts_with("SERVICE_")
 }
 
-/// Whether a variable is a setting in Kafka's images, whose prefix was left as it was.
+/// Whether a `KAFKA_*` variable names a broker setting.
 fn is_setting_of_kafka(variable: &str) -> bool {
     let setting = variable.strip_prefix("KAFKA_").map(variables::spelled_out);
     setting.is_some_and(|name| BROKER_SETTINGS.get(&name).is_some())

@@ -1,4 +1,4 @@
-//! What the directories of a container are stored on, and so how long their content lasts.
+//! The mounts of a container, which decide how long a directory's content lasts.
 
 use std::path::{Path, PathBuf};
 

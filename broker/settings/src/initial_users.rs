@@ -31,6 +31,11 @@ pub enum InitialUsersError {
         /// The system's error.
         error: std::io::Error,
     },
+    /// The value is not shown: it may be a user and a password in another format.
+    #[error(
+        "klamm.initial.users is neither an existing file nor a user such as alice=SCRAM-SHA-512=[password=...]"
+    )]
+    Unrecognized,
     /// A line is malformed.
     #[error("klamm.initial.users contains an invalid user: {0}")]
     Invalid(#[from] InvalidUser),
@@ -55,6 +60,9 @@ impl InitialUsers {
     pub fn read(&self) -> Result<Vec<InitialUser>, InitialUsersError> {
         let users = match self {
             Self::Inline(users) => parse(users.expose())?,
+            Self::File(path) if path.is_relative() && !path.exists() => {
+                return Err(InitialUsersError::Unrecognized);
+            }
             Self::File(path) => {
                 let users = read_text(path).map_err(|error| InitialUsersError::Unreadable {
                     path: path.clone(),

@@ -205,6 +205,8 @@ fn the_first_users_are_in_a_file_or_in_the_setting_itself() {
         let error = users(empty).read().expect_err(empty).to_string();
         assert!(error.contains("contains no user"), "{error}");
     }
+    let malformed = users("alice:planted").read().expect_err("there is no file");
+    assert!(!malformed.to_string().contains("planted"), "{malformed}");
     let missing = users("/none/users").read().expect_err("there is no file");
     let missing = missing.to_string();
     assert!(

@@ -110,8 +110,9 @@ impl Sources {
     pub(super) fn gather(&self) -> Result<GatheredSettings, SettingsError> {
         let file = self
             .settings_file()
-            .as_deref()
-            .map_or(Ok(Vec::new()), read)?;
+            .map(SettingsFile::read)
+            .transpose()?
+            .unwrap_or_default();
         let merged = self.merge(&file, &self.names(&file)?)?;
         if !merged.unknown.is_empty() {
             return Err(SettingsError::Unknown(merged.unknown));
@@ -161,7 +162,7 @@ impl Sources {
     }
 
     /// The names of providers and listeners, on which the meaning of some variables depends.
-    fn names(&self, file: &[Line]) -> Result<Vec<String>, SettingsError> {
+    fn names(&self, file: &SettingsFile) -> Result<Vec<String>, SettingsError> {
         let mut variables = self.environment.iter();
         if !variables.any(|(name, _)| name.starts_with(PREFIX) && name.contains("__")) {
             return Ok(Vec::new());
@@ -176,11 +177,14 @@ impl Sources {
         Ok(names)
     }
 
-    fn merge(&self, file: &[Line], names: &[String]) -> Result<MergedSources<'_>, SettingsError> {
+    fn merge(
+        &self,
+        file: &SettingsFile,
+        names: &[String],
+    ) -> Result<MergedSources<'_>, SettingsError> {
         let mut merged = MergedSources::default();
-        let path = self.settings_file().unwrap_or_default();
-        for (key, value, line) in file {
-            merged.insert(key, value, || format!("{}:{line}", path.display()));
+        for (key, value, line) in &file.lines {
+            merged.insert(key, value, || format!("{}:{line}", file.path.display()));
         }
         let of_kafka = self.kafka_variables()?;
         merged.written.extend(of_kafka.settings);
@@ -293,21 +297,24 @@ pub(crate) fn is_empty_and_writable(dir: &Path) -> bool {
         })
 }
 
-/// A name and its value, with the number of their line.
-type Line = (String, String, usize);
+#[derive(Default)]
+struct SettingsFile {
+    path: PathBuf,
+    /// Each name and its value, with the number of their line.
+    lines: Vec<(String, String, usize)>,
+}
 
-fn read(path: &Path) -> Result<Vec<Line>, SettingsError> {
-    let text = read_text(path).map_err(|error| {
-        let path = path.to_owned();
-        SettingsError::Unreadable {
-            path,
+impl SettingsFile {
+    fn read(path: PathBuf) -> Result<Self, SettingsError> {
+        let text = read_text(&path).map_err(|error| SettingsError::Unreadable {
+            path: path.clone(),
             error: error.to_string(),
+        })?;
+        match klamm_properties::parse(&text) {
+            Ok(lines) => Ok(Self { path, lines }),
+            Err(error) => Err(SettingsError::Malformed { path, error }),
         }
-    })?;
-    klamm_properties::parse(&text).map_err(|error| SettingsError::Malformed {
-        path: path.to_owned(),
-        error,
-    })
+    }
 }
 
 /// Reads a text file with settings or users, in any common encoding.

@@ -82,13 +82,13 @@ struct Context {
 struct Mirror {
     name: String,
     context: Rc<Context>,
-    plan: RefCell<Rc<Plan>>,
+    compiled: RefCell<Rc<CompiledDefinition>>,
     is_deleted: Cell<bool>,
     leading: leading::LedPartitions,
     lanes: forwarding::Lanes,
     groups: groups::Groups,
-    copier: copying::Copier,
-    rules: rules::Rules,
+    copier: copying::TopicCopier,
+    rules: rules::RuleCopier,
     /// Wakes the task of [`phases`].
     phase_changed: Wakeup,
     /// See [`fences::lock`].
@@ -97,7 +97,7 @@ struct Mirror {
 }
 
 /// A mirror's definition, ready for use.
-struct Plan {
+struct CompiledDefinition {
     stored: Arc<str>,
     definition: Definition,
     selector: Selector,
@@ -251,7 +251,7 @@ impl Context {
     }
 }
 
-impl Plan {
+impl CompiledDefinition {
     /// Keeps the connections of the plan `before`, if they lead to the same source.
     fn of(context: &Context, stored: &Arc<str>, before: Option<&Self>) -> Self {
         let compiled = changes::parse(stored).and_then(|definition| {
@@ -317,13 +317,13 @@ impl Mirror {
         let mirror = Rc::new(Self {
             name: name.to_owned(),
             context: context.clone(),
-            plan: RefCell::new(Rc::new(Plan::of(context, stored, None))),
+            compiled: RefCell::new(Rc::new(CompiledDefinition::of(context, stored, None))),
             is_deleted: Cell::new(false),
             leading: leading::LedPartitions::default(),
             lanes: forwarding::Lanes::default(),
             groups: groups::Groups::default(),
-            copier: copying::Copier::default(),
-            rules: rules::Rules::default(),
+            copier: copying::TopicCopier::default(),
+            rules: rules::RuleCopier::default(),
             phase_changed: Wakeup::default(),
             changing_fences: Mutex::default(),
             counts: RefCell::default(),
@@ -337,22 +337,25 @@ impl Mirror {
     }
 
     fn redefine(&self, stored: &Arc<str>) {
-        let before = self.plan();
+        let before = self.compiled();
         if before.stored != *stored {
-            self.plan
-                .replace(Rc::new(Plan::of(&self.context, stored, Some(&before))));
+            self.compiled.replace(Rc::new(CompiledDefinition::of(
+                &self.context,
+                stored,
+                Some(&before),
+            )));
             self.copier.rounds.wanted.set();
             self.rules.rounds.wanted.set();
             self.groups.rounds.wanted.set();
         }
     }
 
-    fn plan(&self) -> Rc<Plan> {
-        self.plan.borrow().clone()
+    fn compiled(&self) -> Rc<CompiledDefinition> {
+        self.compiled.borrow().clone()
     }
 
     fn source(&self) -> Result<Rc<Source>, String> {
-        if self.plan.borrow().definition.is_paused {
+        if self.compiled.borrow().definition.is_paused {
             return Err("the mirror is paused".to_owned());
         }
         self.source_even_if_paused()
@@ -360,7 +363,7 @@ impl Mirror {
 
     /// For decisions about fences: a pause must neither keep the source closed, nor make it look lost.
     fn source_even_if_paused(&self) -> Result<Rc<Source>, String> {
-        self.plan.borrow().source.clone()
+        self.compiled.borrow().source.clone()
     }
 
     fn shard(&self) -> &Rc<Shard> {

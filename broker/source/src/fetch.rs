@@ -22,7 +22,7 @@ const SESSIONS_FROM: i16 = 7;
 
 /// What to fetch from one broker.
 #[derive(Clone, Debug, Default)]
-pub struct FetchOrder {
+pub struct FetchSpec {
     /// Each partition with its offset, and the epoch of its leader.
     pub partitions: Vec<(PartitionKey, Offset, LeaderEpoch)>,
     /// The limit for one partition. The first batch of the response may exceed it.
@@ -63,7 +63,7 @@ pub struct FetchReply {
 
 impl Connection {
     /// Fetches as a consumer. The broker fills its response in the order of the partitions.
-    pub async fn fetch(&mut self, order: &FetchOrder) -> Result<FetchReply, SourceError> {
+    pub async fn fetch(&mut self, order: &FetchSpec) -> Result<FetchReply, SourceError> {
         self.send_fetch(order.request(&order.partitions)).await
     }
 
@@ -71,7 +71,7 @@ impl Connection {
     pub async fn fetch_in(
         &mut self,
         session: &mut FetchSession,
-        order: &FetchOrder,
+        order: &FetchSpec,
     ) -> Result<FetchReply, SourceError> {
         if self.version::<FetchRequest>()? < SESSIONS_FROM {
             return self.fetch(order).await;
@@ -96,7 +96,7 @@ impl Connection {
     }
 }
 
-impl FetchOrder {
+impl FetchSpec {
     /// The request for some of the partitions.
     fn request<'a>(
         &self,

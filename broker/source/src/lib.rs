@@ -32,7 +32,7 @@ use self::connection::Dialer;
 pub use self::connection::{CLIENT_ID, Connection};
 pub use self::error::SourceError;
 pub use self::fences::SizeLimits;
-pub use self::fetch::{FetchOrder, FetchReply, FetchSession, FetchedPartition};
+pub use self::fetch::{FetchReply, FetchSession, FetchSpec, FetchedPartition};
 pub use self::groups::{GroupList, ListedGroup};
 pub use self::layout::{Layout, PartitionKey, Route, SourceTopic};
 pub use self::login::{TokenIssuer, TokenRequest};

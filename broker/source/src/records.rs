@@ -16,7 +16,7 @@ use klamm_protocol::messages::list_offsets_request::{
 use tokio::time::Instant;
 
 use crate::layout::{ByPartition, by_topic};
-use crate::{Connection, FetchOrder, FetchedPartition, PartitionKey, Source, SourceError};
+use crate::{Connection, FetchSpec, FetchedPartition, PartitionKey, Source, SourceError};
 
 /// How long the source may wait for its replicas.
 const PRODUCE_MS: i32 = 10_000;
@@ -67,7 +67,7 @@ impl Source {
     ) -> Result<FetchedPartition, SourceError> {
         let read = self.on_leaders(std::slice::from_ref(key), async |address, led| {
             let partitions = vec![(key.clone(), from, led[0].1)];
-            let mut order = FetchOrder {
+            let mut order = FetchSpec {
                 partitions,
                 partition_bytes: bytes,
                 bytes,

@@ -31,7 +31,7 @@ impl Mirrors {
             Ok(mirror) => mirror,
             Err(error) => return Some(Err(error)),
         };
-        let mut order = Order {
+        let mut order = CommandHandler {
             mirror: &mirror,
             command,
             change: MirrorChange {
@@ -53,7 +53,7 @@ impl Mirrors {
     }
 }
 
-struct Order<'a> {
+struct CommandHandler<'a> {
     mirror: &'a Rc<Mirror>,
     command: &'a MirrorCommand,
     change: MirrorChange,
@@ -63,7 +63,7 @@ fn conflict(one: &LinkedTopic, reason: &str) -> MirrorError {
     MirrorError::Conflict(format!("{}: {reason}", one.topic.name))
 }
 
-impl Order<'_> {
+impl CommandHandler<'_> {
     /// The topics that the command names, or all.
     fn topics(&self) -> Result<Vec<LinkedTopic>, MirrorError> {
         let mut all = self.mirror.topics(&self.mirror.shard().image());

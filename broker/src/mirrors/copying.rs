@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;
 use super::rounds::Rounds;
-use super::{LinkedTopic, Mirror, MirrorError, Plan, fences, pause, rules, within};
+use super::{CompiledDefinition, LinkedTopic, Mirror, MirrorError, fences, pause, rules, within};
 
 /// How often topics and settings are compared. Each round makes the source list all its partitions, so it is rarer
 /// for many of them.
@@ -34,10 +34,10 @@ const TOPICS_AT_ONCE: usize = 50;
 const DESCRIBED_MAX: usize = 200;
 
 #[derive(Default)]
-pub(super) struct Copier {
+pub(super) struct TopicCopier {
     pub(super) rounds: Rounds,
     /// By the name of each selected topic of the source; `None` before this controller's first round.
-    descriptions: RefCell<Option<BTreeMap<String, Description>>>,
+    descriptions: RefCell<Option<BTreeMap<String, TopicSummary>>>,
     /// Wakes those who wait for the first descriptions.
     described: Notify,
     /// The topics whose settings the next round reads in any case.
@@ -51,14 +51,14 @@ pub(super) struct Copier {
 
 /// What is remembered of a topic's settings at the source.
 #[derive(Clone, Copy)]
-struct Description {
+struct TopicSummary {
     read_at: Instant,
     /// Whether the source copies the topic from this cluster.
     follows_here: bool,
     is_fenced: bool,
 }
 
-impl Copier {
+impl TopicCopier {
     /// Copies the settings and partitions of these topics now, or gives up waiting after `limit`.
     pub(super) async fn refresh(&self, topics: Vec<String>, limit: Duration) {
         self.urgent.borrow_mut().extend(topics);
@@ -96,16 +96,16 @@ impl Copier {
 pub(super) async fn run(mirror: Rc<Mirror>) {
     let rounds = &mirror.copier.rounds;
     while !mirror.is_deleted.get() {
-        let plan = &*mirror.plan();
+        let compiled = &*mirror.compiled();
         let copied = rounds.run(&mirror.name, async |problems| {
-            if !mirror.shard().is_controller() || plan.definition.is_paused {
+            if !mirror.shard().is_controller() || compiled.definition.is_paused {
                 mirror.copier.descriptions.take();
                 return Ok(());
             }
             let source = &*mirror.source()?;
             let mut round = Round {
                 mirror: &mirror,
-                plan,
+                compiled,
                 source,
                 problems,
             };
@@ -130,7 +130,7 @@ fn interval(mirror: &Mirror) -> Duration {
 
 struct Round<'a> {
     mirror: &'a Rc<Mirror>,
-    plan: &'a Plan,
+    compiled: &'a CompiledDefinition,
     source: &'a Source,
     problems: &'a mut Vec<String>,
 }
@@ -222,8 +222,8 @@ impl Round<'_> {
     /// After a rotation of the cluster's secret, the old one will be removed.
     async fn seal_again(&self) -> Result<(), MirrorError> {
         let context = &self.mirror.context;
-        let old = &self.plan.definition.sealed;
-        let secrets = context.secrets_of(&self.plan.definition);
+        let old = &self.compiled.definition.sealed;
+        let secrets = context.secrets_of(&self.compiled.definition);
         let new = secrets
             .and_then(|secrets| context.seal(&secrets))
             .map_err(MirrorError::Conflict)?;
@@ -250,7 +250,7 @@ impl Round<'_> {
                 .link_of(&name)
                 .is_some_and(|link| link.mirror == self.mirror.name);
             match topic {
-                _ if !is_linked && !self.plan.selector.has_topic(&name) => {}
+                _ if !is_linked && !self.compiled.selector.has_topic(&name) => {}
                 Ok(topic) => drop(selected.insert(name, topic)),
                 Err(error) => self.problems.push(format!("topic {name}: {error}")),
             }
@@ -273,7 +273,7 @@ impl Round<'_> {
         let mut unchanged = Vec::new();
         for (name, topic) in topics {
             let following = image.link_of(name).filter(|link| link.phase.fetches());
-            let is_unchanged = |known: &&Description| match following {
+            let is_unchanged = |known: &&TopicSummary| match following {
                 Some(link) => !known.follows_here && link.partitions.len() >= topic.leaders.len(),
                 None => image.topic(name).is_some() || known.follows_here || known.is_fenced,
             };
@@ -293,7 +293,7 @@ impl Round<'_> {
         for (name, settings) in self.source.settings(None, &names).await? {
             match settings {
                 Ok(settings) => {
-                    let description = Description {
+                    let description = TopicSummary {
                         read_at: shard.clock.now(),
                         follows_here: settings.follows(&shard.cluster_id()),
                         is_fenced: settings.has_size_fence(),
@@ -390,7 +390,7 @@ impl Round<'_> {
                 "topic {name}: the source is fenced, and takes no writes: see `klamm mirror unfence`"
             ));
         }
-        let changes = settings.changes(&self.defaults(), &self.plan.definition.settings);
+        let changes = settings.changes(&self.defaults(), &self.compiled.definition.settings);
         let image = context.shard.image();
         let current = image.configs(klamm_metadata::ResourceKind::Topic, &name);
         if changes
@@ -406,7 +406,7 @@ impl Round<'_> {
                 })
                 .await?;
         }
-        let origin = settings.origin(&self.plan.definition.cluster_id);
+        let origin = settings.origin(&self.compiled.definition.cluster_id);
         if at_source.leaders.len() > known {
             let added = self.partitions(&name, at_source, known, None).await?;
             context

@@ -38,8 +38,9 @@ impl Mirrors {
                 .any(|one| one.link.phase.is_mirror())
         };
         self.all().iter().any(|mirror| {
-            mirror.plan().selector.has_topic(topic)
-                && (is_following(mirror) || mirror.plan().definition.resynced.contains_key(topic))
+            mirror.compiled().selector.has_topic(topic)
+                && (is_following(mirror)
+                    || mirror.compiled().definition.resynced.contains_key(topic))
         })
     }
 
@@ -54,7 +55,7 @@ impl Mirrors {
         }
         let existing = match self.find(&name) {
             Err(MirrorError::Missing(_)) => None,
-            found => Some(found?.plan()),
+            found => Some(found?.compiled()),
         };
         let mut definition = Definition {
             groups: vec![".*".to_owned()],
@@ -62,7 +63,7 @@ impl Mirrors {
             ..Definition::default()
         };
         self.apply(&options, &mut definition)?;
-        if let Some(existing) = existing.as_ref().map(|plan| &plan.definition) {
+        if let Some(existing) = existing.as_ref().map(|compiled| &compiled.definition) {
             definition.cluster_id.clone_from(&existing.cluster_id);
             return match definition.with_state_of(existing.clone()) == *existing {
                 true => Ok(MirrorChange {
@@ -89,7 +90,7 @@ impl Mirrors {
         options: MirrorOptions,
     ) -> Result<MirrorChange, MirrorError> {
         let mirror = self.find(name)?;
-        let before = mirror.plan();
+        let before = mirror.compiled();
         let mut definition = before.readable_definition()?.clone();
         self.apply(&options, &mut definition)?;
         let selects_other =
@@ -153,7 +154,7 @@ impl Mirrors {
                 .await
                 .map_err(MirrorError::Conflict)?;
         }
-        let old = mirror.plan();
+        let old = mirror.compiled();
         self.context
             .change(|decider| decider.replace_mirror(name, Some(&old.stored), None))
             .await?;
@@ -344,7 +345,7 @@ impl Mirrors {
     ) -> Result<(), MirrorError> {
         let is_taken = |other: &Rc<Mirror>| match image.link_of(topic) {
             Some(link) => link.mirror == other.name && link.phase.is_mirror(),
-            None => image.topic(topic).is_none() && other.plan().selector.has_topic(topic),
+            None => image.topic(topic).is_none() && other.compiled().selector.has_topic(topic),
         };
         match self
             .all()

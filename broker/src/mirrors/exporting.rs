@@ -14,7 +14,7 @@ use klamm_source::Source;
 
 pub(super) use self::reverting::translate;
 use super::Mirror;
-use super::leading::{LedPartition, Setback};
+use super::leading::{CopyError, LedPartition};
 use super::reading::{Reader, Side};
 
 /// How often to look for new records.
@@ -97,14 +97,14 @@ impl Export<'_> {
     async fn follow(
         &self,
         mut from: Offset,
-        mut export: impl AsyncFnMut(Vec<RecordBatch>) -> Result<(), Setback>,
-    ) -> Result<(), Setback> {
+        mut export: impl AsyncFnMut(Vec<RecordBatch>) -> Result<(), CopyError>,
+    ) -> Result<(), CopyError> {
         let mut count = 1;
         while self.goes_on() {
             let end = self.led.partition.driver().last_stable_offset().max(from);
             let mut reader = committed(self.mirror, self.led, from..end);
             loop {
-                let run = reader.next_run(count).await.map_err(Setback::local)?;
+                let run = reader.next_run(count).await.map_err(CopyError::local)?;
                 let Some(next) = run.last().map(RecordBatch::next_offset) else {
                     break;
                 };
@@ -132,7 +132,7 @@ impl Export<'_> {
         &self,
         run: Vec<RecordBatch>,
         notes_offsets: bool,
-    ) -> Result<Vec<RecordBatch>, Setback> {
+    ) -> Result<Vec<RecordBatch>, CopyError> {
         let work = move || {
             run.iter()
                 .map(|batch| rebuilt(batch, notes_offsets))
@@ -143,6 +143,6 @@ impl Export<'_> {
             .background
             .run(work)
             .await
-            .map_err(Setback::Final)
+            .map_err(CopyError::Fatal)
     }
 }

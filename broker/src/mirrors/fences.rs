@@ -9,7 +9,7 @@ use klamm_metadata::image::SUCCESSOR_SETTING;
 use klamm_metadata::{Fence, FenceState, MirrorLink};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
-use klamm_mirror::promotion::Delay;
+use klamm_mirror::promotion::StepError;
 use klamm_source::{Address, SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
@@ -17,13 +17,15 @@ pub(super) use self::comparing::compare;
 use super::{LinkedTopic, Mirror};
 
 /// A refusal of the source is final, unless clients would retry it.
-pub(super) fn delay(error: &SourceError) -> Delay {
+pub(super) fn step_error(error: &SourceError) -> StepError {
     match error {
-        SourceError::Refused(code, _) if !code.is_retriable() => Delay::Abort(error.to_string()),
-        SourceError::Unsupported(_) | SourceError::OtherCluster(..) => {
-            Delay::Abort(error.to_string())
+        SourceError::Refused(code, _) if !code.is_retriable() => {
+            StepError::Abort(error.to_string())
         }
-        _ => Delay::Wait(error.to_string()),
+        SourceError::Unsupported(_) | SourceError::OtherCluster(..) => {
+            StepError::Abort(error.to_string())
+        }
+        _ => StepError::Retry(error.to_string()),
     }
 }
 
@@ -36,13 +38,13 @@ pub(super) async fn settings(
     source: &Source,
     broker: Option<&Address>,
     topics: &[LinkedTopic],
-) -> Result<BTreeMap<String, SourceSettings>, Delay> {
+) -> Result<BTreeMap<String, SourceSettings>, StepError> {
     let all = source
         .settings(broker, &names(topics))
         .await
-        .map_err(|error| delay(&error))?;
+        .map_err(|error| step_error(&error))?;
     all.into_iter()
-        .map(|(name, settings)| Ok((name, settings.map_err(|error| delay(&error))?)))
+        .map(|(name, settings)| Ok((name, settings.map_err(|error| step_error(&error))?)))
         .collect()
 }
 
@@ -51,7 +53,7 @@ pub(super) async fn prepare(
     source: &Source,
     fence: Fence,
     topics: &[LinkedTopic],
-) -> Result<SizeLimits, Delay> {
+) -> Result<SizeLimits, StepError> {
     match fence {
         Fence::None | Fence::Switch => Ok(SizeLimits::new()),
         Fence::Acl => check_acls(source, topics).await.map(|()| SizeLimits::new()),
@@ -67,22 +69,22 @@ pub(super) async fn prepare(
     }
 }
 
-async fn check_acls(source: &Source, topics: &[LinkedTopic]) -> Result<(), Delay> {
+async fn check_acls(source: &Source, topics: &[LinkedTopic]) -> Result<(), StepError> {
     let acls = source
         .acls(None)
         .await
-        .map_err(|error| delay(&error))?
+        .map_err(|error| step_error(&error))?
         .unwrap_or_default();
     for linked in topics {
         let name = linked.name();
         if !acls.iter().any(|acl| acl.covers_topic(&name)) {
-            return Err(Delay::Abort(format!(
+            return Err(StepError::Abort(format!(
                 "{name} has no ACLs at the source, and the first one could lock out its readers: use --fence size"
             )));
         }
         // Lifting the fence would remove an ACL that somebody else has created.
         if linked.link.fence != Fence::Acl && acls.contains(&AclEntry::fence(&name)) {
-            return Err(Delay::Abort(format!(
+            return Err(StepError::Abort(format!(
                 "an ACL at the source already denies all writes to {name}: use --fence none"
             )));
         }
@@ -100,14 +102,14 @@ fn successor(cluster_id: &str, link: &MirrorLink) -> String {
 pub(super) async fn lock<'a>(
     mirror: &'a Mirror,
     topics: &[LinkedTopic],
-) -> Result<MutexGuard<'a, ()>, Delay> {
+) -> Result<MutexGuard<'a, ()>, StepError> {
     let guard = mirror.changing_fences.lock().await;
     let image = mirror.shard().image();
     let are_current = topics
         .iter()
         .all(|linked| image.link(linked.topic.id) == Some(&linked.link));
     if !are_current || !mirror.shard().is_controller() {
-        return Err(Delay::Wait(
+        return Err(StepError::Retry(
             "another command has changed the topics".to_owned(),
         ));
     }
@@ -137,7 +139,7 @@ pub(super) async fn set(
     source: &Source,
     cluster_id: &str,
     topics: &[LinkedTopic],
-) -> Result<(), Delay> {
+) -> Result<(), StepError> {
     let successors = with_fence(topics, Fence::Switch)
         .map(|linked| (linked.name(), Some(successor(cluster_id, &linked.link))));
     let setting = async {
@@ -147,7 +149,7 @@ pub(super) async fn set(
             .await?;
         source.add_acls(&fence_acls(topics)).await
     };
-    setting.await.map_err(|error| delay(&error))
+    setting.await.map_err(|error| step_error(&error))
 }
 
 /// Lifts the fence of each topic. That can be repeated. The caller holds the [`lock`].
@@ -155,7 +157,7 @@ pub(super) async fn lift(
     source: &Source,
     cluster_id: &str,
     topics: &[LinkedTopic],
-) -> Result<(), Delay> {
+) -> Result<(), StepError> {
     let successors = with_fence(topics, Fence::Switch).map(|linked| (linked.name(), None));
     let lifting = async {
         source.lift_size_fences(&size_limits(topics)).await?;
@@ -164,9 +166,9 @@ pub(super) async fn lift(
             .await?;
         source.remove_acls(&fence_acls(topics)).await
     };
-    match lifting.await.map_err(|error| delay(&error)) {
+    match lifting.await.map_err(|error| step_error(&error)) {
         // A user who may not lift a fence was usually not allowed to set it either.
-        Err(refusal @ Delay::Abort(_)) => {
+        Err(refusal @ StepError::Abort(_)) => {
             confirm_at_all_brokers(source, cluster_id, topics, FenceState::Absent)
                 .await
                 .map_err(|_| refusal)
@@ -179,21 +181,21 @@ pub(super) async fn lift(
 pub(super) async fn leaders(
     source: &Source,
     topics: &[LinkedTopic],
-) -> Result<BTreeSet<Address>, Delay> {
+) -> Result<BTreeSet<Address>, StepError> {
     let mut layout = source
         .layout(Some(&names(topics)))
         .await
-        .map_err(|error| delay(&error))?;
+        .map_err(|error| step_error(&error))?;
     let mut leaders = BTreeSet::new();
     for one in topics {
         let name = one.name();
         let found = layout
             .topics
             .remove(&name)
-            .ok_or_else(|| Delay::Abort(format!("the source has no topic {name}")))?;
-        let found = found.map_err(|error| delay(&error))?;
+            .ok_or_else(|| StepError::Abort(format!("the source has no topic {name}")))?;
+        let found = found.map_err(|error| step_error(&error))?;
         if found.leaders.len() != one.topic.partitions.len() {
-            return Err(Delay::Abort(format!(
+            return Err(StepError::Abort(format!(
                 "{name} has {} partitions at the source, and {} here, but both sides need the same number",
                 found.leaders.len(),
                 one.topic.partitions.len()
@@ -201,7 +203,7 @@ pub(super) async fn leaders(
         }
         for route in &found.leaders {
             let route = route.as_ref().ok_or_else(|| {
-                Delay::Wait(format!("a partition of {name} has no leader at the source"))
+                StepError::Retry(format!("a partition of {name} has no leader at the source"))
             })?;
             leaders.insert(route.address.clone());
         }
@@ -215,7 +217,7 @@ pub(super) async fn confirm(
     cluster_id: &str,
     topics: &[LinkedTopic],
     expected: FenceState,
-) -> Result<(), Delay> {
+) -> Result<(), StepError> {
     confirm_at(
         source,
         &leaders(source, topics).await?,
@@ -232,11 +234,11 @@ pub(super) async fn confirm_at_all_brokers(
     cluster_id: &str,
     topics: &[LinkedTopic],
     expected: FenceState,
-) -> Result<(), Delay> {
+) -> Result<(), StepError> {
     let layout = source
         .layout(Some(&[]))
         .await
-        .map_err(|error| delay(&error))?;
+        .map_err(|error| step_error(&error))?;
     confirm_at(
         source,
         &layout.brokers.into_values().collect(),
@@ -253,7 +255,7 @@ async fn confirm_at(
     cluster_id: &str,
     topics: &[LinkedTopic],
     expected: FenceState,
-) -> Result<(), Delay> {
+) -> Result<(), StepError> {
     let is_set = expected == FenceState::Set;
     let each = brokers.iter().map(async |broker| {
         let settings = settings(source, Some(broker), topics).await?;
@@ -261,7 +263,7 @@ async fn confirm_at(
             true => source
                 .acls(Some(broker))
                 .await
-                .map_err(|error| delay(&error))?
+                .map_err(|error| step_error(&error))?
                 .unwrap_or_default(),
             false => Vec::new(),
         };
@@ -280,13 +282,13 @@ async fn confirm_at(
             match one.link.fence {
                 _ if has_fence == is_set => {}
                 Fence::Switch => {
-                    return Err(Delay::Wait(format!(
+                    return Err(StepError::Retry(format!(
                         "the source has not yielded {name}; it needs a mirror of this cluster, \
                     and all its brokers"
                     )));
                 }
                 _ => {
-                    return Err(Delay::Wait(format!(
+                    return Err(StepError::Retry(format!(
                         "{broker} has not applied the change of {name}"
                     )));
                 }

@@ -1,6 +1,7 @@
 //! Fetches from the source's leaders, and stages the batches.
 //!
-//! Each of the source's brokers has up to three connections, one for each [`Pace`]. A partition moves between them.
+//! Each of the source's brokers has up to three connections, one for each [`FetchMode`]. A partition moves between
+//! them.
 
 mod fetcher;
 mod partition;
@@ -16,11 +17,11 @@ use klamm_source::{Address, Route, Source};
 use self::fetcher::Fetcher;
 use self::partition::FollowedPartition;
 use super::Mirror;
-use super::leading::{LedPartition, Setback, Stall};
+use super::leading::{CopyError, LedPartition, StallCause};
 
 /// How a partition is fetched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Pace {
+enum FetchMode {
     /// It has caught up, and gets new records.
     #[default]
     Live,
@@ -34,7 +35,7 @@ enum Pace {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct FetcherKey {
     broker: Address,
-    pace: Pace,
+    mode: FetchMode,
 }
 
 /// The partitions that a fetcher has yet to take over.
@@ -53,7 +54,7 @@ pub(super) async fn assign(mirror: Rc<Mirror>, source: Rc<Source>, all: Vec<Rc<L
     let keys: Vec<_> = all.iter().map(|led| led.key.clone()).collect();
     for (led, route) in all.into_iter().zip(source.routes(&keys).await) {
         match route
-            .map_err(Setback::from)
+            .map_err(CopyError::from)
             .and_then(|route| check_topic(&led, route))
         {
             Ok(route) => hand_to_fetcher(
@@ -61,9 +62,9 @@ pub(super) async fn assign(mirror: Rc<Mirror>, source: Rc<Source>, all: Vec<Rc<L
                 &source,
                 FollowedPartition::new(led, route, mirror.shard().clock.now()),
             ),
-            Err(setback) => {
+            Err(error) => {
                 source.forget(&led.key.0);
-                led.release(&mirror, Some(setback));
+                led.release(&mirror, Some(error));
             }
         }
     }
@@ -72,7 +73,7 @@ pub(super) async fn assign(mirror: Rc<Mirror>, source: Rc<Source>, all: Vec<Rc<L
 fn hand_to_fetcher(mirror: &Rc<Mirror>, source: &Rc<Source>, followed: FollowedPartition) {
     let key = FetcherKey {
         broker: followed.route.address.clone(),
-        pace: followed.pace,
+        mode: followed.mode,
     };
     let mut fetchers = mirror.leading.fetchers.0.borrow_mut();
     let inbox = fetchers.entry(key.clone()).or_insert_with(|| {
@@ -80,19 +81,19 @@ fn hand_to_fetcher(mirror: &Rc<Mirror>, source: &Rc<Source>, followed: FollowedP
         tasks::spawn(Fetcher::new(mirror.clone(), source.clone(), key, inbox.clone()).run());
         inbox
     });
-    followed.led.state.borrow_mut().stall = Stall::Queue;
+    followed.led.state.borrow_mut().stall = StallCause::Queue;
     inbox.partitions.borrow_mut().push(followed);
     inbox.filled.set();
 }
 
-fn check_topic(led: &LedPartition, route: Route) -> Result<Route, Setback> {
+fn check_topic(led: &LedPartition, route: Route) -> Result<Route, CopyError> {
     let known = led
         .partition
         .link()
         .map(|link| link.source_id)
         .filter(|id| !id.is_zero());
     match known.is_some_and(|id| !route.topic_id.is_zero() && route.topic_id != id) {
-        true => Err(Setback::Final(
+        true => Err(CopyError::Fatal(
             "the source's topic was deleted and created again; keep the records with \
                 `promote --force`, or copy the new topic with `resync`"
                 .to_owned(),

@@ -36,11 +36,11 @@ pub(super) struct Lanes([Lane; LANES]);
 
 #[derive(Default)]
 struct Lane {
-    queue: RefCell<VecDeque<Forward>>,
+    queue: RefCell<VecDeque<ForwardedBatch>>,
     is_running: Cell<bool>,
 }
 
-struct Forward {
+struct ForwardedBatch {
     led: Rc<LedPartition>,
     batch: RecordBatch,
     deadline: Instant,
@@ -99,7 +99,7 @@ impl Mirrors {
         led.state.borrow_mut().writers.forwarding += 1;
         let (now, number) = (mirror.shard().clock.now(), connection as usize % LANES);
         let lane = &mirror.lanes.0[number];
-        lane.queue.borrow_mut().push_back(Forward {
+        lane.queue.borrow_mut().push_back(ForwardedBatch {
             led,
             batch,
             deadline: now + PATIENCE,
@@ -129,7 +129,7 @@ impl Mirrors {
         };
         let header = batch.header();
         let reason = match link.phase {
-            MirrorPhase::Following if !mirror.plan().definition.forward => {
+            MirrorPhase::Following if !mirror.compiled().definition.forward => {
                 "it takes no writes until it is promoted, or the mirror has --forward"
             }
             MirrorPhase::Following if header.is_transactional() => {
@@ -189,7 +189,7 @@ async fn run(mirror: Rc<Mirror>, number: usize) {
 }
 
 /// Takes the first batch of each partition, unless it has to wait. Ends those that may no longer be sent.
-fn next_wave(mirror: &Mirror, lane: &Lane) -> Vec<Forward> {
+fn next_wave(mirror: &Mirror, lane: &Lane) -> Vec<ForwardedBatch> {
     let (mut wave, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let now = mirror.shard().clock.now();
     for one in lane.queue.take() {
@@ -209,7 +209,7 @@ fn next_wave(mirror: &Mirror, lane: &Lane) -> Vec<Forward> {
     wave
 }
 
-impl Forward {
+impl ForwardedBatch {
     fn check(&self) -> Result<(), (ErrorCode, String)> {
         let checked = match self.led.phase() {
             None => Err(StageError::NotLeader),

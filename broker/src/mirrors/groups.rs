@@ -14,8 +14,8 @@ use futures_util::{StreamExt, stream};
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Fence, GroupHome};
-use klamm_mirror::handover::{GroupSide, History, Occasion, PartitionSet};
-use klamm_mirror::report::{GroupReport, Subject};
+use klamm_mirror::handover::{GroupSide, History, PartitionSet, Trigger};
+use klamm_mirror::report::{GroupReport, Question};
 use klamm_model::{BrokerId, Instant};
 use klamm_source::{GroupList, ListedGroup, SourceError};
 use klamm_storage::GroupId;
@@ -121,7 +121,7 @@ fn is_concerned(mirror: &Mirror, group: &str, purpose: Purpose) -> bool {
         Some(GroupHome::Source) => is_empty(),
         None => {
             is_empty()
-                && mirror.plan().selector.has_group(group)
+                && mirror.compiled().selector.has_group(group)
                 && !mirror.groups.strangers.borrow().contains(group)
                 && has_mirror_topic()
         }
@@ -152,10 +152,10 @@ fn lacks_offsets(mirror: &Mirror, group: &str) -> bool {
 async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(), GroupError> {
     let clock = mirror.shard().clock;
     let deadline = clock.now() + JOIN_TIME.0;
-    let occasion = if purpose == Purpose::Read {
-        Occasion::Routine
+    let trigger = if purpose == Purpose::Read {
+        Trigger::Routine
     } else {
-        Occasion::Use
+        Trigger::JoinOrCommit
     };
     // Tools read the offsets of all groups, and should not wait for a source that is known to be down.
     let problem = mirror
@@ -172,7 +172,7 @@ async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(),
                 .map(|()| at_source(mirror, group, None))?
                 .await
         };
-        match hand_over(mirror, group, occasion, None, asking).await {
+        match hand_over(mirror, group, trigger, None, asking).await {
             Ok(None) => return Ok(()),
             Ok(Some(_)) if purpose != Purpose::Commit && clock.now() < deadline => {
                 tokio::time::sleep(JOIN_TIME.1).await
@@ -207,7 +207,7 @@ pub(super) async fn take_all(
         let taken = reports::ask::<()>(
             mirror,
             coordinator,
-            Subject::Take(group.to_owned()),
+            Question::Take(group.to_owned()),
             TAKE_TIME,
         );
         taken
@@ -222,7 +222,7 @@ pub(super) async fn take(mirror: &Rc<Mirror>, group: &str) -> Result<(), String>
     let waits_for = hand_over(
         mirror,
         group,
-        Occasion::Take,
+        Trigger::Take,
         None,
         at_source(mirror, group, None),
     )
@@ -269,13 +269,13 @@ async fn at_source(
 async fn hand_over(
     mirror: &Rc<Mirror>,
     id: &str,
-    occasion: Occasion,
+    trigger: Trigger,
     failing: Option<&PartitionSet>,
     asking: impl Future<Output = Result<GroupSide, String>>,
 ) -> Result<Option<String>, String> {
     // After a forced promotion, nobody waits for a source that is probably lost.
-    if let Some(alone) = decide(mirror, id, occasion, None).await?
-        && (alone.home == Some(GroupHome::Here) || occasion != Occasion::Routine)
+    if let Some(alone) = decide(mirror, id, trigger, None).await?
+        && (alone.home == Some(GroupHome::Here) || trigger != Trigger::Routine)
     {
         return Ok(alone.waits_for);
     }
@@ -293,11 +293,14 @@ async fn hand_over(
         asked_at,
         failing,
     };
-    let Some(handover) = decide(mirror, id, occasion, Some(&answer)).await? else {
+    let Some(handover) = decide(mirror, id, trigger, Some(&answer)).await? else {
         return Ok(None);
     };
     let mut strangers = mirror.groups.strangers.borrow_mut();
-    if handover.home.is_none() && occasion == Occasion::Use && strangers.len() < STRANGERS_MAX {
+    if handover.home.is_none()
+        && trigger == Trigger::JoinOrCommit
+        && strangers.len() < STRANGERS_MAX
+    {
         strangers.insert(id.to_owned());
     }
     Ok(handover.waits_for)
@@ -327,12 +330,12 @@ pub(super) async fn refresh(mirror: &Mirror) -> Option<String> {
 
 /// Decides about all groups that the source or the metadata knows.
 async fn copy_all(mirror: &Rc<Mirror>) {
-    let (context, plan, image) = (&mirror.context, mirror.plan(), mirror.shard().image());
+    let (context, compiled, image) = (&mirror.context, mirror.compiled(), mirror.shard().image());
     let is_here = |id: &str| context.coordinators.read(id, |_| ()).is_ok();
     let mut ids = BTreeSet::from_iter(image.mirrored_groups(&mirror.name).map(|(id, _)| id));
     for id in ids.iter().filter(|id| is_here(id)) {
         // A failure is found again below.
-        decide(mirror, id, Occasion::Routine, None).await.ok();
+        decide(mirror, id, Trigger::Routine, None).await.ok();
     }
     let listed =
         async { within(SOURCE_TIME, mirror.source()?.reachable_groups(LIST_TIME)).await }.await;
@@ -344,7 +347,7 @@ async fn copy_all(mirror: &Rc<Mirror>) {
         Ok(listed) => listed,
         Err(problem) => return drop(mirror.groups.problem.replace(Some(problem))),
     };
-    listed.retain(|group| plan.selector.has_group(&group.id));
+    listed.retain(|group| compiled.selector.has_group(&group.id));
     if !listed.is_empty() && image.topic(OFFSETS_TOPIC).is_none() {
         ensure_offsets_topic(&context.controller).await;
     }
@@ -361,8 +364,7 @@ async fn copy_all(mirror: &Rc<Mirror>) {
             let found = at_source(mirror, id, listed.get(id).copied()).await;
             found.inspect_err(|reason| drop(problem.replace(Some(format!("group {id}: {reason}")))))
         };
-        if let Err(reason) = hand_over(mirror, id, Occasion::Routine, Some(&failing), asking).await
-        {
+        if let Err(reason) = hand_over(mirror, id, Trigger::Routine, Some(&failing), asking).await {
             problem.replace(Some(reason));
         }
     });

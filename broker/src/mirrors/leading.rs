@@ -13,7 +13,7 @@ use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::MirrorPhase;
 use klamm_mirror::following::OpenTransaction;
 use klamm_mirror::translation::Translation;
-use klamm_mirror::{Progress, Writers};
+use klamm_mirror::{Progress, WriterTracker};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
@@ -55,7 +55,7 @@ pub(super) struct LedPartition {
 #[derive(Default)]
 pub(super) struct LedState {
     pub(super) progress: Progress,
-    pub(super) writers: Writers,
+    pub(super) writers: WriterTracker,
     pub(super) problem: Option<String>,
     /// The operation of the link under which the problem is final. Any later command tries again.
     stopped_in: Option<u64>,
@@ -70,7 +70,7 @@ pub(super) struct LedState {
     /// When the fetcher last got records, or learned that there are none. `None` while there is no fetcher.
     pub(super) progress_at: Option<Instant>,
     /// The cause, if that is long ago.
-    pub(super) stall: Stall,
+    pub(super) stall: StallCause,
     /// When the log start last followed the source's.
     pub(super) trimmed_at: Option<Instant>,
     pub(super) aborted: Vec<OpenTransaction>,
@@ -78,13 +78,13 @@ pub(super) struct LedState {
     pub(super) exported: Option<(u64, Offset)>,
     /// Where the source has the records that `revert --translate` has exported.
     pub(super) translation: Translation,
-    /// Whether the partition has stopped with [`Setback::ForeignWrites`].
+    /// Whether the partition has stopped with [`CopyError::ForeignWrites`].
     pub(super) has_met_foreign_writes: bool,
 }
 
 /// What a partition waits for, although no request fails.
 #[derive(Clone, Copy, Default)]
-pub(super) enum Stall {
+pub(super) enum StallCause {
     /// It has not been in a request since it has moved to another fetcher.
     #[default]
     Queue,
@@ -103,45 +103,45 @@ impl LedState {
             .progress_at
             .is_some_and(|at| now.since(at) > STALL_TIME);
         let stall = is_stalled.then(|| match self.stall {
-            Stall::Queue => {
+            StallCause::Queue => {
                 "it waits behind other backlogs: see klamm.mirror.bytes.per.second".to_owned()
             }
-            Stall::Replicas => {
+            StallCause::Replicas => {
                 "the replicas here take no more records: see `klamm cluster status`".to_owned()
             }
-            Stall::NoRecords(offset) => SourceError::NoRecords(offset).to_string(),
-            Stall::Quota => SourceError::Throttled.to_string(),
+            StallCause::NoRecords(offset) => SourceError::NoRecords(offset).to_string(),
+            StallCause::Quota => SourceError::Throttled.to_string(),
         });
         self.problem.clone().or(stall)
     }
 }
 
 /// Why a partition makes no progress.
-pub(super) enum Setback {
+pub(super) enum CopyError {
     /// It is tried again. The first text is the kind, for metrics.
-    Passing(&'static str, String),
+    Retriable(&'static str, String),
     /// An operator has to act.
-    Final(String),
+    Fatal(String),
     /// A revert has found records of somebody else at the source. That is final, too.
     ForeignWrites,
 }
 
-impl From<SourceError> for Setback {
+impl From<SourceError> for CopyError {
     fn from(error: SourceError) -> Self {
-        Self::Passing(error.kind(), error.to_string())
+        Self::Retriable(error.kind(), error.to_string())
     }
 }
 
-impl From<klamm_mirror::following::Stop> for Setback {
-    fn from(stop: klamm_mirror::following::Stop) -> Self {
-        Self::Final(stop.to_string())
+impl From<klamm_mirror::following::StopReason> for CopyError {
+    fn from(stop: klamm_mirror::following::StopReason) -> Self {
+        Self::Fatal(stop.to_string())
     }
 }
 
-impl Setback {
+impl CopyError {
     /// A problem of this cluster.
     pub(super) fn local(reason: impl ToString) -> Self {
-        Self::Passing("local", reason.to_string())
+        Self::Retriable("local", reason.to_string())
     }
 }
 
@@ -200,16 +200,16 @@ impl LedPartition {
     }
 
     /// Ends the work of a task on the partition. Another one takes over when that is due.
-    pub(super) fn release(&self, mirror: &Mirror, setback: Option<Setback>) {
+    pub(super) fn release(&self, mirror: &Mirror, error: Option<CopyError>) {
         self.is_busy.set(false);
         mirror.leading.changed.set();
         let (mut state, partition) = (self.state.borrow_mut(), self.partition.id());
         state.is_confirmed = false;
         state.progress_at = None;
-        state.has_met_foreign_writes = matches!(setback, Some(Setback::ForeignWrites));
-        match setback {
+        state.has_met_foreign_writes = matches!(error, Some(CopyError::ForeignWrites));
+        match error {
             None => {}
-            Some(Setback::Passing(kind, reason)) => {
+            Some(CopyError::Retriable(kind, reason)) => {
                 *mirror.counts.borrow_mut().errors.entry(kind).or_default() += 1;
                 if state.failures == FAILURES_UNTOLD {
                     tracing::warn!(mirror = mirror.name, %partition, reason,
@@ -221,8 +221,8 @@ impl LedPartition {
                 );
                 (state.failures, state.problem) = (state.failures.saturating_add(1), Some(reason));
             }
-            Some(Setback::Final(reason)) => self.stop(mirror, &mut state, reason),
-            Some(Setback::ForeignWrites) => {
+            Some(CopyError::Fatal(reason)) => self.stop(mirror, &mut state, reason),
+            Some(CopyError::ForeignWrites) => {
                 let reason = "somebody else has written to the source since the promotion; `resync` saves the records \
         here, and follows the source again";
                 self.stop(mirror, &mut state, reason.to_owned());

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use klamm_data_plane::tasks;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
-use klamm_mirror::promotion::Delay;
-use klamm_mirror::report::{Depth, Reports};
+use klamm_mirror::promotion::StepError;
+use klamm_mirror::report::{ReportKind, Reports};
 use klamm_mirror::some_of;
 use klamm_model::Instant;
 use klamm_source::Source;
@@ -108,7 +108,7 @@ async fn carry_out(mirror: &Rc<Mirror>, key: StepKey) {
             // The operator may have lifted the fence while this cluster was down, so it is not set again.
             MirrorPhase::Promoting if step.time_left() == Some(Duration::ZERO) => {
                 Err(last_delay.take().unwrap_or_else(|| {
-                    Delay::Wait("producers may wait no longer (--hold)".to_owned())
+                    StepError::Retry("producers may wait no longer (--hold)".to_owned())
                 }))
             }
             MirrorPhase::Promoting => step.promote(&mut is_fenced).await,
@@ -146,9 +146,9 @@ struct Step<'a> {
     deadline: Instant,
 }
 
-impl From<MirrorError> for Delay {
+impl From<MirrorError> for StepError {
     fn from(error: MirrorError) -> Self {
-        Self::Wait(error.to_string())
+        Self::Retry(error.to_string())
     }
 }
 
@@ -165,21 +165,24 @@ impl Step<'_> {
     /// Runs requests to the source, as long as the step may take.
     async fn at_source<T>(
         &self,
-        work: impl AsyncFnOnce(&Source) -> Result<T, Delay>,
-    ) -> Result<T, Delay> {
-        let source = self.mirror.source().map_err(Delay::Wait)?;
+        work: impl AsyncFnOnce(&Source) -> Result<T, StepError>,
+    ) -> Result<T, StepError> {
+        let source = self.mirror.source().map_err(StepError::Retry)?;
         let limit = self
             .time_left()
             .map_or(SOURCE_TIME, |left| left.max(PAUSES.1));
         let done = tokio::time::timeout(limit, work(&source)).await;
-        done.unwrap_or_else(|_| Err(Delay::Wait(NO_ANSWER.to_owned())))
+        done.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))
     }
 
-    async fn reports(&self, depth: Depth) -> Reports {
-        reports::gather(self.mirror, &fences::names(self.topics), depth).await
+    async fn reports(&self, kind: ReportKind) -> Reports {
+        reports::gather(self.mirror, &fences::names(self.topics), kind).await
     }
 
-    async fn relink(&self, edit: impl FnMut(&LinkedTopic, &mut MirrorLink)) -> Result<(), Delay> {
+    async fn relink(
+        &self,
+        edit: impl FnMut(&LinkedTopic, &mut MirrorLink),
+    ) -> Result<(), StepError> {
         Ok(self.mirror.context.relink(self.topics, edit).await?)
     }
 
@@ -192,8 +195,9 @@ impl Step<'_> {
     }
 
     /// Gives up on the command, or waits before the next attempt.
-    async fn handle(&self, delay: Delay, failures: u32) {
-        let is_over = matches!(delay, Delay::Abort(_)) || self.time_left() == Some(Duration::ZERO);
+    async fn handle(&self, delay: StepError, failures: u32) {
+        let is_over =
+            matches!(delay, StepError::Abort(_)) || self.time_left() == Some(Duration::ZERO);
         let (command, before) = match self.link.phase {
             MirrorPhase::Promoting if is_over => ("promote", MirrorPhase::Following),
             MirrorPhase::CopyingBack | MirrorPhase::Reverting if is_over => {
@@ -232,7 +236,7 @@ impl Step<'_> {
     }
 
     /// Tells the operator why the fence is not as it should be.
-    async fn note_fence_problem(&self, delay: &Delay, failures: u32) {
+    async fn note_fence_problem(&self, delay: &StepError, failures: u32) {
         // The reason may name another broker each time, and must not fill the metadata's log.
         let is_recent =
             self.link.note.contains(FENCE_PROBLEM) && !failures.is_multiple_of(NOTED_FAILURES);
@@ -251,7 +255,7 @@ impl Step<'_> {
     }
 
     /// Closes the source to its producers.
-    async fn set_fence(&self) -> Result<(), Delay> {
+    async fn set_fence(&self) -> Result<(), StepError> {
         // Only a fence that the metadata knows is lifted after a crash.
         assert!(
             self.topics
@@ -267,14 +271,17 @@ impl Step<'_> {
     }
 
     /// Opens the source again.
-    async fn lift_fence(&self) -> Result<(), Delay> {
-        let source = self.mirror.source_even_if_paused().map_err(Delay::Wait)?;
+    async fn lift_fence(&self) -> Result<(), StepError> {
+        let source = self
+            .mirror
+            .source_even_if_paused()
+            .map_err(StepError::Retry)?;
         let lifting = async {
             let _changing = fences::lock(self.mirror, self.topics).await?;
             fences::lift(&source, &self.mirror.shard().cluster_id(), self.topics).await
         };
         let lifted = tokio::time::timeout(SOURCE_TIME, lifting).await;
-        lifted.unwrap_or_else(|_| Err(Delay::Wait(NO_ANSWER.to_owned())))?;
+        lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
         self.relink(|_, link| settle_fence(link, FenceState::Absent))
             .await
     }

@@ -16,8 +16,8 @@ use klamm_metadata::{Fence, GroupHome, MetadataRecord, MirrorPhase, Refusal};
 use klamm_mirror::Query;
 use klamm_mirror::handover::PartitionSet;
 use klamm_mirror::promotion::{Conditions, QUIET};
-use klamm_mirror::report::{BrokerReport, Depth, PartitionReport, Reports, Subject};
-use klamm_mirror::status::Inputs;
+use klamm_mirror::report::{BrokerReport, PartitionReport, Question, ReportKind, Reports};
+use klamm_mirror::status::StatusInputs;
 use klamm_model::{BrokerId, Offset};
 use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
@@ -61,7 +61,11 @@ impl Mirrors {
     pub(crate) async fn status(&self, name: Option<&str>) -> Statuses {
         let mut all = self.all();
         all.retain(|mirror| name.is_none_or(|name| mirror.name == name));
-        let reports = join_all(all.iter().map(|mirror| gather(mirror, &[], Depth::Known))).await;
+        let reports = join_all(
+            all.iter()
+                .map(|mirror| gather(mirror, &[], ReportKind::Current)),
+        )
+        .await;
         let shard = &self.context.shard;
         let (image, conditions) = (
             shard.image(),
@@ -72,9 +76,9 @@ impl Mirrors {
             },
         );
         let mirrors = all.iter().zip(&reports).map(|(mirror, reports)| {
-            Inputs {
+            StatusInputs {
                 name: &mirror.name,
-                definition: &mirror.plan().definition,
+                definition: &mirror.compiled().definition,
                 image: &image,
                 reports,
                 conditions,
@@ -101,7 +105,7 @@ impl Mirrors {
 pub(super) async fn ask<T: DeserializeOwned>(
     mirror: &Rc<Mirror>,
     broker: BrokerId,
-    subject: Subject,
+    subject: Question,
     limit: Duration,
 ) -> Result<T, String> {
     let shard = mirror.shard();
@@ -138,7 +142,7 @@ pub(super) async fn ask<T: DeserializeOwned>(
 /// Asks all brokers.
 pub(super) async fn ask_all<T: DeserializeOwned>(
     mirror: &Rc<Mirror>,
-    subject: &Subject,
+    subject: &Question,
     limit: Duration,
 ) -> Vec<(BrokerId, Result<T, String>)> {
     let brokers: Vec<_> = mirror
@@ -157,8 +161,8 @@ pub(super) async fn ask_all<T: DeserializeOwned>(
 }
 
 /// The reports of all brokers on these topics, or on all if there are none.
-pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], depth: Depth) -> Reports {
-    let limit = if depth == Depth::Groups {
+pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> Reports {
+    let limit = if kind == ReportKind::FreshGroups {
         ANSWER_TIME.1
     } else {
         ANSWER_TIME.0
@@ -166,7 +170,7 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], depth: Depth)
     // From before the question, so that a slow answer makes nothing look newer.
     let (mut reports, now) = (Reports::default(), mirror.shard().clock.wall().millis());
     for (broker, report) in
-        ask_all::<BrokerReport>(mirror, &Subject::Report(topics.to_vec(), depth), limit).await
+        ask_all::<BrokerReport>(mirror, &Question::Report(topics.to_vec(), kind), limit).await
     {
         match report {
             Ok(report) => reports.add(broker.0, report.on_clock(now)),
@@ -178,7 +182,7 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], depth: Depth)
 
 /// The partitions that are failing or stopped, as far as their leaders answer.
 pub(super) async fn failing_partitions(mirror: &Rc<Mirror>) -> PartitionSet {
-    let answers = ask_all::<PartitionSet>(mirror, &Subject::Failing, ANSWER_TIME.0).await;
+    let answers = ask_all::<PartitionSet>(mirror, &Question::Failing, ANSWER_TIME.0).await;
     answers
         .into_iter()
         .flat_map(|(_, failing)| failing.unwrap_or_default())
@@ -192,7 +196,7 @@ pub(super) async fn record_home(
     home: Option<GroupHome>,
 ) -> Result<(), String> {
     let controller = &mirror.context.controller;
-    let subject = Subject::Home(group.to_owned(), home.map(|home| home == GroupHome::Here));
+    let subject = Question::Home(group.to_owned(), home.map(|home| home == GroupHome::Here));
     let applied = ask(
         mirror,
         controller.reachable().ok_or("there is no controller")?,
@@ -210,11 +214,11 @@ fn encoded(value: &impl Serialize) -> Bytes {
         .into()
 }
 
-async fn answer(mirror: &Rc<Mirror>, subject: Subject) -> Result<Bytes, String> {
+async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String> {
     let context = &mirror.context;
     Ok(match subject {
-        Subject::Report(topics, depth) => encoded(&report(mirror, &topics, depth).await),
-        Subject::Home(group, is_here) => {
+        Question::Report(topics, kind) => encoded(&report(mirror, &topics, kind).await),
+        Question::Home(group, is_here) => {
             let home = is_here.map(|is_here| {
                 if is_here {
                     GroupHome::Here
@@ -239,7 +243,7 @@ async fn answer(mirror: &Rc<Mirror>, subject: Subject) -> Result<Bytes, String> 
             recorded.await.map_err(|error| error.to_string())?;
             encoded(&context.controller.applied_offset().get())
         }
-        Subject::Failing => {
+        Question::Failing => {
             let mut failing = mirror.leading.all();
             failing.retain(|led| {
                 led.state.borrow().problem.is_some()
@@ -247,11 +251,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Subject) -> Result<Bytes, String> 
             });
             encoded(&Vec::from_iter(failing.iter().map(|led| &led.key)))
         }
-        Subject::Take(group) => encoded(&groups::take(mirror, &group).await?),
-        Subject::Offsets(topics) => {
+        Question::Take(group) => encoded(&groups::take(mirror, &group).await?),
+        Question::Offsets(topics) => {
             encoded(&groups::offsets_in(context, &topics).map_err(|error| error.to_string())?)
         }
-        Subject::Translate(topic, index, offsets) => {
+        Question::Translate(topic, index, offsets) => {
             let led = mirror
                 .leading
                 .all()
@@ -269,11 +273,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Subject) -> Result<Bytes, String> 
     })
 }
 
-async fn report(mirror: &Rc<Mirror>, topics: &[String], depth: Depth) -> BrokerReport {
+async fn report(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> BrokerReport {
     let now = mirror.shard().clock.wall().millis();
-    let unread = match depth {
-        Depth::Groups => groups::refresh(mirror).await,
-        Depth::Known | Depth::Seal => None,
+    let unread = match kind {
+        ReportKind::FreshGroups => groups::refresh(mirror).await,
+        ReportKind::Current | ReportKind::FinalEnds => None,
     };
     leading::review(mirror);
     let topics = BTreeSet::from_iter(topics);
@@ -284,7 +288,7 @@ async fn report(mirror: &Rc<Mirror>, topics: &[String], depth: Depth) -> BrokerR
         ..BrokerReport::default()
     };
     let mut source_ends = vec![None; led.len()];
-    if depth == Depth::Seal {
+    if kind == ReportKind::FinalEnds {
         led.iter()
             .filter(|led| led.phase() == Some(MirrorPhase::Forcing))
             .for_each(|led| abort_transactions(mirror, led));
@@ -400,7 +404,7 @@ pub(super) fn of_partition(
         committed: driver.committed_offset().get(),
         source_start: state.progress.source_start.map(Offset::get),
         source_end: state.progress.source_end.map(Offset::get),
-        sealed_at: source_end.filter(|_| state.is_confirmed).map(Offset::get),
+        source_log_end: source_end.filter(|_| state.is_confirmed).map(Offset::get),
         complete_at: state.progress.complete_at.map(|at| at.millis()),
         problem: state.problem(now),
         is_stopped: led.is_stopped(),

@@ -27,7 +27,7 @@ const ROUND_TIME: Duration = Duration::from_secs(4);
 const COPIED_QUOTAS: [&str; 2] = ["producer_byte_rate", "consumer_byte_rate"];
 
 #[derive(Default)]
-pub(super) struct Rules {
+pub(super) struct RuleCopier {
     pub(super) rounds: Rounds,
     /// The ACLs that were removed here lately, and when. Every broker notes them, to be ready as controller.
     removed_acls: RefCell<BTreeMap<Acl, Instant>>,
@@ -35,15 +35,15 @@ pub(super) struct Rules {
 
 /// The numbers whose change starts a round.
 #[derive(PartialEq, Eq)]
-struct Extent {
+struct MirrorSize {
     following_topics: usize,
     groups: usize,
 }
 
 /// `None` unless this broker is the controller.
-fn extent(mirror: &Mirror) -> Option<Extent> {
+fn extent(mirror: &Mirror) -> Option<MirrorSize> {
     let image = mirror.shard().image();
-    mirror.shard().is_controller().then(|| Extent {
+    mirror.shard().is_controller().then(|| MirrorSize {
         following_topics: image
             .links()
             .filter(|(_, link)| link.mirror == mirror.name && link.phase.fetches())
@@ -85,7 +85,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
 pub(super) async fn copy_now(mirror: &Mirror) -> Result<(), String> {
     match mirror.rules.rounds.request(ROUND_TIME).await {
         Some(copied) => copied,
-        None if mirror.plan().definition.acls => Err(format!(
+        None if mirror.compiled().definition.acls => Err(format!(
             "the ACLs were not copied within {ROUND_TIME:?}: try again, or see --no-acls"
         )),
         None => Ok(()),
@@ -98,13 +98,13 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
     let (Some(extent), Ok(source)) = (extent(mirror), mirror.source()) else {
         return Ok(());
     };
-    let plan = mirror.plan();
-    let copied = match plan.definition.acls {
+    let compiled = mirror.compiled();
+    let copied = match compiled.definition.acls {
         true => acls::copy(mirror, &source, problems).await,
         false => Ok(()),
     };
     if extent.following_topics > 0
-        && plan.definition.quotas
+        && compiled.definition.quotas
         && let Err(reason) = copy_quotas(mirror, &source, problems).await
     {
         problems.push(format!("quotas are not copied: {reason}"));
@@ -119,7 +119,7 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
 
 /// Whether the source follows this cluster, or has taken over from it.
 fn is_in_pair(mirror: &Mirror) -> bool {
-    mirror.plan().definition.is_standby || mirror.copier.is_followed()
+    mirror.compiled().definition.is_standby || mirror.copier.is_followed()
 }
 
 async fn copy_quotas(

@@ -58,7 +58,7 @@ fn survey(mirror: &Mirror) -> MirrorSurvey {
         let report = reports::of_partition(mirror, led, None);
         survey.partitions.push(state(
             link.phase,
-            mirror.plan().definition.is_paused,
+            mirror.compiled().definition.is_paused,
             &[Some(&report)],
         ));
         if link.phase.is_mirror() {

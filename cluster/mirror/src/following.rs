@@ -164,7 +164,7 @@ pub struct Tail {
 
 /// Why a partition is not copied any further.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Stop {
+pub enum StopReason {
     /// The source was truncated, or its topic was created again.
     #[error(
         "diverged: the source no longer has the records before offset {0} that were \
@@ -213,7 +213,7 @@ impl Tail {
         fetched: Vec<RecordBatch>,
         high_watermark: i64,
         now: Timestamp,
-    ) -> Result<Continuation, Stop> {
+    ) -> Result<Continuation, StopReason> {
         let mut unconfirmed = self.unconfirmed.filter(|_| self.source_start.is_none());
         let mut next = Continuation::default();
         let mut end = self.end;
@@ -232,26 +232,26 @@ impl Tail {
             {
                 let is_removed = self.is_compacted && header.base_offset() >= end;
                 if !is_removed && !are_same(&last, &header, self.is_compacted) {
-                    return Err(Stop::Diverged(end));
+                    return Err(StopReason::Diverged(end));
                 }
             }
             if batch.next_offset() <= end {
                 match next.batches.is_empty() {
                     true => continue,
-                    false => return Err(Stop::Damage(format!("offsets go back at {end}"))),
+                    false => return Err(StopReason::Damage(format!("offsets go back at {end}"))),
                 }
             }
             let is_sparse =
                 batch.base_offset() > end || header.record_count() <= header.last_offset_delta();
             if self.is_overdue && is_sparse {
-                return Err(Stop::Overdue);
+                return Err(StopReason::Overdue);
             }
             match batch.base_offset() < end {
                 // Klamm fills gaps with empty batches, whose bounds differ between clusters.
                 true if header.record_count() == 0 => {
                     fill(end..batch.next_offset(), header.max_timestamp(), &mut next)?
                 }
-                true => return Err(Stop::Diverged(end)),
+                true => return Err(StopReason::Diverged(end)),
                 false => {
                     fill(end..batch.base_offset(), header.max_timestamp(), &mut next)?;
                     next.batches.push(batch);
@@ -269,9 +269,9 @@ impl Tail {
         first: Offset,
         now: Timestamp,
         next: &mut Continuation,
-    ) -> Result<Offset, Stop> {
+    ) -> Result<Offset, StopReason> {
         if first > self.end && self.needs_all_records {
-            return Err(Stop::Gap(self.end..first));
+            return Err(StopReason::Gap(self.end..first));
         }
         let mut end = self.end;
         for transaction in self
@@ -290,9 +290,9 @@ impl Tail {
 }
 
 /// Logs have no gaps, because nothing else would reveal a damaged base offset.
-fn fill(gap: Range<Offset>, time: Timestamp, next: &mut Continuation) -> Result<(), Stop> {
+fn fill(gap: Range<Offset>, time: Timestamp, next: &mut Continuation) -> Result<(), StopReason> {
     if gap.end.since(gap.start) > GAP_MAX {
-        return Err(Stop::Damage(format!(
+        return Err(StopReason::Damage(format!(
             "offsets jump from {} to {}",
             gap.start, gap.end
         )));

@@ -4,7 +4,7 @@
 //! empty there.
 //!
 //! Invariant: no group skips a record that this cluster has. So a group starts here only with offsets that
-//! lie within the copy: see [`Group::fit_into_copy`].
+//! lie within the copy: see [`MirroredGroup::fit_into_copy`].
 
 mod history;
 mod limits;
@@ -97,11 +97,11 @@ impl GroupSide {
 
 /// Why a group is looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Occasion {
+pub enum Trigger {
     /// Time has passed, or a client asks for the offsets.
     Routine,
     /// A member wants to join, or a client without membership commits.
-    Use,
+    JoinOrCommit,
     /// An operator moves the group.
     Take,
 }
@@ -123,7 +123,7 @@ pub struct Handover {
 
 /// One group of one mirror.
 #[derive(Clone, Copy, Debug)]
-pub struct Group<'a> {
+pub struct MirroredGroup<'a> {
     /// The metadata of this cluster.
     pub image: &'a MetadataImage,
     /// The name of the mirror.
@@ -153,10 +153,10 @@ struct Differences {
     left_out: Option<String>,
 }
 
-impl Group<'_> {
+impl MirroredGroup<'_> {
     /// The decision that needs no source, if there is one: the group runs here already, or one of its topics
     /// was promoted by force.
-    pub fn decide_alone(&self, occasion: Occasion) -> Option<Handover> {
+    pub fn decide_alone(&self, trigger: Trigger) -> Option<Handover> {
         if self.home() != Some(GroupHome::Source) {
             return None;
         }
@@ -168,17 +168,17 @@ impl Group<'_> {
         }
         let commit = self.beyond_forced_ends();
         // Its other topics may be forced later. Their offsets are lowered only while its home is the source.
-        Some(match occasion == Occasion::Routine && self.needs_source() {
+        Some(match trigger == Trigger::Routine && self.needs_source() {
             true => Handover::copying(commit),
             false => self.arriving(commit),
         })
     }
 
     /// The decision with the group's state at the source, or the reason why that is unknown.
-    pub fn decide(&self, source: Result<&GroupSide, &str>, occasion: Occasion) -> Handover {
+    pub fn decide(&self, source: Result<&GroupSide, &str>, trigger: Trigger) -> Handover {
         let source = match source {
             Ok(source) => source,
-            Err(reason) => return self.decide_without_answer(reason, occasion),
+            Err(reason) => return self.decide_without_answer(reason, trigger),
         };
         let differences = self.differences(source);
         let topics = source.topics();
@@ -187,8 +187,10 @@ impl Group<'_> {
         let is_gone = topics.is_empty()
             && !source.has_members
             && !self.here.offsets.keys().any(|topic| self.is_mirror(topic));
-        let handover = match (self.home(), occasion) {
-            (None, Occasion::Routine | Occasion::Use) if !reads_mirror => Handover::default(),
+        let handover = match (self.home(), trigger) {
+            (None, Trigger::Routine | Trigger::JoinOrCommit) if !reads_mirror => {
+                Handover::default()
+            }
             (None, _)
                 if self.here.has_members
                     || differences.is_ahead_here
@@ -196,23 +198,21 @@ impl Group<'_> {
             {
                 Handover::at(GroupHome::Here)
             }
-            (Some(_), Occasion::Routine) if is_gone => Handover::default(),
-            (Some(GroupHome::Here), Occasion::Routine)
-                if reads_mirror && !self.here.has_members =>
-            {
+            (Some(_), Trigger::Routine) if is_gone => Handover::default(),
+            (Some(GroupHome::Here), Trigger::Routine) if reads_mirror && !self.here.has_members => {
                 self.decide_return(source, differences)
             }
-            (Some(GroupHome::Here), Occasion::Routine)
+            (Some(GroupHome::Here), Trigger::Routine)
                 if reads_mirror && self.here.kind == OffsetKind::Committed =>
             {
                 Handover::completing(differences.missing)
             }
             (Some(GroupHome::Here), _) => Handover::at(GroupHome::Here),
-            (None | Some(GroupHome::Source), Occasion::Routine) => {
+            (None | Some(GroupHome::Source), Trigger::Routine) => {
                 Handover::copying(differences.changed)
             }
-            (None | Some(GroupHome::Source), Occasion::Take) => self.arriving(differences.changed),
-            (None | Some(GroupHome::Source), Occasion::Use) => {
+            (None | Some(GroupHome::Source), Trigger::Take) => self.arriving(differences.changed),
+            (None | Some(GroupHome::Source), Trigger::JoinOrCommit) => {
                 match self.reason_to_wait(source, &differences) {
                     None => self.arriving(differences.changed),
                     waits_for => Handover {
@@ -247,13 +247,13 @@ impl Group<'_> {
             .collect()
     }
 
-    fn decide_without_answer(&self, reason: &str, occasion: Occasion) -> Handover {
-        match (self.home(), occasion) {
-            (Some(GroupHome::Source), Occasion::Use) if self.needs_source() => Handover {
+    fn decide_without_answer(&self, reason: &str, trigger: Trigger) -> Handover {
+        match (self.home(), trigger) {
+            (Some(GroupHome::Source), Trigger::JoinOrCommit) if self.needs_source() => Handover {
                 waits_for: Some(format!("the source cannot be asked: {reason}")),
                 ..Handover::at(GroupHome::Source)
             },
-            (Some(GroupHome::Source), Occasion::Use | Occasion::Take) => {
+            (Some(GroupHome::Source), Trigger::JoinOrCommit | Trigger::Take) => {
                 self.arriving(Offsets::new())
             }
             (home, _) => Handover {

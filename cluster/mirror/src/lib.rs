@@ -31,7 +31,7 @@ mod testing;
 pub mod translation;
 
 pub use definition::{Definition, Selector, check_name};
-pub use progress::{Progress, Writers};
+pub use progress::{Progress, WriterTracker};
 pub use report::Query;
 
 /// The first few names, for a sentence.

@@ -54,7 +54,7 @@ const PRODUCERS_MAX: usize = 16;
 /// Tells the batches that this leader has forwarded from those that producers have written at the source. A
 /// forwarded batch may be fetched before or after the response that names its offset.
 #[derive(Debug, Default)]
-pub struct Writers {
+pub struct WriterTracker {
     /// The source's end at the first response, and when that was. Earlier batches are not judged.
     watched_from: Option<(Offset, Instant)>,
     /// The number of batches that are being forwarded.
@@ -73,7 +73,7 @@ pub struct Writers {
     pub foreign_records: u64,
 }
 
-impl Writers {
+impl WriterTracker {
     /// Notes the source's high watermark.
     pub fn watch(&mut self, source_end: Offset, now: Instant) {
         self.watched_from.get_or_insert((source_end, now));
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn forwarded_batches_are_not_foreign_in_either_order() {
-        let (mut writers, now) = (Writers::default(), Instant::START);
+        let (mut writers, now) = (WriterTracker::default(), Instant::START);
         writers.watch(Offset::new(10), now);
         writers.fetched(batch(8..10, 0).header(), now);
         writers.forwarding = 2;

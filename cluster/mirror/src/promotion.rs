@@ -158,10 +158,10 @@ pub fn unread_before_start(
 
 /// Why a step cannot end now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Delay {
+pub enum StepError {
     /// Later reports may allow it.
     #[error("{0}")]
-    Wait(String),
+    Retry(String),
     /// The command has failed.
     #[error("{0}")]
     Abort(String),
@@ -171,11 +171,11 @@ pub enum Delay {
 pub fn leaders<'a>(
     topic: &TopicImage,
     reports: &'a Reports,
-) -> Result<Vec<&'a PartitionReport>, Delay> {
+) -> Result<Vec<&'a PartitionReport>, StepError> {
     let each = topic.partition_indexes().map(|index| {
         let report = reports.leader(topic.name.as_str(), index.0);
         report.ok_or_else(|| {
-            Delay::Wait(format!(
+            StepError::Retry(format!(
                 "{}-{} has no leader that answers",
                 topic.name, index.0
             ))
@@ -188,8 +188,8 @@ pub fn leaders<'a>(
 fn ends(
     topic: &TopicImage,
     reports: &Reports,
-    check: impl Fn(&PartitionReport) -> Result<(), Delay>,
-) -> Result<Vec<Offset>, Delay> {
+    check: impl Fn(&PartitionReport) -> Result<(), StepError>,
+) -> Result<Vec<Offset>, StepError> {
     let each = leaders(topic, reports)?.into_iter().map(|report| {
         check(report)?;
         let end = Offset::checked(report.end).filter(|_| report.committed >= report.end);
@@ -198,23 +198,23 @@ fn ends(
     each.collect()
 }
 
-fn wait(report: &PartitionReport, what: &str) -> Delay {
+fn wait(report: &PartitionReport, what: &str) -> StepError {
     let problem = report
         .problem
         .as_ref()
         .map_or(String::new(), |problem| format!(": {problem}"));
     let text = format!("{}-{} {what}{problem}", report.topic, report.partition);
     if report.is_stopped {
-        Delay::Abort(text)
+        StepError::Abort(text)
     } else {
-        Delay::Wait(text)
+        StepError::Retry(text)
     }
 }
 
-fn check_transactions(report: &PartitionReport) -> Result<(), Delay> {
+fn check_transactions(report: &PartitionReport) -> Result<(), StepError> {
     match report.open_transactions.is_empty() {
         true => Ok(()),
-        false => Err(Delay::Wait(format!(
+        false => Err(StepError::Retry(format!(
             "{}-{} has an open transaction",
             report.topic, report.partition
         ))),
@@ -222,7 +222,7 @@ fn check_transactions(report: &PartitionReport) -> Result<(), Delay> {
 }
 
 /// Checks that no write is on its way to the source.
-pub fn drained(topic: &TopicImage, reports: &Reports) -> Result<(), Delay> {
+pub fn drained(topic: &TopicImage, reports: &Reports) -> Result<(), StepError> {
     let busy = leaders(topic, reports)?
         .into_iter()
         .find(|one| one.forwarding > 0);
@@ -236,13 +236,13 @@ pub fn check_no_tiny_batches(
     topic: &TopicImage,
     elapsed: Duration,
     reports: &Reports,
-) -> Result<(), Delay> {
+) -> Result<(), StepError> {
     for report in leaders(topic, reports)? {
         if report
             .tiny_batch_age_ms
             .is_some_and(|age| Duration::from_millis(age) <= elapsed)
         {
-            return Err(Delay::Abort(format!(
+            return Err(StepError::Abort(format!(
                 "a producer writes records to {} that are small enough to pass the fence: move it first, \
                 or use --fence acl",
                 topic.name
@@ -253,33 +253,37 @@ pub fn check_no_tiny_batches(
 }
 
 /// The ends of a topic that has everything of its fenced source.
-pub fn sealed(topic: &TopicImage, fence: Fence, reports: &Reports) -> Result<Vec<Offset>, Delay> {
+pub fn sealed(
+    topic: &TopicImage,
+    fence: Fence,
+    reports: &Reports,
+) -> Result<Vec<Offset>, StepError> {
     ends(topic, reports, |report| {
-        if report.sealed_at != Some(report.end) {
+        if report.source_log_end != Some(report.end) {
             return Err(wait(report, "has not reached the end of the source"));
         }
         check_transactions(report).map_err(|delay| match fence {
             // Its producer still works at the source, and gets errors for as long as the fence stays.
-            Fence::Size => Delay::Abort(delay.to_string()),
+            Fence::Size => StepError::Abort(delay.to_string()),
             _ => delay,
         })
     })
 }
 
 /// The ends of a topic that is promoted without its source.
-pub fn forced(topic: &TopicImage, reports: &Reports) -> Result<Vec<Offset>, Delay> {
+pub fn forced(topic: &TopicImage, reports: &Reports) -> Result<Vec<Offset>, StepError> {
     ends(topic, reports, check_transactions)
 }
 
 /// Checks that all brokers with a replica have reported. One with old metadata could be elected, and acknowledge
 /// writes.
-pub fn all_replicas_answer(topic: &TopicImage, reports: &Reports) -> Result<(), Delay> {
+pub fn all_replicas_answer(topic: &TopicImage, reports: &Reports) -> Result<(), StepError> {
     let mut holders = topic
         .partitions
         .iter()
         .flat_map(|partition| partition.broker_ids());
     if let Some(silent) = holders.find(|id| reports.missing.contains_key(&id.0)) {
-        return Err(Delay::Wait(format!(
+        return Err(StepError::Retry(format!(
             "broker {} has a replica of {}, and does not answer",
             silent.0, topic.name
         )));
@@ -292,7 +296,7 @@ pub fn closed(
     topic: &TopicImage,
     is_exported: bool,
     reports: &Reports,
-) -> Result<Vec<Offset>, Delay> {
+) -> Result<Vec<Offset>, StepError> {
     all_replicas_answer(topic, reports)?;
     for (name, index, end) in reports
         .brokers
@@ -317,7 +321,7 @@ pub fn closed(
 }
 
 /// The number of offsets that `revert` has yet to copy.
-pub fn left_to_export(topic: &TopicImage, reports: &Reports) -> Result<i64, Delay> {
+pub fn left_to_export(topic: &TopicImage, reports: &Reports) -> Result<i64, StepError> {
     let mut leaders = leaders(topic, reports)?;
     // A partition that has failed for good ends the command, even if another one waits.
     leaders.sort_by_key(|report| !report.is_stopped);

@@ -14,14 +14,14 @@ pub struct Query {
     /// The metadata below this offset is applied before the answer.
     pub applied: i64,
     /// What is asked.
-    pub subject: Subject,
+    pub subject: Question,
 }
 
 /// The kinds of [`Query`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Subject {
+pub enum Question {
     /// A [`BrokerReport`] on these topics, or on all if there are none.
-    Report(Vec<String>, Depth),
+    Report(Vec<String>, ReportKind),
     /// The controller records whether a group runs here; `None` forgets it. The answer is the offset of the
     /// metadata after that.
     Home(String, Option<bool>),
@@ -37,14 +37,17 @@ pub enum Subject {
 
 /// What a broker does for a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Depth {
+pub enum ReportKind {
     /// Nothing.
-    Known,
+    #[serde(rename = "Known")]
+    Current,
     /// It asks the source about its groups.
-    Groups,
+    #[serde(rename = "Groups")]
+    FreshGroups,
     /// It syncs its replicas. Leaders ask for the source's log end or, in a forced promotion, abort open
     /// transactions.
-    Seal,
+    #[serde(rename = "Seal")]
+    FinalEnds,
 }
 
 /// One broker's part of a mirror.
@@ -55,7 +58,7 @@ pub struct BrokerReport {
     pub now: i64,
     /// The partitions that it leads.
     pub partitions: Vec<PartitionReport>,
-    /// Topic, partition and log end of its other replicas, for [`Depth::Seal`].
+    /// Topic, partition and log end of its other replicas, for [`ReportKind::FinalEnds`].
     pub replica_ends: Vec<(String, i32, i64)>,
     /// The groups that it coordinates.
     pub groups: Vec<GroupReport>,
@@ -102,7 +105,8 @@ pub struct PartitionReport {
     /// The source's high watermark.
     pub source_end: Option<i64>,
     /// The source's log end, if it was asked for this report and its log continues this one.
-    pub sealed_at: Option<i64>,
+    #[serde(rename = "sealed_at")]
+    pub source_log_end: Option<i64>,
     /// When the partition last had all of the source's records.
     pub complete_at: Option<i64>,
     /// Why nothing is copied at the moment.

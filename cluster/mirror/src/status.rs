@@ -25,7 +25,7 @@ const FENCED: &str = "another cluster has promoted its copy, and fenced this top
 
 /// Everything that a status is made of.
 #[derive(Clone, Copy, Debug)]
-pub struct Inputs<'a> {
+pub struct StatusInputs<'a> {
     /// The name of the mirror.
     pub name: &'a str,
     /// Its definition.
@@ -38,7 +38,7 @@ pub struct Inputs<'a> {
     pub conditions: Conditions,
 }
 
-impl Inputs<'_> {
+impl StatusInputs<'_> {
     /// The status of the mirror.
     pub fn mirror(&self) -> MirrorStatus {
         let topics = self.image.topics().filter_map(|topic| {

@@ -87,7 +87,7 @@ pub(crate) fn reports(change: impl FnOnce(&mut PartitionReport)) -> Reports {
         epoch: 5,
         end: 100,
         committed: 100,
-        sealed_at: Some(100),
+        source_log_end: Some(100),
         exported: Some(100),
         complete_at: Some(60_000),
         watched_ms: 60_000,

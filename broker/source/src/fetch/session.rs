@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_model::{LeaderEpoch, Offset};
 use klamm_protocol::client::fetch_request::{FetchRequest, ForgottenTopic};
 
-use super::{FetchOrder, FetchReply, FetchedPartition};
+use super::{FetchReply, FetchSpec, FetchedPartition};
 use crate::PartitionKey;
 use crate::layout::by_topic;
 
@@ -30,7 +30,7 @@ struct SessionPartition {
 
 impl FetchSession {
     /// The request with the differences between this order and the last one.
-    pub(super) fn request(&mut self, order: &FetchOrder) -> FetchRequest {
+    pub(super) fn request(&mut self, order: &FetchSpec) -> FetchRequest {
         if self.epoch == 0 {
             self.partitions.clear();
         }
@@ -112,9 +112,9 @@ mod tests {
                 LeaderEpoch(3),
             )
         });
-        let request = session.request(&FetchOrder {
+        let request = session.request(&FetchSpec {
             partitions: partitions.collect(),
-            ..FetchOrder::default()
+            ..FetchSpec::default()
         });
         let named = request
             .topics

@@ -9,12 +9,12 @@ use futures_util::stream::FuturesUnordered;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::forcing::ForcedTopic;
 use klamm_mirror::promotion::{Conditions, QUIET, unread_before_start};
-use klamm_mirror::report::Depth;
+use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
-use klamm_mirror::status::{FENCES, Inputs};
+use klamm_mirror::status::{FENCES, StatusInputs};
 use klamm_source::{Landmark, PartitionKey};
 
-use super::{Order, SOURCE_TIME, conflict};
+use super::{CommandHandler, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{HOLD_MS_MAX, REVERT};
 use crate::mirrors::{LinkedTopic, MirrorError, fences, reports, rules, within};
 
@@ -23,7 +23,7 @@ const HOLD_MS: u64 = 10_000;
 /// The most reasons in one refusal.
 const LINES_MAX: usize = 50;
 
-impl Order<'_> {
+impl CommandHandler<'_> {
     pub(super) async fn promote(&mut self) -> Result<(), MirrorError> {
         let fence = match &self.command.fence {
             None => Some(Fence::Size),
@@ -119,16 +119,17 @@ impl Order<'_> {
                 }
             }
         }
-        let reports = reports::gather(self.mirror, &fences::names(topics), Depth::Groups).await;
-        let (shard, plan) = (self.mirror.shard(), self.mirror.plan());
+        let reports =
+            reports::gather(self.mirror, &fences::names(topics), ReportKind::FreshGroups).await;
+        let (shard, compiled) = (self.mirror.shard(), self.mirror.compiled());
         let conditions = Conditions {
             quiet: self.command.quiet_ms.map_or(QUIET, Duration::from_millis),
             fence,
             now: shard.clock.wall(),
         };
-        let inputs = Inputs {
+        let inputs = StatusInputs {
             name: &self.mirror.name,
-            definition: &plan.definition,
+            definition: &compiled.definition,
             image: &shard.image(),
             reports: &reports,
             conditions,
@@ -171,7 +172,7 @@ impl Order<'_> {
         if !topics.is_empty() {
             self.check_force(topics).await?;
         }
-        if fence != Fence::None && self.mirror.plan().definition.is_paused {
+        if fence != Fence::None && self.mirror.compiled().definition.is_paused {
             self.change.notes.push(
                 "the mirror is paused, so the source is fenced only after `resume`".to_owned(),
             );
@@ -189,7 +190,8 @@ impl Order<'_> {
     /// Names the missing records in a dry run, and refuses to fence a source in use without an explicit order.
     async fn check_force(&mut self, topics: &[LinkedTopic]) -> Result<(), MirrorError> {
         let (source_ends, uncopied) = join(self.source_ends(topics), self.uncopied_topics()).await;
-        let reports = reports::gather(self.mirror, &fences::names(topics), Depth::Known).await;
+        let reports =
+            reports::gather(self.mirror, &fences::names(topics), ReportKind::Current).await;
         let now = self.mirror.shard().clock.wall();
         let mut missing = Vec::from_iter(
             uncopied
@@ -228,7 +230,7 @@ impl Order<'_> {
             // The source answers, so its last changes of ACLs and offsets need not be lost. A failure stops nothing.
             let (_rules, _groups) = join(
                 rules::copy_now(self.mirror),
-                reports::gather(self.mirror, &fences::names(topics), Depth::Groups),
+                reports::gather(self.mirror, &fences::names(topics), ReportKind::FreshGroups),
             )
             .await;
         }
@@ -250,9 +252,9 @@ impl Order<'_> {
             .map(|layout| layout.topics)
             .unwrap_or_default();
         let image = self.mirror.shard().image();
-        let plan = self.mirror.plan();
+        let compiled = self.mirror.compiled();
         all.into_keys()
-            .filter(|name| plan.selector.has_topic(name) && image.topic(name).is_none())
+            .filter(|name| compiled.selector.has_topic(name) && image.topic(name).is_none())
             .collect()
     }
 

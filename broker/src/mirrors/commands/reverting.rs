@@ -10,15 +10,15 @@ use klamm_metadata::{
 };
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::promotion::all_replicas_answer;
-use klamm_mirror::report::Depth;
+use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
 use klamm_model::{Offset, Term};
 
-use super::{Order, SOURCE_TIME, conflict};
+use super::{CommandHandler, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{adopted, commit_at_source};
 use crate::mirrors::{Mirror, MirrorError, fences, reports, within};
 
-impl Order<'_> {
+impl CommandHandler<'_> {
     pub(super) async fn revert(&mut self) -> Result<(), MirrorError> {
         if !self.command.groups.is_empty() {
             if !self.command.topics.is_empty() || self.command.dry_run {
@@ -94,7 +94,7 @@ impl Order<'_> {
         }) {
             return Err(conflict(stranger, "the topic was not promoted here"));
         }
-        let reports = reports::gather(self.mirror, &self.change.topics, Depth::Known).await;
+        let reports = reports::gather(self.mirror, &self.change.topics, ReportKind::Current).await;
         for one in &topics {
             all_replicas_answer(&one.topic, &reports)
                 .map_err(|delay| MirrorError::Conflict(delay.to_string()))?;
@@ -135,7 +135,7 @@ impl Order<'_> {
                 image.link_of(&name),
             );
             let topic = match image.topic(&name) {
-                _ if !mirror.plan().selector.has_topic(&name) => {
+                _ if !mirror.compiled().selector.has_topic(&name) => {
                     return Err(refused("the mirror does not select it"));
                 }
                 _ if settings.follows(&mirror.shard().cluster_id()) => {

@@ -6,15 +6,15 @@ use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::RecordedFence;
-use klamm_mirror::promotion::Delay;
+use klamm_mirror::promotion::StepError;
 use klamm_mirror::some_of;
 use klamm_source::{SizeLimits, Source, SourceError};
 
-use super::{Order, SOURCE_TIME};
+use super::{CommandHandler, SOURCE_TIME};
 use crate::mirrors::phases::settle_fence;
 use crate::mirrors::{LinkedTopic, MirrorError, fences, within};
 
-impl Order<'_> {
+impl CommandHandler<'_> {
     pub(super) async fn unfence(&mut self) -> Result<(), MirrorError> {
         let topics = self.topics()?;
         self.describe_unfencing(&topics);
@@ -51,8 +51,8 @@ impl Order<'_> {
             fences::lift(&source, &context.shard.cluster_id(), &fenced).await?;
             lift_unlinked(&source, &unlinked)
                 .await
-                .map_err(|error| fences::delay(&error))?;
-            Ok::<_, Delay>(changing)
+                .map_err(|error| fences::step_error(&error))?;
+            Ok::<_, StepError>(changing)
         };
         let _changing = within(SOURCE_TIME * 3, lifting).await.map_err(|reason| {
             MirrorError::Source(format!(
@@ -75,7 +75,7 @@ impl Order<'_> {
     fn fences_without_link(&self) -> BTreeMap<String, RecordedFence> {
         let image = self.mirror.shard().image();
         let named = &self.command.topics;
-        let mut fences = self.mirror.plan().definition.fences.clone();
+        let mut fences = self.mirror.compiled().definition.fences.clone();
         fences.retain(|topic, _| {
             let link = image
                 .link_of(topic)

@@ -49,11 +49,11 @@ pub(super) struct CopyStart {
 impl Round<'_> {
     /// `None` without `--since`.
     pub(super) async fn beginning(&self) -> Result<Option<CopyStart>, SourceError> {
-        let Some(since) = self.plan.definition.since else {
+        let Some(since) = self.compiled.definition.since else {
             return Ok(None);
         };
         let mut listed = self.source.groups().await?;
-        listed.retain(|group| self.plan.selector.has_group(&group.id));
+        listed.retain(|group| self.compiled.selector.has_group(&group.id));
         let asking = listed
             .iter()
             .map(|group| self.source.group(&group.id, Some(group)));
@@ -81,7 +81,7 @@ impl Round<'_> {
         beginning: Option<&CopyStart>,
     ) -> Result<(), MirrorError> {
         let (definition, defaults, now) = (
-            &self.plan.definition,
+            &self.compiled.definition,
             self.defaults(),
             self.mirror.shard().clock.wall(),
         );

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_data_plane::opening::topic_config;
 use klamm_metadata::{Fence, MirrorPhase};
 use klamm_mirror::promotion::leaders;
-use klamm_mirror::report::Depth;
+use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_source::{Landmark, PartitionKey, Source};
 
@@ -130,7 +130,7 @@ impl Round<'_> {
         let reports = reports::gather(
             self.mirror,
             &Vec::from_iter(topics.iter().map(LinkedTopic::name)),
-            Depth::Known,
+            ReportKind::Current,
         )
         .await;
         let complete_at = |one: &LinkedTopic| {

@@ -16,7 +16,7 @@ use klamm_source::Landmark;
 
 use super::{Export, committed};
 use crate::mirrors::Mirror;
-use crate::mirrors::leading::{LedPartition, Setback};
+use crate::mirrors::leading::{CopyError, LedPartition};
 use crate::mirrors::reading::{Reader, Side};
 
 /// How long a request of an earlier attempt, or of the previous leader, may still arrive at the source.
@@ -27,16 +27,16 @@ const SETTLING_ATTEMPTS: u32 = 5;
 const OWN_PRODUCERS_MAX: i64 = 1 << 32;
 
 impl Export<'_> {
-    pub(super) async fn copy_back(&self) -> Result<(), Setback> {
+    pub(super) async fn copy_back(&self) -> Result<(), CopyError> {
         let promoted = promoted_at(self.led).ok_or_else(|| {
-            Setback::Final("the partition was added after the promotion".to_owned())
+            CopyError::Fatal("the partition was added after the promotion".to_owned())
         })?;
         let mut source_end = self.settled_end().await?;
         if self.led.partition.driver().is_high_watermark_behind() {
-            return Err(Setback::local("the end of the mirror is not known yet"));
+            return Err(CopyError::local("the end of the mirror is not known yet"));
         }
         if source_end < promoted {
-            return Err(Setback::Final(format!(
+            return Err(CopyError::Fatal(format!(
                 "the source ends at offset {source_end}, before the promotion at {promoted}: use `unfence` \
                 and `resync`"
             )));
@@ -54,7 +54,7 @@ impl Export<'_> {
     }
 
     /// The end of the source's log, once requests that were on their way have arrived.
-    async fn settled_end(&self) -> Result<Offset, Setback> {
+    async fn settled_end(&self) -> Result<Offset, CopyError> {
         let key = &self.led.key;
         for _ in 0..SETTLING_ATTEMPTS {
             let before = self.source.offset(key, Landmark::LogEnd).await?;
@@ -64,11 +64,11 @@ impl Export<'_> {
             }
         }
         // Waiting for such a producer would leave both sides open without a limit.
-        Err(Setback::ForeignWrites)
+        Err(CopyError::ForeignWrites)
     }
 
     /// The offset of the first record that the source lacks. `added` are its offsets since the promotion.
-    async fn first_missing(&self, added: Range<Offset>) -> Result<Offset, Setback> {
+    async fn first_missing(&self, added: Range<Offset>) -> Result<Offset, CopyError> {
         let key = &self.led.key;
         let own_start = self.led.partition.driver().earliest_offset();
         let own_end = self.led.partition.driver().last_stable_offset();
@@ -78,7 +78,7 @@ impl Export<'_> {
             Offset::new(added.end.get() - 1)
         };
         if own_start > last {
-            return Err(Setback::Final(format!(
+            return Err(CopyError::Fatal(format!(
                 "the records before offset {own_start} are deleted here, and a producer cannot write a gap: \
                 use --translate"
             )));
@@ -89,11 +89,11 @@ impl Export<'_> {
         let theirs = Reader::new(Side::Source(self.source, key), last..added.end, false)
             .next()
             .await;
-        let theirs = theirs.map_err(Setback::local)?;
+        let theirs = theirs.map_err(CopyError::local)?;
         let ours = committed(self.mirror, self.led, last..own_end)
             .next()
             .await
-            .map_err(Setback::local)?;
+            .map_err(CopyError::local)?;
         // Following compares in the same way. A translated batch has the same records, but would stop it.
         if ours
             .zip(theirs)
@@ -103,7 +103,7 @@ impl Export<'_> {
         }
         // Fails if the records are somebody else's.
         self.first_untranslated(added.clone()).await?;
-        Err(Setback::Final(format!(
+        Err(CopyError::Fatal(format!(
             "the source has markers or translated records from offset {} on: use --translate",
             added.start
         )))
@@ -111,7 +111,7 @@ impl Export<'_> {
 
     /// Like [`first_missing`](Self::first_missing), if the source has the records at other offsets. Finds them
     /// by their contents. At worst, a record that compaction has removed there is written again.
-    async fn first_untranslated(&self, added: Range<Offset>) -> Result<Offset, Setback> {
+    async fn first_untranslated(&self, added: Range<Offset>) -> Result<Offset, CopyError> {
         let key = &self.led.key;
         let partition = &self.led.partition;
         // Kafka Streams deletes the records of its repartition topics as soon as it has read them.
@@ -120,7 +120,7 @@ impl Export<'_> {
         let may_lack_records =
             from.max(source_start) > added.start || partition.config().cleanup_policy.compact;
         if self.source.offset(key, Landmark::StableEnd).await? < added.end {
-            return Err(Setback::ForeignWrites);
+            return Err(CopyError::ForeignWrites);
         }
         let own_end = partition.driver().last_stable_offset();
         let mut here = committed(self.mirror, self.led, from..own_end);
@@ -130,8 +130,8 @@ impl Export<'_> {
             true,
         );
         let mut translation = Translation::default();
-        let mut next = here.next().await.map_err(Setback::local)?;
-        while let Some(theirs) = there.next().await.map_err(Setback::local)? {
+        let mut next = here.next().await.map_err(CopyError::local)?;
+        while let Some(theirs) = there.next().await.map_err(CopyError::local)? {
             match next.take_if(|ours| have_same_records(ours, &theirs)) {
                 Some(ours) => {
                     translation.add(
@@ -142,11 +142,11 @@ impl Export<'_> {
                         ours.header().record_count(),
                     );
                     from = ours.next_offset();
-                    next = here.next().await.map_err(Setback::local)?;
+                    next = here.next().await.map_err(CopyError::local)?;
                 }
                 // An earlier attempt may have written it, before one side removed records.
                 None if may_lack_records && self.may_be_own(&theirs) => {}
-                None => return Err(Setback::ForeignWrites),
+                None => return Err(CopyError::ForeignWrites),
             }
         }
         self.led.state.borrow_mut().translation = translation;
@@ -165,7 +165,7 @@ impl Export<'_> {
     }
 
     /// Writes batches to the source, whose log ends at `start`. Returns its new end.
-    async fn produce(&self, run: Vec<RecordBatch>, start: Offset) -> Result<Offset, Setback> {
+    async fn produce(&self, run: Vec<RecordBatch>, start: Offset) -> Result<Offset, CopyError> {
         let mut last = start..start;
         for batch in &run {
             let header = batch.header();
@@ -206,14 +206,14 @@ impl Export<'_> {
             .await
         {
             Ok(appended) if appended.base_offset == Some(last.start) => Ok(last.end),
-            Ok(_) => Err(Setback::ForeignWrites),
+            Ok(_) => Err(CopyError::ForeignWrites),
             Err(error)
                 if error.code().is_none_or(|code| code.is_retriable())
                     || self.may_be_fence(error.code()) =>
             {
                 Err(error.into())
             }
-            Err(error) => Err(Setback::Final(error.to_string())),
+            Err(error) => Err(CopyError::Fatal(error.to_string())),
         }
     }
 
@@ -226,8 +226,8 @@ impl Export<'_> {
     }
 }
 
-pub(super) fn needs_translation(from: Offset) -> Setback {
-    Setback::Final(format!(
+pub(super) fn needs_translation(from: Offset) -> CopyError {
+    CopyError::Fatal(format!(
         "the offsets from {from} on have transactions or gaps, which a producer cannot write: use --translate"
     ))
 }

@@ -9,12 +9,12 @@ use klamm_source::Landmark;
 use super::Export;
 use crate::appending::append;
 use crate::controller::requests::create_topic;
-use crate::mirrors::leading::Setback;
+use crate::mirrors::leading::CopyError;
 use crate::mirrors::reading::{Reader, Side};
 
 impl Export<'_> {
     /// Saves the committed records from the first one on that the source does not have.
-    pub(super) async fn save(&self) -> Result<(), Setback> {
+    pub(super) async fn save(&self) -> Result<(), CopyError> {
         let from = match self.led.exported() {
             Some(saved) => saved,
             None => self.common_end().await?,
@@ -29,7 +29,7 @@ impl Export<'_> {
                 )
                 .await;
                 appended.map_err(|error| {
-                    Setback::local(format!("the records cannot be saved: {}", error.name()))
+                    CopyError::local(format!("the records cannot be saved: {}", error.name()))
                 })?;
             }
             Ok(())
@@ -38,7 +38,7 @@ impl Export<'_> {
     }
 
     /// The end of the last batch that both sides have, before any on which they disagree.
-    async fn common_end(&self) -> Result<Offset, Setback> {
+    async fn common_end(&self) -> Result<Offset, CopyError> {
         let (key, partition) = (&self.led.key, &self.led.partition);
         let layout = self
             .source
@@ -55,7 +55,7 @@ impl Export<'_> {
             self.source.offset(key, Landmark::End).await?,
         );
         if partition.driver().is_high_watermark_behind() {
-            return Err(Setback::local(
+            return Err(CopyError::local(
                 "the new leader does not know its high watermark yet",
             ));
         }
@@ -75,7 +75,7 @@ impl Export<'_> {
         let mut there = Reader::new(Side::Source(self.source, key), offsets, false);
         // Records before the source's start count as its old ones only if later ones agree.
         let mut common = earliest;
-        while let Some(pair) = here.next_pair(&mut there).await.map_err(Setback::local)? {
+        while let Some(pair) = here.next_pair(&mut there).await.map_err(CopyError::local)? {
             match pair {
                 [Some(ours), Some(theirs)]
                     if are_same(ours.header(), theirs.header(), is_compacted) =>
@@ -90,7 +90,7 @@ impl Export<'_> {
     }
 
     /// The partition that takes the saved records.
-    async fn unmirrored_partition(&self) -> Result<Group, Setback> {
+    async fn unmirrored_partition(&self) -> Result<Group, CopyError> {
         let (shard, name) = (
             self.mirror.shard(),
             format!("{}.unmirrored", self.led.key.0),
@@ -112,13 +112,13 @@ impl Export<'_> {
             create_topic(&self.mirror.context.controller, topic)
                 .await
                 .map_err(|refusal| {
-                    Setback::local(format!("{name} cannot be created: {refusal}"))
+                    CopyError::local(format!("{name} cannot be created: {refusal}"))
                 })?;
         }
         let image = shard.image();
         let topic = image
             .topic(&name)
-            .ok_or_else(|| Setback::local(format!("{name} is not known here yet")))?;
+            .ok_or_else(|| CopyError::local(format!("{name} is not known here yet")))?;
         Ok(Group {
             topic_id: topic.id,
             partition: PartitionIndex(

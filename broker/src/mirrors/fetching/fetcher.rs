@@ -7,12 +7,12 @@ use klamm_mirror::following::Tail;
 use klamm_model::Instant;
 use klamm_protocol::ErrorCode;
 use klamm_source::{
-    Connection, FetchOrder, FetchReply, FetchSession, SLOW_READ_MS, Source, SourceError,
+    Connection, FetchReply, FetchSession, FetchSpec, SLOW_READ_MS, Source, SourceError,
 };
 
 use super::partition::FollowedPartition;
-use super::{FetcherKey, Inbox, Pace, hand_to_fetcher};
-use crate::mirrors::leading::{Setback, Stall};
+use super::{FetchMode, FetcherKey, Inbox, hand_to_fetcher};
+use crate::mirrors::leading::{CopyError, StallCause};
 use crate::mirrors::{Mirror, pause};
 
 /// How long the source waits for records: 1 ms for two partitions, within these bounds. A partition that joins
@@ -129,9 +129,9 @@ impl Fetcher {
         }
     }
 
-    fn give_up(&self, followed: &FollowedPartition, setback: Setback) {
+    fn give_up(&self, followed: &FollowedPartition, error: CopyError) {
         self.source.forget(&followed.led.key.0);
-        followed.led.release(&self.mirror, Some(setback));
+        followed.led.release(&self.mirror, Some(error));
     }
 
     /// Sends one request, and stages its batches. Returns the pause before the next.
@@ -151,10 +151,12 @@ impl Fetcher {
         }
         let asked_at = clock.now();
         let connection = self.connection.as_mut().expect("it was just opened");
-        let reply = match self.key.pace {
+        let reply = match self.key.mode {
             // Kafka reads only the first of the partitions from its tiered store, so the order must be ours.
-            Pace::Backlog => connection.fetch(&order).await,
-            Pace::Live | Pace::Idle => connection.fetch_in(&mut self.session, &order).await,
+            FetchMode::Backlog => connection.fetch(&order).await,
+            FetchMode::Live | FetchMode::Idle => {
+                connection.fetch_in(&mut self.session, &order).await
+            }
         };
         let elapsed = clock.now().since(asked_at);
         if reply.is_err() && elapsed > SLOW_RESPONSE && order.bytes > SMALL_RESPONSE_BYTES {
@@ -165,7 +167,7 @@ impl Fetcher {
             self.halvings += u32::from(order.bytes > 1);
             self.followed
                 .iter()
-                .for_each(|followed| followed.led.state.borrow_mut().stall = Stall::Quota);
+                .for_each(|followed| followed.led.state.borrow_mut().stall = StallCause::Quota);
             return Ok(reply.pause);
         }
         if elapsed < SLOW_RESPONSE {
@@ -179,31 +181,31 @@ impl Fetcher {
 
     /// How long the source may wait for records.
     fn wait_ms(&self) -> i32 {
-        match self.key.pace {
-            Pace::Backlog => SLOW_READ_MS,
-            Pace::Live => i32::try_from(self.followed.len() / 2)
+        match self.key.mode {
+            FetchMode::Backlog => SLOW_READ_MS,
+            FetchMode::Live => i32::try_from(self.followed.len() / 2)
                 .unwrap_or(i32::MAX)
                 .clamp(WAIT_MS_MIN, WAIT_MS_MAX),
             // They have waited to join, and would seem to be behind after a whole period more.
-            Pace::Idle if self.has_newcomers => SHORT_WAIT_MS,
-            Pace::Idle => rest_of_idle_period_ms(self.mirror.shard().clock.now()),
+            FetchMode::Idle if self.has_newcomers => SHORT_WAIT_MS,
+            FetchMode::Idle => rest_of_idle_period_ms(self.mirror.shard().clock.now()),
         }
     }
 
     /// The tail of each partition that can take records, and the request for them.
-    async fn order(&mut self) -> (Vec<Option<Tail>>, FetchOrder) {
-        let mut order = match self.key.pace {
-            Pace::Backlog => FetchOrder {
+    async fn order(&mut self) -> (Vec<Option<Tail>>, FetchSpec) {
+        let mut order = match self.key.mode {
+            FetchMode::Backlog => FetchSpec {
                 partition_bytes: BACKLOG_PARTITION_BYTES,
                 bytes: BACKLOG_BYTES,
                 wait_ms: self.wait_ms(),
-                ..FetchOrder::default()
+                ..FetchSpec::default()
             },
-            Pace::Live | Pace::Idle => FetchOrder {
+            FetchMode::Live | FetchMode::Idle => FetchSpec {
                 partition_bytes: LIVE_PARTITION_BYTES,
                 bytes: LIVE_BYTES,
                 wait_ms: self.wait_ms(),
-                ..FetchOrder::default()
+                ..FetchSpec::default()
             },
         };
         order.bytes >>= self.halvings;
@@ -215,8 +217,8 @@ impl Fetcher {
             followed.forget_confirmation_before(self.opened_at);
             let tail = match followed.tail(&self.mirror).await {
                 Ok(tail) => tail,
-                Err(setback) => {
-                    followed.led.release(&self.mirror, Some(setback));
+                Err(error) => {
+                    followed.led.release(&self.mirror, Some(error));
                     continue;
                 }
             };
@@ -227,12 +229,12 @@ impl Fetcher {
                         tail.fetch_offset(),
                         followed.route.epoch,
                     ));
-                    Stall::NoRecords(tail.fetch_offset())
+                    StallCause::NoRecords(tail.fetch_offset())
                 }
-                None => Stall::Replicas,
+                None => StallCause::Replicas,
             };
             // A partition that is new here should learn its lag at once. A backlog does not wait for new records.
-            if self.key.pace != Pace::Backlog && (tail.is_none() || !followed.is_confirmed()) {
+            if self.key.mode != FetchMode::Backlog && (tail.is_none() || !followed.is_confirmed()) {
                 order.wait_ms = SHORT_WAIT_MS;
             }
             tails.push(tail);
@@ -259,7 +261,7 @@ impl Fetcher {
             self.followed.len() > CROWDED && rest_of_idle_period_ms(now) <= self.wait_ms();
         let mut backlog_bytes = 0.0;
         let mut served = Vec::new();
-        let mut is_first = self.key.pace == Pace::Backlog;
+        let mut is_first = self.key.mode == FetchMode::Backlog;
         for (number, (mut followed, tail)) in
             (1..).zip(std::mem::take(&mut self.followed).into_iter().zip(tails))
         {
@@ -276,7 +278,7 @@ impl Fetcher {
             if had_turn {
                 followed.has_missed_turn = bytes == 0;
             }
-            if self.key.pace == Pace::Backlog && has_records && !followed.has_missed_turn {
+            if self.key.mode == FetchMode::Backlog && has_records && !followed.has_missed_turn {
                 followed.led.state.borrow_mut().progress_at = Some(now);
             }
             followed.asked_at = asked_at;
@@ -294,18 +296,18 @@ impl Fetcher {
             };
             match taken {
                 Ok(share) => backlog_bytes += bytes as f64 * share,
-                Err(setback) => {
-                    self.give_up(&followed, setback);
+                Err(error) => {
+                    self.give_up(&followed, error);
                     continue;
                 }
             }
             if passes_on_idle
-                && followed.pace == Pace::Live
+                && followed.mode == FetchMode::Live
                 && now.since(followed.active_at) > IDLE_TIME
             {
-                followed.pace = Pace::Idle;
+                followed.mode = FetchMode::Idle;
             }
-            match followed.pace == self.key.pace {
+            match followed.mode == self.key.mode {
                 false => hand_to_fetcher(&self.mirror, &self.source, followed),
                 // The source fills a response in order, so those that have had their turn go last.
                 true if had_turn => served.push(followed),
@@ -318,7 +320,7 @@ impl Fetcher {
 
     /// The pause that `klamm.mirror.bytes.per.second` asks for.
     fn limit_rate(&self, backlog_bytes: f64) -> Duration {
-        if self.key.pace != Pace::Backlog || self.followed.is_empty() {
+        if self.key.mode != FetchMode::Backlog || self.followed.is_empty() {
             return Duration::ZERO;
         }
         let throttle = &self.mirror.context.throttle;

@@ -9,15 +9,15 @@ use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::tasks;
 use klamm_metadata::MirrorPhase;
-use klamm_mirror::following::{Stop, Tail};
+use klamm_mirror::following::{StopReason, Tail};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, Offset, RecordBatch};
 use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
 use klamm_source::{FetchedPartition, Landmark, Route, Source, SourceError};
 
-use super::Pace;
-use crate::mirrors::leading::{LedPartition, Setback};
+use super::FetchMode;
+use crate::mirrors::leading::{CopyError, LedPartition};
 use crate::mirrors::{Mirror, reading};
 
 /// A partition is not fetched while it has more bytes that are not replicated.
@@ -35,7 +35,7 @@ const DAMAGES_MAX: u32 = 3;
 pub(super) struct FollowedPartition {
     pub(super) led: Rc<LedPartition>,
     pub(super) route: Route,
-    pub(super) pace: Pace,
+    pub(super) mode: FetchMode,
     /// When the last request that the source has answered was sent.
     pub(super) asked_at: Instant,
     /// When the partition last had new records.
@@ -56,7 +56,7 @@ impl FollowedPartition {
         Self {
             led,
             route,
-            pace: Pace::Live,
+            mode: FetchMode::Live,
             asked_at: now,
             active_at: now,
             has_missed_turn: false,
@@ -84,13 +84,13 @@ impl FollowedPartition {
     }
 
     /// `None` if the partition cannot take records at the moment.
-    pub(super) async fn tail(&mut self, mirror: &Mirror) -> Result<Option<Tail>, Setback> {
+    pub(super) async fn tail(&mut self, mirror: &Mirror) -> Result<Option<Tail>, CopyError> {
         let (partition, clock) = (&self.led.partition, mirror.shard().clock);
         let config = partition.config();
         if pressure::on(&mirror.context.archiver, partition) == Pressure::Full
             && !config.remote.drops_oldest
         {
-            return Err(Setback::local(
+            return Err(CopyError::local(
                 "the disk is nearly full of records that are not archived yet",
             ));
         }
@@ -141,7 +141,7 @@ impl FollowedPartition {
     /// Whether the topic keeps records that the source has deleted.
     fn keeps_history(&self, mirror: &Mirror) -> bool {
         self.led.partition.config().remote.is_enabled
-            || mirror.plan().definition.has_own_retention()
+            || mirror.compiled().definition.has_own_retention()
     }
 
     /// The batch before `end`, if the source has sent it.
@@ -149,7 +149,7 @@ impl FollowedPartition {
         &self,
         mirror: &Mirror,
         end: Offset,
-    ) -> Result<Option<BatchHeader>, Setback> {
+    ) -> Result<Option<BatchHeader>, CopyError> {
         let staged = self
             .led
             .state
@@ -165,7 +165,7 @@ impl FollowedPartition {
                     0,
                 )
                 .await;
-                read.map_err(Setback::local)?
+                read.map_err(CopyError::local)?
                     .last()
                     .map(|batch| *batch.header())
             }
@@ -179,11 +179,11 @@ impl FollowedPartition {
         &mut self,
         source: &Source,
         tail: &Tail,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), CopyError> {
         let start = source.offset(&self.led.key, Landmark::Start).await?;
         if start > tail.fetch_offset() {
             // The source may have no records left, for which a backlog would wait long.
-            self.pace = Pace::Live;
+            self.mode = FetchMode::Live;
             // There is nothing left to compare.
             (self.confirmed, self.source_start) = (
                 Some(tail.end),
@@ -195,9 +195,9 @@ impl FollowedPartition {
         Err(SourceError::Refused(ErrorCode::OffsetOutOfRange, None).into())
     }
 
-    async fn check_end(&self, source: &Source, tail: &Tail) -> Result<(), Setback> {
+    async fn check_end(&self, source: &Source, tail: &Tail) -> Result<(), CopyError> {
         match source.offset(&self.led.key, Landmark::LogEnd).await? < tail.end {
-            true => Err(Stop::Diverged(tail.end).into()),
+            true => Err(StopReason::Diverged(tail.end).into()),
             false => Ok(()),
         }
     }
@@ -209,7 +209,7 @@ impl FollowedPartition {
         source: &Source,
         tail: &Tail,
         fetched: FetchedPartition,
-    ) -> Result<f64, Setback> {
+    ) -> Result<f64, CopyError> {
         let (clock, found) = (mirror.shard().clock, fetched.found);
         let next = tail.continuation(
             found.batches,
@@ -220,8 +220,8 @@ impl FollowedPartition {
             let mut state = self.led.state.borrow_mut();
             state.damages += 1;
             return Err(match state.damages >= DAMAGES_MAX {
-                true => Stop::Damage(damage).into(),
-                false => Setback::Passing("protocol", damage),
+                true => StopReason::Damage(damage).into(),
+                false => CopyError::Retriable("protocol", damage),
             });
         }
         if !next.is_confirmed {
@@ -229,10 +229,10 @@ impl FollowedPartition {
             let is_left_out = fetched
                 .high_watermark
                 .is_some_and(|shown| shown > tail.fetch_offset());
-            self.pace = if is_left_out {
-                Pace::Backlog
+            self.mode = if is_left_out {
+                FetchMode::Backlog
             } else {
-                Pace::Live
+                FetchMode::Live
             };
             // A new leader may not know its high watermark yet.
             return match fetched.high_watermark.is_some_and(|shown| shown < tail.end) {
@@ -289,10 +289,12 @@ impl FollowedPartition {
         if has_records || end >= source_end {
             state.progress_at = Some(clock.now());
         }
-        self.pace = match self.pace {
-            pace if end < source_end && (pace == Pace::Backlog || is_late) => Pace::Backlog,
-            Pace::Idle if !has_records => Pace::Idle,
-            _ => Pace::Live,
+        self.mode = match self.mode {
+            mode if end < source_end && (mode == FetchMode::Backlog || is_late) => {
+                FetchMode::Backlog
+            }
+            FetchMode::Idle if !has_records => FetchMode::Idle,
+            _ => FetchMode::Live,
         };
         Ok(share)
     }
@@ -303,7 +305,7 @@ impl FollowedPartition {
         mirror: &Mirror,
         mut end: Offset,
         batches: Vec<RecordBatch>,
-    ) -> Result<Option<Offset>, Setback> {
+    ) -> Result<Option<Offset>, CopyError> {
         let (shard, led) = (mirror.shard(), &self.led);
         let (mut batches, now) = (batches.into_iter().peekable(), shard.clock.now());
         loop {
@@ -326,7 +328,7 @@ impl FollowedPartition {
                         AckWhen::Visible,
                         target,
                     )
-                    .map_err(Setback::local)?;
+                    .map_err(CopyError::local)?;
                 led.unacknowledged
                     .set(led.unacknowledged.get() + if is_last { bytes } else { 0 });
                 let mut state = led.state.borrow_mut();

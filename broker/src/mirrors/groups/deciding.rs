@@ -4,8 +4,10 @@ use std::rc::Rc;
 
 use klamm_coordinator::GroupError;
 use klamm_metadata::GroupHome;
-use klamm_mirror::handover::{Group, GroupSide, Handover, LastChange, Occasion, PartitionSet};
-use klamm_mirror::report::Depth;
+use klamm_mirror::handover::{
+    GroupSide, Handover, LastChange, MirroredGroup, PartitionSet, Trigger,
+};
+use klamm_mirror::report::ReportKind;
 use klamm_model::Instant;
 
 use super::local;
@@ -22,7 +24,7 @@ pub(super) struct SourceAnswer<'a> {
 pub(super) async fn decide(
     mirror: &Rc<Mirror>,
     id: &str,
-    occasion: Occasion,
+    trigger: Trigger,
     answer: Option<&SourceAnswer<'_>>,
 ) -> Result<Option<Handover>, String> {
     let _deciding = mirror.groups.deciding.lock().await;
@@ -30,7 +32,7 @@ pub(super) async fn decide(
     let mut here = local::read(context, id)?;
     if let Some(answer) = answer
         && !observe(mirror, id, &here, answer)
-        && occasion == Occasion::Routine
+        && trigger == Trigger::Routine
     {
         return Ok(None);
     }
@@ -52,7 +54,7 @@ pub(super) async fn decide(
     let (image, handover) = loop {
         // Reports take time, in which a topic may be forced. So the decision is made again with them.
         let image = mirror.shard().image();
-        let group = Group {
+        let group = MirroredGroup {
             image: &image,
             mirror: &mirror.name,
             id,
@@ -61,25 +63,25 @@ pub(super) async fn decide(
             last_change: last_change(mirror, id),
             is_resting_on_standby: is_resting_on_standby(mirror, id),
         };
-        let handover = match (group.decide_alone(occasion), source) {
+        let handover = match (group.decide_alone(trigger), source) {
             (Some(alone), _) if alone.home == Some(GroupHome::Here) || !alone.commit.is_empty() => {
                 alone
             }
-            (_, Some(source)) => group.decide(source, occasion),
+            (_, Some(source)) => group.decide(source, trigger),
             (_, None) => return Ok(None),
         };
         let topics = group.topics_to_check(&handover);
         if reports.is_none() && !topics.is_empty() {
-            reports = Some(reports::gather(mirror, &topics, Depth::Known).await);
+            reports = Some(reports::gather(mirror, &topics, ReportKind::Current).await);
             continue;
         }
-        let handover = group.fit_into_copy(handover, occasion, &reports.unwrap_or_default());
+        let handover = group.fit_into_copy(handover, trigger, &reports.unwrap_or_default());
         note_decision(
             mirror,
             &group,
             source.and_then(Result::ok),
             &handover,
-            occasion,
+            trigger,
         );
         break (image, handover);
     };
@@ -163,7 +165,7 @@ fn observe(mirror: &Mirror, id: &str, here: &GroupSide, answer: &SourceAnswer<'_
 
 fn last_change(mirror: &Mirror, id: &str) -> LastChange {
     // A new coordinator has seen no change. A standby then trusts its primary, as a new standby would.
-    let assumed = match mirror.plan().definition.is_standby {
+    let assumed = match mirror.compiled().definition.is_standby {
         true => LastChange::AtSource,
         false => LastChange::Here,
     };
@@ -176,7 +178,7 @@ fn last_change(mirror: &Mirror, id: &str) -> LastChange {
 
 fn is_resting_on_standby(mirror: &Mirror, id: &str) -> bool {
     let known = mirror.groups.known.borrow();
-    mirror.plan().definition.is_standby
+    mirror.compiled().definition.is_standby
         && known
             .get(id)
             .is_some_and(|known| known.history.is_resting(known.asked_at))
@@ -184,10 +186,10 @@ fn is_resting_on_standby(mirror: &Mirror, id: &str) -> bool {
 
 fn note_decision(
     mirror: &Mirror,
-    group: &Group<'_>,
+    group: &MirroredGroup<'_>,
     source: Option<&GroupSide>,
     handover: &Handover,
-    occasion: Occasion,
+    trigger: Trigger,
 ) {
     let mut known = mirror.groups.known.borrow_mut();
     let Some(home) = handover.home else {
@@ -195,7 +197,7 @@ fn note_decision(
         return;
     };
     let known = known.entry(group.id.to_owned()).or_default();
-    if occasion != Occasion::Routine || home == GroupHome::Here {
+    if trigger != Trigger::Routine || home == GroupHome::Here {
         known.report.waits_for.clone_from(&handover.waits_for);
     }
     known.report.before_start = match home {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
-use klamm_mirror::promotion::{Delay, check_no_tiny_batches, drained, forced, leaders, sealed};
-use klamm_mirror::report::Depth;
+use klamm_mirror::promotion::{StepError, check_no_tiny_batches, drained, forced, leaders, sealed};
+use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, Timestamp};
 
 use super::{REVERT, Step, settle_fence};
@@ -23,7 +23,7 @@ fn promote(link: &mut MirrorLink, ends: &[Offset]) {
 
 impl Step<'_> {
     /// `is_fenced` says whether this controller has seen the fence at all of the source's leaders.
-    pub(super) async fn promote(&self, is_fenced: &mut bool) -> Result<(), Delay> {
+    pub(super) async fn promote(&self, is_fenced: &mut bool) -> Result<(), StepError> {
         let fence = self.link.fence;
         let shard = self.mirror.shard();
         // 1. Record the fence before it is set, so that any later controller can lift it.
@@ -32,7 +32,7 @@ impl Step<'_> {
         }
         if !*is_fenced {
             // 2. Forwarded writes would be refused by the fence. Wait for them, then set it.
-            let reports = self.reports(Depth::Known).await;
+            let reports = self.reports(ReportKind::Current).await;
             for linked in self.topics {
                 drained(&linked.topic, &reports)?;
             }
@@ -45,17 +45,19 @@ impl Step<'_> {
             tokio::time::sleep(APPEND_TIME).await;
             if fence == Fence::Switch {
                 // The source will copy this cluster's ACLs, and with them any that it has revoked meanwhile.
-                rules::copy_now(self.mirror).await.map_err(Delay::Wait)?;
+                rules::copy_now(self.mirror)
+                    .await
+                    .map_err(StepError::Retry)?;
             }
             *is_fenced = true;
             if self.time_left() == Some(Duration::ZERO) {
-                return Err(Delay::Wait(
+                return Err(StepError::Retry(
                     "the fence has taken longer than producers may wait".to_owned(),
                 ));
             }
         }
         // 4. Each log has to reach the source's end, on the disks of a majority.
-        let reports = self.reports(Depth::Seal).await;
+        let reports = self.reports(ReportKind::FinalEnds).await;
         let mut ends = Vec::new();
         for linked in self.topics {
             if fence == Fence::Size {
@@ -89,7 +91,7 @@ impl Step<'_> {
     }
 
     /// Records that the source may have the fence from now on, and how it is lifted.
-    async fn record_fence(&self, topics: &[LinkedTopic]) -> Result<(), Delay> {
+    async fn record_fence(&self, topics: &[LinkedTopic]) -> Result<(), StepError> {
         // The topics of one revert may have been promoted with different fences.
         let fence = topics[0].link.fence;
         let topics = &Vec::from_iter(
@@ -109,8 +111,8 @@ impl Step<'_> {
     }
 
     /// Promotes those topics that are ready. One without a leader must not hold up the others.
-    pub(super) async fn force(&self) -> Result<(), Delay> {
-        let reports = self.reports(Depth::Seal).await;
+    pub(super) async fn force(&self) -> Result<(), StepError> {
+        let reports = self.reports(ReportKind::FinalEnds).await;
         let ready: Vec<_> = self
             .topics
             .iter()
@@ -141,7 +143,7 @@ impl Step<'_> {
     }
 
     /// Fences a source that could not be asked at the promotion.
-    pub(super) async fn fence_later(&self) -> Result<(), Delay> {
+    pub(super) async fn fence_later(&self) -> Result<(), StepError> {
         let names = fences::names(self.topics);
         let (mut settings, mut layout) = self
             .at_source(async |source| {
@@ -151,13 +153,13 @@ impl Step<'_> {
                         source.layout(Some(&names)).await?,
                     ))
                 };
-                both.await.map_err(|error| fences::delay(&error))
+                both.await.map_err(|error| fences::step_error(&error))
             })
             .await?;
         let cluster_id = self.mirror.shard().cluster_id();
         let mut present = Vec::new();
         let mut others = Vec::new();
-        let mut problem = Delay::Wait("the source does not list the topic".to_owned());
+        let mut problem = StepError::Retry("the source does not list the topic".to_owned());
         for linked in self.topics {
             let known_id = linked.link.source_id;
             match settings
@@ -173,7 +175,7 @@ impl Step<'_> {
                 }
                 Some((Ok(_), Ok(_))) => present.push(linked.clone()),
                 // One deleted topic must not keep the others open. It is tried again once they are fenced.
-                Some((Err(error), _) | (_, Err(error))) => problem = fences::delay(&error),
+                Some((Err(error), _) | (_, Err(error))) => problem = fences::step_error(&error),
                 None => {}
             }
         }
@@ -195,7 +197,7 @@ impl Step<'_> {
         .await
     }
 
-    async fn fence_present(&self) -> Result<(), Delay> {
+    async fn fence_present(&self) -> Result<(), StepError> {
         let cluster_id = self.mirror.shard().cluster_id();
         // Recorded fences first, because the source may refuse one of the others for good.
         let topics = &self.topics_where(|link| link.fence_state == FenceState::Unknown);
@@ -218,7 +220,7 @@ impl Step<'_> {
             return Ok(());
         }
         let mut recorded = self.record_fence(self.topics).await;
-        if matches!(recorded, Err(Delay::Abort(_))) && self.topics.len() > 1 {
+        if matches!(recorded, Err(StepError::Abort(_))) && self.topics.len() > 1 {
             for alone in self.topics.chunks(1) {
                 recorded = recorded.or(self.record_fence(alone).await);
             }

@@ -9,8 +9,8 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::controller::{DeletionRights, TopicRef};
 use klamm_metadata::{Fence, FenceState, GroupHome, MirrorPhase, ResourceKind};
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
-use klamm_mirror::promotion::{Delay, QUIET, closed, left_to_export};
-use klamm_mirror::report::{Depth, GroupOffsets, Reports, Subject};
+use klamm_mirror::promotion::{QUIET, StepError, closed, left_to_export};
+use klamm_mirror::report::{GroupOffsets, Question, ReportKind, Reports};
 use klamm_mirror::some_of;
 use klamm_model::{PartitionIndex, Timestamp};
 use klamm_protocol::ErrorCode;
@@ -29,7 +29,7 @@ const HOLD_MS: i64 = 10_000;
 const EXPORT_END_TIME: Duration = Duration::from_secs(2);
 
 impl Step<'_> {
-    pub(super) async fn copy_back(&self) -> Result<(), Delay> {
+    pub(super) async fn copy_back(&self) -> Result<(), StepError> {
         // If the command fails from here on, the fence has to be set again.
         let fenced = self.topics_where(|link| link.fence_state == FenceState::Set);
         if !fenced.is_empty() {
@@ -43,16 +43,16 @@ impl Step<'_> {
         if !topics.is_empty() {
             return Step { topics, ..*self }.lift_fence().await;
         }
-        let reports = self.reports(Depth::Known).await;
+        let reports = self.reports(ReportKind::Current).await;
         let mut left: Vec<_> = self
             .topics
             .iter()
             .map(|one| left_to_export(&one.topic, &reports))
             .collect();
-        left.sort_by_key(|left| !matches!(left, Err(Delay::Abort(_))));
+        left.sort_by_key(|left| !matches!(left, Err(StepError::Abort(_))));
         let left = left.into_iter().sum::<Result<i64, _>>()?;
         if left > LEFT_MAX || left > 0 && !self.is_exported_soon(&reports).await {
-            return Err(Delay::Wait("records are being copied".to_owned()));
+            return Err(StepError::Retry("records are being copied".to_owned()));
         }
         let deadline = Timestamp(self.mirror.shard().clock.wall().millis() + HOLD_MS);
         self.relink(|_, link| (link.phase, link.deadline) = (MirrorPhase::Reverting, deadline))
@@ -63,7 +63,7 @@ impl Step<'_> {
     /// Their number says little: they may be large, or the source may have a quota.
     async fn is_exported_soon(&self, earlier: &Reports) -> bool {
         tokio::time::sleep(CATCH_UP_TIME).await;
-        let later = self.reports(Depth::Known).await;
+        let later = self.reports(ReportKind::Current).await;
         self.topics
             .iter()
             .flat_map(LinkedTopic::partition_keys)
@@ -75,25 +75,25 @@ impl Step<'_> {
             })
     }
 
-    pub(super) async fn revert(&self) -> Result<(), Delay> {
-        let reports = self.reports(Depth::Seal).await;
+    pub(super) async fn revert(&self) -> Result<(), StepError> {
+        let reports = self.reports(ReportKind::FinalEnds).await;
         self.topics
             .iter()
             .try_for_each(|one| closed(&one.topic, true, &reports).map(drop))?;
         let mut groups = groups_of(self.mirror, &fences::names(self.topics))
             .await
-            .map_err(Delay::Wait)?;
+            .map_err(StepError::Retry)?;
         // Those that have never moved have their newest offsets at the source.
         let image = self.mirror.shard().image();
         groups
             .retain(|one| image.home_of(&self.mirror.name, &one.group) != Some(GroupHome::Source));
         // A group that the mirror leaves out may have only its name in common with one at the source.
-        groups.retain(|offsets| self.mirror.plan().selector.has_group(&offsets.group));
+        groups.retain(|offsets| self.mirror.compiled().selector.has_group(&offsets.group));
         if self.link.translates {
             for one in self.topics {
                 self.translate(one, &mut groups)
                     .await
-                    .map_err(Delay::Wait)?;
+                    .map_err(StepError::Retry)?;
             }
         }
         let failed = self
@@ -135,8 +135,8 @@ impl Step<'_> {
 
     /// After a failed revert, drops the fences of topics to which producers have returned: the operator's last
     /// order was to open the source. Returns whether there was such a topic.
-    pub(super) async fn leave_open_if_used(&self) -> Result<bool, Delay> {
-        let reports = self.reports(Depth::Known).await;
+    pub(super) async fn leave_open_if_used(&self) -> Result<bool, StepError> {
+        let reports = self.reports(ReportKind::Current).await;
         let keys: Vec<_> = self
             .topics
             .iter()
@@ -146,7 +146,7 @@ impl Step<'_> {
             let found = source.offsets(&keys, Landmark::End).await.into_iter();
             found
                 .collect::<Result<Vec<_>, _>>()
-                .map_err(|error| fences::delay(&error))
+                .map_err(|error| fences::step_error(&error))
         };
         // The revert's own last batches may still be on their way.
         tokio::time::sleep(EXPORT_END_TIME).await;
@@ -198,7 +198,7 @@ impl Step<'_> {
                 topic_id: one.topic.id,
                 partition: PartitionIndex(index),
             });
-            let subject = Subject::Translate(
+            let subject = Question::Translate(
                 one.name(),
                 index,
                 offsets.iter().map(|offset| **offset).collect(),
@@ -219,8 +219,8 @@ impl Step<'_> {
     }
 
     /// Deletes the topics whose own records are saved. The mirror then creates them again.
-    pub(super) async fn replace(&self) -> Result<(), Delay> {
-        let reports = self.reports(Depth::Seal).await;
+    pub(super) async fn replace(&self) -> Result<(), StepError> {
+        let reports = self.reports(ReportKind::FinalEnds).await;
         let saved: Vec<_> = self
             .topics
             .iter()
@@ -228,7 +228,7 @@ impl Step<'_> {
             .cloned()
             .collect();
         if saved.is_empty() {
-            return Err(Delay::Wait("records are being saved".to_owned()));
+            return Err(StepError::Retry("records are being saved".to_owned()));
         }
         let deleted = self.mirror.context.change(|decider| {
             let image = decider.image;
@@ -283,7 +283,7 @@ const TRANSLATED_AND: &str = "the records have other offsets at the source now, 
 async fn groups_of(mirror: &Rc<Mirror>, topics: &[String]) -> Result<Vec<GroupOffsets>, String> {
     let answers = reports::ask_all::<Vec<GroupOffsets>>(
         mirror,
-        &Subject::Offsets(topics.to_vec()),
+        &Question::Offsets(topics.to_vec()),
         Duration::from_secs(2),
     )
     .await;
@@ -317,7 +317,7 @@ async fn commit(source: &Source, offsets: &GroupOffsets) -> Result<(), SourceErr
             .await
         {
             Err(error)
-                if matches!(fences::delay(&error), Delay::Wait(_))
+                if matches!(fences::step_error(&error), StepError::Retry(_))
                     && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
             {
                 tokio::time::sleep(PAUSES.1).await
@@ -339,7 +339,7 @@ pub(in crate::mirrors) async fn commit_at_source(
     let all: Vec<GroupOffsets> = reports::ask(
         mirror,
         coordinator,
-        Subject::Offsets(fences::names(&topics)),
+        Question::Offsets(fences::names(&topics)),
         Duration::from_secs(2),
     )
     .await?;

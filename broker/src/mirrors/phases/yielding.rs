@@ -14,8 +14,8 @@ use klamm_metadata::{
     Fence, FenceState, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
     ResourceKind, TopicImage,
 };
-use klamm_mirror::promotion::{Delay, closed};
-use klamm_mirror::report::Depth;
+use klamm_mirror::promotion::{StepError, closed};
+use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, Term, Timestamp, TopicId};
 
 use super::Step;
@@ -39,7 +39,7 @@ pub(in crate::mirrors) fn adopted(
     edit: impl FnOnce(&mut MirrorLink),
 ) -> LinkChange {
     let old = image.link(topic.id).cloned();
-    let origin = mirror.plan().definition.cluster_id.clone();
+    let origin = mirror.compiled().definition.cluster_id.clone();
     let mut link = MirrorLink::new(
         &mirror.name,
         TopicId::ZERO,
@@ -71,7 +71,7 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
     let asked = |image: &MetadataImage| {
         let names = image
             .configured(ResourceKind::Topic)
-            .filter(|name| is_asked(image, name, &mirror.plan().definition.cluster_id));
+            .filter(|name| is_asked(image, name, &mirror.compiled().definition.cluster_id));
         let own = names.filter(|name| {
             image
                 .link_of(name)
@@ -118,7 +118,7 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
 
 impl Step<'_> {
     fn withdrawn(&self, image: &MetadataImage) -> Vec<LinkedTopic> {
-        let cluster_id = &self.mirror.plan().definition.cluster_id;
+        let cluster_id = &self.mirror.compiled().definition.cluster_id;
         self.topics
             .iter()
             .filter(|one| !is_asked(image, one.topic.name.as_str(), cluster_id))
@@ -127,7 +127,11 @@ impl Step<'_> {
     }
 
     /// Changes the links of topics, and ends the successor's request. With `is_withdrawn`, only if it has.
-    async fn end(&self, is_withdrawn: bool, edit: impl Fn(&mut MirrorLink)) -> Result<(), Delay> {
+    async fn end(
+        &self,
+        is_withdrawn: bool,
+        edit: impl Fn(&mut MirrorLink),
+    ) -> Result<(), StepError> {
         let ended = self.mirror.context.change(|decider| {
             let topics = if is_withdrawn {
                 self.withdrawn(decider.image)
@@ -149,11 +153,11 @@ impl Step<'_> {
     }
 
     /// Lets producers write here again. Only before the topics are yielded.
-    pub(super) async fn take_back(&self, note: &str) -> Result<(), Delay> {
+    pub(super) async fn take_back(&self, note: &str) -> Result<(), StepError> {
         self.end(false, |link| own_again(link, note)).await
     }
 
-    async fn check_request(&self) -> Result<bool, Delay> {
+    async fn check_request(&self) -> Result<bool, StepError> {
         let is_withdrawn = !self.withdrawn(&self.mirror.shard().image()).is_empty();
         if is_withdrawn {
             self.end(true, |link| {
@@ -164,21 +168,23 @@ impl Step<'_> {
         Ok(!is_withdrawn)
     }
 
-    pub(super) async fn close(&self) -> Result<(), Delay> {
+    pub(super) async fn close(&self) -> Result<(), StepError> {
         if !self.check_request().await? {
             return Ok(());
         }
-        let reports = self.reports(Depth::Seal).await;
+        let reports = self.reports(ReportKind::FinalEnds).await;
         self.topics
             .iter()
             .try_for_each(|one| closed(&one.topic, false, &reports).map(drop))?;
         // This notes which ACLs the successor has, so that it can revoke them as soon as it has taken over.
-        rules::copy_now(self.mirror).await.map_err(Delay::Wait)?;
+        rules::copy_now(self.mirror)
+            .await
+            .map_err(StepError::Retry)?;
         self.relink(|_, link| link.phase = MirrorPhase::Yielded)
             .await
     }
 
-    pub(super) async fn await_successor(&self) -> Result<(), Delay> {
+    pub(super) async fn await_successor(&self) -> Result<(), StepError> {
         if !self.check_request().await? {
             return Ok(());
         }
@@ -189,7 +195,7 @@ impl Step<'_> {
             .values()
             .any(|one| one.follows(&self.mirror.shard().cluster_id()))
         {
-            return Err(Delay::Wait(
+            return Err(StepError::Retry(
                 "the other cluster has not promoted its topics yet".to_owned(),
             ));
         }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Acl, Fence};
 use klamm_mirror::acls::{AclChanges, AclEntry, AclScope};
-use klamm_mirror::report::{GroupOffsets, Subject};
+use klamm_mirror::report::{GroupOffsets, Question};
 use klamm_model::Instant;
 use klamm_protocol::ErrorCode;
 use klamm_source::{Source, SourceError};
 
-use super::Rules;
+use super::RuleCopier;
 use crate::mirrors::{Mirror, MirrorError, Mirrors, fences, reports};
 
 /// How long a cluster that follows this one may take to remove its copy of an ACL: a few of its rounds.
@@ -33,7 +33,7 @@ impl Mirrors {
     }
 }
 
-impl Rules {
+impl RuleCopier {
     pub(super) fn forget_old_removals(&self, now: Instant) {
         self.removed_acls
             .borrow_mut()
@@ -51,15 +51,15 @@ pub(super) async fn copy(
             "the source's topics are not known yet".to_owned(),
         ));
     };
-    let plan = mirror.plan();
+    let compiled = mirror.compiled();
     let image = mirror.shard().image();
     let topics = mirror.topics(&image);
     let new_topics = mirror.copier.new_topics.borrow().clone();
     let mut scope = AclScope::new(
         &image,
         &mirror.name,
-        &plan.definition,
-        &plan.selector,
+        &compiled.definition,
+        &compiled.selector,
         &followed,
     );
     scope.add_new_topics(&new_topics);
@@ -69,7 +69,7 @@ pub(super) async fn copy(
     let listed = match source.acls(None).await {
         // Without any copied ACL, a closed cluster allows too little, never too much. So this holds nothing up.
         Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _))
-            if !mirror.is_open_by_default() && plan.definition.copied_acls.is_empty() =>
+            if !mirror.is_open_by_default() && compiled.definition.copied_acls.is_empty() =>
         {
             problems.push(format!("ACLs are not copied, see --no-acls: {error}"));
             return Ok(());
@@ -96,8 +96,13 @@ pub(super) async fn copy(
         let removed = mirror.rules.removed_acls.borrow();
         let mut changes = AclChanges::default();
         let edited = mirror.edited(decider, |definition| {
-            let mut scope =
-                AclScope::new(image, &mirror.name, definition, &plan.selector, &followed);
+            let mut scope = AclScope::new(
+                image,
+                &mirror.name,
+                definition,
+                &compiled.selector,
+                &followed,
+            );
             scope.add_own_groups(&own_groups);
             scope.add_new_topics(&new_topics);
             scope.is_open_by_default = mirror.is_open_by_default();
@@ -127,7 +132,7 @@ async fn readers_of(mirror: &Rc<Mirror>, topics: &BTreeSet<&str>) -> Vec<String>
     if topics.is_empty() {
         return Vec::new();
     }
-    let subject = Subject::Offsets(topics.iter().map(ToString::to_string).collect());
+    let subject = Question::Offsets(topics.iter().map(ToString::to_string).collect());
     let answers = reports::ask_all::<Vec<GroupOffsets>>(mirror, &subject, GROUPS_TIME).await;
     let groups = answers
         .into_iter()

@@ -20,8 +20,8 @@ pub(super) async fn copy(
     problems: &mut Vec<String>,
 ) -> Result<(), MirrorError> {
     let at_source = read(mirror, source, problems).await?;
-    let plan = mirror.plan();
-    let mut noted = plan.definition.group_settings.clone();
+    let compiled = mirror.compiled();
+    let mut noted = compiled.definition.group_settings.clone();
     if at_source.is_empty() {
         return Ok(());
     }
@@ -41,10 +41,10 @@ pub(super) async fn copy(
             }
             // Operators clean up the source after a group has moved.
             let has_left = image.home_of(&mirror.name, &id) == Some(GroupHome::Here)
-                && !plan.definition.is_standby;
+                && !compiled.definition.is_standby;
             if before.is_empty() || !has_left {
                 // A former primary follows also in those settings that it has had first.
-                let before = if before.is_empty() && plan.definition.is_standby {
+                let before = if before.is_empty() && compiled.definition.is_standby {
                     here
                 } else {
                     &before
@@ -79,7 +79,7 @@ async fn read(
 ) -> Result<BTreeMap<String, Configs>, SourceError> {
     let listed = source.reachable_groups(LIST_TIME).await?.groups;
     let image = mirror.shard().image();
-    let plan = mirror.plan();
+    let compiled = mirror.compiled();
     let mut ids = match source.configured_groups().await {
         Ok(configured) => BTreeSet::from_iter(configured),
         Err(SourceError::Unsupported(_) | SourceError::Refused(..)) => {
@@ -105,8 +105,8 @@ async fn read(
             ids.remove(&stranger.id);
         }
     }
-    ids.extend(plan.definition.group_settings.keys().cloned());
-    ids.retain(|id| plan.selector.has_group(id));
+    ids.extend(compiled.definition.group_settings.keys().cloned());
+    ids.retain(|id| compiled.selector.has_group(id));
     let mut read = BTreeMap::new();
     for (id, settings) in source.group_settings(&Vec::from_iter(ids)).await? {
         match settings {

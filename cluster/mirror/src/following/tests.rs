@@ -18,7 +18,7 @@ fn check(
     tail: &Tail,
     fetched: &[RecordBatch],
     high_watermark: i64,
-) -> Result<Vec<(Range<i64>, i32)>, Stop> {
+) -> Result<Vec<(Range<i64>, i32)>, StopReason> {
     let next = tail.continuation(fetched.to_vec(), high_watermark, Timestamp(9))?;
     let described = |batch: &RecordBatch| {
         (
@@ -42,11 +42,11 @@ fn gaps_are_filled_with_empty_batches() {
     );
     assert!(matches!(
         check(&tail(0), &[batch(1 << 41..(1 << 41) + 1, 0)], 0),
-        Err(Stop::Damage(_))
+        Err(StopReason::Damage(_))
     ));
     assert!(matches!(
         check(&tail(3), &[batch(3..5, 0), batch(2..3, 0)], 9),
-        Err(Stop::Damage(_))
+        Err(StopReason::Damage(_))
     ));
 }
 
@@ -56,7 +56,7 @@ fn a_last_batch_that_differs_is_a_divergence() {
         unconfirmed: Some(*batch(3..5, 0).header()),
         ..tail(5)
     };
-    let diverged = Err(Stop::Diverged(Offset::new(5)));
+    let diverged = Err(StopReason::Diverged(Offset::new(5)));
     assert_eq!(
         check(&tail, &[batch(3..5, 0), batch(5..6, 0)], 6),
         Ok(vec![(5..6, 1)])
@@ -107,7 +107,7 @@ fn deleted_records_abort_open_transactions_or_stop_a_topic_with_its_own_history(
     };
     assert_eq!(
         check(&strict, &[batch(10..12, 0)], 12),
-        Err(Stop::Gap(Offset::new(3)..Offset::new(10)))
+        Err(StopReason::Gap(Offset::new(3)..Offset::new(10)))
     );
     assert_eq!(
         check(&strict, &[batch(3..12, 0)], 12),
@@ -124,10 +124,10 @@ fn an_overdue_copy_stops_only_where_compaction_has_been() {
         ..tail(3)
     };
     assert_eq!(check(&tail, &[batch(3..5, 0)], 5), Ok(vec![(3..5, 2)]));
-    assert_eq!(check(&tail, &[batch(4..5, 0)], 5), Err(Stop::Overdue));
+    assert_eq!(check(&tail, &[batch(4..5, 0)], 5), Err(StopReason::Overdue));
     assert_eq!(
         check(&tail, &[batch(3..5, 0).emptied()], 5),
-        Err(Stop::Overdue)
+        Err(StopReason::Overdue)
     );
 }
 

@@ -8,10 +8,12 @@ use std::collections::BTreeSet;
 use klamm_metadata::{Fence, GroupHome, MirrorPhase};
 use klamm_model::PartitionIndex;
 
-use super::{Group, Handover, Occasion, Offsets, PartitionSet, Position, is_forced, positions};
+use super::{
+    Handover, MirroredGroup, Offsets, PartitionSet, Position, Trigger, is_forced, positions,
+};
 use crate::report::Reports;
 
-impl Group<'_> {
+impl MirroredGroup<'_> {
     /// The topics on which [`fit_into_copy`](Self::fit_into_copy) needs reports.
     pub fn topics_to_check(&self, handover: &Handover) -> Vec<String> {
         let topics = handover
@@ -28,7 +30,7 @@ impl Group<'_> {
     pub fn fit_into_copy(
         &self,
         mut handover: Handover,
-        occasion: Occasion,
+        trigger: Trigger,
         reports: &Reports,
     ) -> Handover {
         // These reports are newer than the source's answer, so they know if it has deleted the topic.
@@ -38,7 +40,7 @@ impl Group<'_> {
                 .is_some_and(|leader| leader.problem.is_none() && leader.complete_at.is_some())
         });
         let may_wait = self.home() == Some(GroupHome::Here) && !self.here.has_members
-            || occasion == Occasion::Use && !self.reads_forced_topic();
+            || trigger == Trigger::JoinOrCommit && !self.reads_forced_topic();
         let unchecked = std::mem::take(&mut handover.unchecked);
         let mut commit = handover.commit.clone();
         for position in positions(&unchecked) {

@@ -3,7 +3,7 @@
 use klamm_metadata::GroupHome::{Here, Source};
 use klamm_metadata::{MetadataRecord, MirrorPhase};
 
-use super::Occasion::{Routine, Take, Use};
+use super::Trigger::{JoinOrCommit, Routine, Take};
 use super::*;
 use crate::testing::{image, reports};
 
@@ -65,7 +65,7 @@ fn check_in(
     home: Option<GroupHome>,
     here: GroupSide,
     source: Option<GroupSide>,
-    occasion: Occasion,
+    trigger: Trigger,
 ) -> Outcome {
     image
         .apply(&MetadataRecord::MirrorGroup {
@@ -74,7 +74,7 @@ fn check_in(
             home,
         })
         .unwrap();
-    let group = Group {
+    let group = MirroredGroup {
         image: &image,
         mirror: "old",
         id: "g",
@@ -84,11 +84,11 @@ fn check_in(
         last_change,
     };
     let decided = group
-        .decide_alone(occasion)
-        .unwrap_or_else(|| group.decide(source.as_ref().ok_or("down"), occasion));
+        .decide_alone(trigger)
+        .unwrap_or_else(|| group.decide(source.as_ref().ok_or("down"), trigger));
     let decided = group.fit_into_copy(
         decided,
-        occasion,
+        trigger,
         &reports(|report| report.source_start = Some(0)),
     );
     (
@@ -106,9 +106,9 @@ fn check(
     home: Option<GroupHome>,
     here: GroupSide,
     source: Option<GroupSide>,
-    occasion: Occasion,
+    trigger: Trigger,
 ) -> Outcome {
-    check_in(following(), home, here, source, occasion)
+    check_in(following(), home, here, source, trigger)
 }
 
 #[test]
@@ -126,15 +126,15 @@ fn offsets_follow_the_source_until_the_group_is_empty_there_and_used_here() {
         (None, Some(Source), false)
     );
     assert_eq!(
-        check(Some(Source), idle(20), Some(active(30)), Use),
+        check(Some(Source), idle(20), Some(active(30)), JoinOrCommit),
         (Some(30), Some(Source), true)
     );
     assert_eq!(
-        check(Some(Source), idle(20), None, Use),
+        check(Some(Source), idle(20), None, JoinOrCommit),
         (None, Some(Source), true)
     );
     assert_eq!(
-        check(Some(Source), idle(20), Some(idle(30)), Use),
+        check(Some(Source), idle(20), Some(idle(30)), JoinOrCommit),
         (Some(30), Some(Here), false)
     );
     assert_eq!(
@@ -152,7 +152,7 @@ fn groups_of_other_topics_are_left_alone_or_wait() {
     );
     other.offsets.extend(idle(20).offsets);
     assert_eq!(
-        check(Some(Source), idle(20), Some(other), Use),
+        check(Some(Source), idle(20), Some(other), JoinOrCommit),
         (None, Some(Source), true)
     );
     assert_eq!(
@@ -194,7 +194,7 @@ fn progress_in_this_cluster_is_never_overwritten() {
 fn after_a_promotion_the_source_is_not_needed() {
     let promoted = |is_forced| situation(MirrorPhase::Promoted, is_forced);
     assert_eq!(
-        check_in(promoted(false), Some(Source), idle(90), None, Use),
+        check_in(promoted(false), Some(Source), idle(90), None, JoinOrCommit),
         (None, Some(Here), false)
     );
     assert_eq!(
@@ -266,7 +266,7 @@ fn a_group_that_rests_on_a_standby_returns_once_the_primary_has_its_offsets() {
 #[test]
 fn a_group_never_starts_beyond_the_end_of_the_copy() {
     assert_eq!(
-        check(Some(Source), idle(20), Some(idle(130)), Use),
+        check(Some(Source), idle(20), Some(idle(130)), JoinOrCommit),
         (Some(130), Some(Source), true)
     );
     assert_eq!(
@@ -279,14 +279,20 @@ fn a_group_never_starts_beyond_the_end_of_the_copy() {
     );
     let promoted = situation(MirrorPhase::Promoted, false);
     assert_eq!(
-        check_in(promoted, Some(Source), idle(90), Some(idle(130)), Use),
+        check_in(
+            promoted,
+            Some(Source),
+            idle(90),
+            Some(idle(130)),
+            JoinOrCommit
+        ),
         (Some(100), Some(Here), false)
     );
 }
 
 #[test]
 fn a_group_with_unread_records_before_the_copy_waits_until_it_is_taken() {
-    let check = |occasion| {
+    let check = |trigger| {
         let mut situation = following();
         let mut link = MirrorLink::clone(situation.image.link_of("orders").unwrap());
         link.partitions[0].start = klamm_model::Offset::new(50);
@@ -295,15 +301,15 @@ fn a_group_with_unread_records_before_the_copy_waits_until_it_is_taken() {
             .image
             .apply(&MetadataRecord::link(id, Some(&link.into())))
             .unwrap();
-        check_in(situation, Some(Source), idle(10), Some(idle(10)), occasion)
+        check_in(situation, Some(Source), idle(10), Some(idle(10)), trigger)
     };
-    assert_eq!(check(Use), (None, Some(Source), true));
+    assert_eq!(check(JoinOrCommit), (None, Some(Source), true));
     assert_eq!(check(Take), (Some(50), Some(Here), false));
 }
 
 #[test]
 fn offsets_do_not_advance_in_a_partition_that_may_have_diverged() {
-    let check = |offset, occasion| {
+    let check = |offset, trigger| {
         let failing = PartitionSet::from([("orders".to_owned(), 0)]);
         check_in(
             Situation {
@@ -313,11 +319,11 @@ fn offsets_do_not_advance_in_a_partition_that_may_have_diverged() {
             Some(Source),
             idle(20),
             Some(idle(offset)),
-            occasion,
+            trigger,
         )
     };
     assert_eq!(check(90, Routine), (None, Some(Source), false));
-    assert_eq!(check(90, Use), (None, Some(Source), true));
+    assert_eq!(check(90, JoinOrCommit), (None, Some(Source), true));
     assert_eq!(check(10, Routine), (Some(10), Some(Source), false));
 }
 

@@ -67,29 +67,29 @@ fn a_partition_is_sealed_when_a_majority_has_synced_the_sources_log_end() {
     assert_eq!(check(|_| ()), Ok(vec![Offset::new(100)]));
     assert!(matches!(
         check(|one| one.committed = 99),
-        Err(Delay::Wait(_))
+        Err(StepError::Retry(_))
     ));
     assert!(matches!(
-        check(|one| one.sealed_at = Some(101)),
-        Err(Delay::Wait(_))
+        check(|one| one.source_log_end = Some(101)),
+        Err(StepError::Retry(_))
     ));
     assert!(matches!(
-        check(|one| one.sealed_at = None),
-        Err(Delay::Wait(_))
+        check(|one| one.source_log_end = None),
+        Err(StepError::Retry(_))
     ));
     assert!(matches!(
-        check(|one| (one.sealed_at, one.is_stopped) = (None, true)),
-        Err(Delay::Abort(_))
+        check(|one| (one.source_log_end, one.is_stopped) = (None, true)),
+        Err(StepError::Abort(_))
     ));
     assert!(matches!(
         check(|one| one.open_transactions = vec![4]),
-        Err(Delay::Abort(_))
+        Err(StepError::Abort(_))
     ));
     assert!(drained(&topic(), &reports(|one| one.forwarding = 1)).is_err());
     assert!(
         forced(
             &topic(),
-            &reports(|one| (one.sealed_at, one.is_stopped) = (None, true))
+            &reports(|one| (one.source_log_end, one.is_stopped) = (None, true))
         )
         .is_ok()
     );
@@ -123,5 +123,5 @@ fn a_batch_that_passes_the_fence_ends_a_promotion() {
     };
     assert_eq!(check(None), Ok(()));
     assert_eq!(check(Some(301)), Ok(()));
-    assert!(matches!(check(Some(20)), Err(Delay::Abort(_))));
+    assert!(matches!(check(Some(20)), Err(StepError::Abort(_))));
 }

@@ -127,6 +127,10 @@ impl LinkedTopic {
     }
 }
 
+fn topic_names(topics: &[LinkedTopic]) -> Vec<String> {
+    topics.iter().map(LinkedTopic::name).collect()
+}
+
 impl Mirrors {
     pub(crate) fn new(
         controller: Rc<Controller>,
@@ -391,12 +395,12 @@ impl Mirror {
 }
 
 /// Waits for a signal, but not longer than `limit`.
-async fn pause(wakeup: &Wakeup, limit: Duration) {
+async fn wait_for_wakeup(wakeup: &Wakeup, limit: Duration) {
     tokio::time::timeout(limit, wakeup.wait()).await.ok();
 }
 
 /// Gives up on requests to the source after `limit`.
-async fn within<T, E: ToString>(
+async fn with_timeout<T, E: ToString>(
     limit: Duration,
     asking: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {

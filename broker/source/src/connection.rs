@@ -19,9 +19,9 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
 
 use crate::error::printable;
-use crate::layout::metadata_request;
 use crate::login::Login;
-use crate::socket::{Socket, on_thread};
+use crate::metadata::metadata_request;
+use crate::socket::{Socket, on_socket_thread};
 use crate::{Address, Environment, SourceError};
 
 /// The name of the requests in the source's logs and quotas.
@@ -140,7 +140,7 @@ impl Dialer {
         };
         let build = || {
             let tls = tls.clone();
-            on_thread(async move {
+            on_socket_thread(async move {
                 let system = || rustls_native_certs::load_native_certs().certs;
                 let built = tls.build(
                     |_| Err(io::ErrorKind::Unsupported.into()),

@@ -11,7 +11,7 @@ use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchT
 use klamm_protocol::client::fetch_response::{FetchResponse, PartitionData};
 
 pub use self::session::FetchSession;
-use crate::layout::{ByPartition, by_topic};
+use crate::metadata::{ByPartition, by_topic};
 use crate::records::offset_of;
 use crate::{Connection, PartitionKey, SourceError};
 
@@ -43,7 +43,7 @@ pub struct FetchedPartition {
     /// `None` if the source does not tell it.
     pub log_start: Option<Offset>,
     /// The batches.
-    pub found: SourceBatches,
+    pub parsed: SourceBatches,
     /// Their size in the response.
     pub bytes: usize,
     /// The producer and the first offset of each aborted transaction.
@@ -68,7 +68,7 @@ impl Connection {
     }
 
     /// The same, but only the partitions that have changed cross the network. The reply has all of them.
-    pub async fn fetch_in(
+    pub async fn fetch_in_session(
         &mut self,
         session: &mut FetchSession,
         order: &FetchSpec,
@@ -128,7 +128,7 @@ impl FetchSpec {
 
 impl FetchReply {
     /// Whether a quota has emptied the response. It then says nothing about any partition.
-    pub fn is_withheld(&self) -> bool {
+    pub fn is_throttled(&self) -> bool {
         self.partitions.is_empty() && !self.pause.is_zero()
     }
 
@@ -165,7 +165,7 @@ impl FetchedPartition {
                 .map(|one| (one.producer_id.0, one.first_offset))
                 .collect(),
             bytes: records.len(),
-            found: SourceBatches::parse(records),
+            parsed: SourceBatches::parse(records),
         })
     }
 }

@@ -21,7 +21,7 @@ use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequest;
 use klamm_protocol::messages::{GroupId, text_of};
 
 use crate::error::printable;
-use crate::layout::name_of;
+use crate::metadata::name_of;
 use crate::{Address, Source, SourceError};
 
 /// A group in the list of its coordinator.
@@ -55,7 +55,7 @@ impl Source {
 
     /// The same for those coordinators that answer within `limit`.
     pub async fn reachable_groups(&self, limit: Duration) -> Result<GroupList, SourceError> {
-        let brokers = self.layout(Some(&[])).await?.brokers;
+        let brokers = self.metadata(Some(&[])).await?.brokers;
         let asking = brokers.values().map(async |address| {
             let listed = tokio::time::timeout(limit, self.groups_of(address)).await;
             listed.unwrap_or_else(|_| {

@@ -17,7 +17,7 @@ use klamm_protocol::messages::text_of;
 use tokio::time::Instant;
 
 use crate::error::printable;
-use crate::socket::on_thread;
+use crate::socket::on_socket_thread;
 use crate::{Connection, Environment, SourceError};
 
 /// How long a token serves further connections.
@@ -166,7 +166,7 @@ impl Login {
                     ScramClient::new(*mechanism, user, *is_token, entropy::random_bytes());
                 let (challenge, password) =
                     (send(client.first()).await?.auth_bytes, password.clone());
-                let proving = on_thread(async move {
+                let proving = on_socket_thread(async move {
                     let proof = client.proof(&challenge, password.expose());
                     Ok((
                         proof.ok_or(io::Error::other("its challenge is malformed"))?,
@@ -189,7 +189,8 @@ impl Login {
                     None => {
                         let issuing = issuer(request.clone());
                         let issued =
-                            on_thread(async { issuing.await.map_err(io::Error::other) }).await;
+                            on_socket_thread(async { issuing.await.map_err(io::Error::other) })
+                                .await;
                         (
                             Instant::now(),
                             Secret::new(issued.map_err(|error| failed(&error.to_string()))?),

@@ -15,7 +15,7 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use tokio::time::Instant;
 
-use crate::layout::{ByPartition, by_topic};
+use crate::metadata::{ByPartition, by_topic};
 use crate::{Connection, FetchSpec, FetchedPartition, PartitionKey, Source, SourceError};
 
 /// How long the source may wait for its replicas.
@@ -65,7 +65,7 @@ impl Source {
         bytes: i32,
         is_committed: bool,
     ) -> Result<FetchedPartition, SourceError> {
-        let read = self.on_leaders(std::slice::from_ref(key), async |address, led| {
+        let read = self.call_leaders(std::slice::from_ref(key), async |address, led| {
             let partitions = vec![(key.clone(), from, led[0].1)];
             let mut order = FetchSpec {
                 partitions,
@@ -82,7 +82,7 @@ impl Source {
                 if !reply.pause.is_zero() {
                     tokio::time::sleep(reply.pause).await;
                 }
-                if !reply.is_withheld() {
+                if !reply.is_throttled() {
                     return Ok(reply.partitions);
                 }
                 order.bytes = (order.bytes / 2).max(1);
@@ -125,7 +125,7 @@ impl Source {
                 .with_isolation_level(is_committed.into())
                 .with_topics(topics.collect())
         };
-        let found = self.on_leaders(partitions, async |address, led| {
+        let found = self.call_leaders(partitions, async |address, led| {
             let response = self.call(address, |version| request(led, version)).await?;
             let all = response
                 .topics
@@ -167,7 +167,7 @@ impl Source {
         partitions: &[PartitionKey],
         batches: &[Bytes],
     ) -> Vec<Result<AppendedBatch, SourceError>> {
-        let produced = self.on_leaders(partitions, async |address, led| {
+        let produced = self.call_leaders(partitions, async |address, led| {
             let request =
                 produce_request(led.iter().map(|(at, _)| (&partitions[*at], &batches[*at])));
             self.call(address, |_| request).await.map(appended)
@@ -179,13 +179,13 @@ impl Source {
     ///
     /// A request has only one batch of a partition, and a broker takes the next request after its response. So
     /// all but the last have `acks=0`. If one of them is refused, the broker closes the connection.
-    pub async fn produce_run(
+    pub async fn produce_pipelined(
         &self,
         key: &PartitionKey,
         earlier: &[Bytes],
         last: &Bytes,
     ) -> Result<AppendedBatch, SourceError> {
-        let produced = self.on_leaders(std::slice::from_ref(key), async |address, _| {
+        let produced = self.call_leaders(std::slice::from_ref(key), async |address, _| {
             let earlier: Vec<_> = earlier
                 .iter()
                 .map(|batch| produce_request([(key, batch)]).with_acks(0))

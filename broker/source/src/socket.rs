@@ -68,7 +68,7 @@ impl std::fmt::Display for Address {
 }
 
 /// Runs a future on the sockets' thread. It is cancelled if the caller is.
-pub(crate) async fn on_thread<T: Send + 'static>(
+pub(crate) async fn on_socket_thread<T: Send + 'static>(
     future: impl Future<Output = io::Result<T>> + Send + 'static,
 ) -> io::Result<T> {
     static THREAD: LazyLock<io::Result<Handle>> = LazyLock::new(|| {
@@ -110,7 +110,7 @@ impl Socket {
             ));
         }
         let Address { host, port } = address.clone();
-        let connecting = on_thread(async move {
+        let connecting = on_socket_thread(async move {
             let stream = TcpStream::connect((host.as_str(), port)).await?;
             stream.set_nodelay(true)?;
             let Some(tls) = tls else {
@@ -141,7 +141,7 @@ impl Socket {
     ) -> io::Result<(Self, T)> {
         match self {
             Self::Real(mut stream) => {
-                let exchanged = on_thread(async move {
+                let exchanged = on_socket_thread(async move {
                     stream.write_all(&frame).await?;
                     stream.flush().await?;
                     let response = read_frame(&mut stream).await?;

@@ -27,9 +27,9 @@ use tokio::time::Instant;
 
 use crate::connection::CLIENT_ID;
 use crate::error::printable;
-use crate::layout::by_topic;
+use crate::metadata::by_topic;
 use crate::{
-    Address, Environment, Landmark, Layout, PartitionKey, Source, SourceError, TokenIssuer,
+    Address, Environment, Landmark, PartitionKey, Source, SourceError, SourceMetadata, TokenIssuer,
 };
 
 /// The requests that run at the same time.
@@ -74,16 +74,16 @@ fn check_cluster(
         .enable_time()
         .build();
     Ok(runtime.map_err(|error| error.to_string())?.block_on(async {
-        let mut layout = told(source.layout_with(None, true).await)?;
-        let names = layout.topics.keys();
+        let mut metadata = told(source.request_metadata(None, true).await)?;
+        let names = metadata.topics.keys();
         let unselected_topics = names
             .filter(|name| !selector.has_topic(name))
             .cloned()
             .collect();
-        layout.topics.retain(|name, _| selector.has_topic(name));
+        metadata.topics.retain(|name, _| selector.has_topic(name));
         let login = login_of(&request.source);
         let survey = source
-            .survey(&layout, unselected_topics, login, request.metrics)
+            .survey(&metadata, unselected_topics, login, request.metrics)
             .await;
         Ok(check::findings(&survey))
     }))
@@ -128,14 +128,19 @@ fn per_topic<T>(
 impl Source {
     async fn survey(
         &self,
-        layout: &Layout,
+        metadata: &SourceMetadata,
         unselected_topics: Vec<String>,
         login: Login,
         metrics: Option<String>,
     ) -> Survey {
-        let connections =
-            join_all(layout.brokers.values().map(|address| self.connect(address))).await;
-        let reached = layout
+        let connections = join_all(
+            metadata
+                .brokers
+                .values()
+                .map(|address| self.connect(address)),
+        )
+        .await;
+        let reached = metadata
             .brokers
             .iter()
             .zip(&connections)
@@ -155,7 +160,7 @@ impl Source {
             }
             _ => None,
         };
-        let brokers = layout.brokers.values().zip(&connections);
+        let brokers = metadata.brokers.values().zip(&connections);
         Survey {
             login,
             client_id: CLIENT_ID,
@@ -176,9 +181,9 @@ impl Source {
                     .is_ok()
             }),
             broker_settings,
-            topics: self.survey_topics(layout).await,
+            topics: self.survey_topics(metadata).await,
             groups: told(self.survey_groups().await),
-            transactional_ids: told(self.transactional_ids(layout).await),
+            transactional_ids: told(self.transactional_ids(metadata).await),
             acls: told(self.acls(None).await),
             users: told(self.count_users().await),
             quotas: told(self.quotas().await),
@@ -238,15 +243,15 @@ impl Source {
         if start >= end {
             return Ok(PartitionSample::default());
         }
-        let found = self.read(key, start, 1, false).await?.found;
+        let found = self.read(key, start, 1, false).await?.parsed;
         Ok(PartitionSample {
             has_old_format: found.converted > 0,
             contents: found.batches.iter().flat_map(Content::recognize).collect(),
         })
     }
 
-    async fn survey_topics(&self, layout: &Layout) -> Vec<TopicSurvey> {
-        let topics: Vec<_> = layout
+    async fn survey_topics(&self, metadata: &SourceMetadata) -> Vec<TopicSurvey> {
+        let topics: Vec<_> = metadata
             .topics
             .iter()
             .filter_map(|(name, topic)| Some((name, topic.as_ref().ok()?)))
@@ -271,9 +276,9 @@ impl Source {
         );
         let hanging = per_topic(&keys, self.have_hanging_transactions(&keys).await);
         let settings = self
-            .settings(None, &Vec::from_iter(layout.topics.keys().cloned()))
+            .settings(None, &Vec::from_iter(metadata.topics.keys().cloned()))
             .await;
-        let sizes = told(self.sizes(layout).await);
+        let sizes = told(self.sizes(metadata).await);
         tokio::time::sleep_until(begun + RATE_TIME).await;
         let (seconds, ends) = (
             begun.elapsed().as_secs_f64(),
@@ -328,10 +333,10 @@ impl Source {
     /// The size of the largest replica of each partition.
     async fn sizes(
         &self,
-        layout: &Layout,
+        metadata: &SourceMetadata,
     ) -> Result<BTreeMap<String, BTreeMap<i32, u64>>, SourceError> {
         let mut sizes = BTreeMap::<_, BTreeMap<_, u64>>::new();
-        for address in layout.brokers.values() {
+        for address in metadata.brokers.values() {
             let response = self
                 .call(address, |_| {
                     DescribeLogDirsRequest::default().with_topics(None)
@@ -368,7 +373,7 @@ impl Source {
         keys: &[PartitionKey],
     ) -> Vec<Result<bool, SourceError>> {
         let oldest = Clock::start().wall().millis() - HANGING_MS;
-        let found = self.on_leaders(keys, async |address, led| {
+        let found = self.call_leaders(keys, async |address, led| {
             let topics = by_topic(
                 led.iter()
                     .map(|(at, _)| (keys[*at].0.as_str(), keys[*at].1)),
@@ -418,9 +423,12 @@ impl Source {
         Ok(stream::iter(each).buffered(AT_ONCE).collect().await)
     }
 
-    async fn transactional_ids(&self, layout: &Layout) -> Result<Vec<String>, SourceError> {
+    async fn transactional_ids(
+        &self,
+        metadata: &SourceMetadata,
+    ) -> Result<Vec<String>, SourceError> {
         let mut ids = Vec::new();
-        for address in layout.brokers.values() {
+        for address in metadata.brokers.values() {
             let response = self
                 .call(address, |_| ListTransactionsRequest::default())
                 .await?;

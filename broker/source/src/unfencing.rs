@@ -31,7 +31,7 @@ pub fn unfence(
         .build();
     let runtime = runtime.map_err(|error| UnfenceError::Request(error.to_string()))?;
     runtime.block_on(async {
-        let all = source.layout(None).await?.topics.into_keys();
+        let all = source.metadata(None).await?.topics.into_keys();
         let topics = Vec::from_iter(all.filter(|name| selector.has_topic(name)));
         if topics.is_empty() {
             return Err(UnfenceError::Request(format!(

@@ -57,14 +57,14 @@ impl Context {
     }
 
     /// Changes the links of all topics, unless one of them has changed meanwhile.
-    pub(super) async fn relink(
+    pub(super) async fn update_links(
         &self,
         topics: &[LinkedTopic],
         mut edit: impl FnMut(&LinkedTopic, &mut MirrorLink),
     ) -> Result<(), MirrorError> {
         let changes: Vec<_> = topics
             .iter()
-            .map(|one| one.changed(|link| edit(one, link)))
+            .map(|one| one.link_change(|link| edit(one, link)))
             .collect();
         let Some(first) = topics.first() else {
             return Ok(());
@@ -97,7 +97,7 @@ impl Context {
 }
 
 impl LinkedTopic {
-    pub(super) fn changed(&self, edit: impl FnOnce(&mut MirrorLink)) -> LinkChange {
+    pub(super) fn link_change(&self, edit: impl FnOnce(&mut MirrorLink)) -> LinkChange {
         let mut link = MirrorLink::clone(&self.link);
         edit(&mut link);
         LinkChange {
@@ -110,7 +110,7 @@ impl LinkedTopic {
 
 impl Mirror {
     /// Edits the definition that is stored at the moment of the decision.
-    pub(super) fn edited(
+    pub(super) fn decide_edit(
         &self,
         decider: &mut Decider<'_>,
         edit: impl FnOnce(&mut Definition),
@@ -120,7 +120,7 @@ impl Mirror {
 
     pub(super) async fn edit(&self, edit: impl FnOnce(&mut Definition)) -> Result<(), MirrorError> {
         self.context
-            .change(|decider| self.edited(decider, edit))
+            .change(|decider| self.decide_edit(decider, edit))
             .await
     }
 }

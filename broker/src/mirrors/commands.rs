@@ -13,7 +13,7 @@ use klamm_data_plane::entropy;
 use klamm_metadata::{MirrorLink, MirrorPhase};
 use klamm_model::Timestamp;
 
-use super::{LinkedTopic, Mirror, MirrorError, Mirrors, fences, groups};
+use super::{LinkedTopic, Mirror, MirrorError, Mirrors, groups, topic_names};
 use crate::controller::internal_topics::ensure_offsets_topic;
 
 /// How long a check at the source may take.
@@ -109,7 +109,7 @@ impl CommandHandler<'_> {
         edit: impl Fn(&LinkedTopic, &mut MirrorLink),
     ) -> Result<(), MirrorError> {
         let operation = entropy::seed();
-        let begun = self.mirror.context.relink(
+        let begun = self.mirror.context.update_links(
             if self.command.dry_run { &[] } else { topics },
             |linked, link| {
                 link.operation = operation;
@@ -140,7 +140,7 @@ impl CommandHandler<'_> {
             (link.accepts_gap, link.deadline) = (link.accepts_gap || accepts_gap, now)
         })
         .await?;
-        self.change.topics = fences::names(&topics);
+        self.change.topics = topic_names(&topics);
         self.mirror
             .edit(|definition| definition.is_paused = false)
             .await

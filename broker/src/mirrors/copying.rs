@@ -18,7 +18,10 @@ use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;
 use super::rounds::Rounds;
-use super::{CompiledDefinition, LinkedTopic, Mirror, MirrorError, fences, pause, rules, within};
+use super::{
+    CompiledDefinition, LinkedTopic, Mirror, MirrorError, fences, rules, wait_for_wakeup,
+    with_timeout,
+};
 
 /// How often topics and settings are compared. Each round makes the source list all its partitions, so it is rarer
 /// for many of them.
@@ -113,7 +116,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
         });
         // The status shows a failure, and the next round tries again.
         copied.await.ok();
-        pause(&rounds.wanted, interval(&mirror)).await;
+        wait_for_wakeup(&rounds.wanted, interval(&mirror)).await;
     }
 }
 
@@ -202,14 +205,14 @@ impl Round<'_> {
             fenced.extend(found.settings.has_size_fence().then_some(found.name));
             described.push(linked);
         }
-        fences::compare(self.mirror, self.source, Fence::Size, &described, |topic| {
+        fences::reconcile(self.mirror, self.source, Fence::Size, &described, |topic| {
             fenced.contains(topic)
         })
         .await?;
         // The fence of format version 11 keeps markers out. This starts the step that sets it again.
         self.mirror
             .context
-            .relink(&outdated, |_, link| link.fence_state = FenceState::Unknown)
+            .update_links(&outdated, |_, link| link.fence_state = FenceState::Unknown)
             .await?;
         self.count_late_records(&sorted.linked, &topics).await;
         self.note_complete().await
@@ -240,12 +243,12 @@ impl Round<'_> {
     }
 
     async fn selected_topics(&mut self) -> Result<SourceTopics, MirrorError> {
-        let layout = within(SOURCE_TIME, self.source.layout(None))
+        let metadata = with_timeout(SOURCE_TIME, self.source.metadata(None))
             .await
             .map_err(MirrorError::Source)?;
         let image = self.mirror.shard().image();
         let mut selected = SourceTopics::new();
-        for (name, topic) in layout.topics {
+        for (name, topic) in metadata.topics {
             let is_linked = image
                 .link_of(&name)
                 .is_some_and(|link| link.mirror == self.mirror.name);
@@ -411,12 +414,13 @@ impl Round<'_> {
             let added = self.partitions(&name, at_source, known, None).await?;
             context
                 .change(|decider| {
-                    decider.grow_mirror_topic(&one.changed(|link| link.partitions.extend(added)))
+                    decider
+                        .grow_mirror_topic(&one.link_change(|link| link.partitions.extend(added)))
                 })
                 .await?;
         } else if origin != one.link.origin || at_source.id != one.link.source_id {
             context
-                .relink(std::slice::from_ref(one), |_, link| {
+                .update_links(std::slice::from_ref(one), |_, link| {
                     (link.origin, link.source_id) = (origin.clone(), at_source.id)
                 })
                 .await?;

@@ -8,11 +8,11 @@ use klamm_metadata::controller::Decision;
 use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
 use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, TOPIC_SETTINGS};
 use klamm_mirror::{Definition, check_name, some_of};
-use klamm_source::{Layout, Source};
+use klamm_source::{Source, SourceMetadata};
 
 use super::changes::stored;
 use super::copying::new_topic;
-use super::{Mirror, MirrorError, Mirrors, groups, within};
+use super::{Mirror, MirrorError, Mirrors, groups, with_timeout};
 
 /// How long the source may take to list its topics. A broker that has passed the request on waits longer.
 const SOURCE_TIME: Duration = Duration::from_secs(6);
@@ -124,7 +124,7 @@ impl Mirrors {
                     &changes,
                 )?);
             }
-            let edited = mirror.edited(decider, |current| {
+            let edited = mirror.decide_edit(decider, |current| {
                 *current = definition.with_state_of(std::mem::take(current));
             });
             records.extend(edited?.records);
@@ -254,18 +254,18 @@ impl Mirrors {
         )
         .map_err(MirrorError::Request)?;
         let surveying = async {
-            let Layout {
+            let SourceMetadata {
                 cluster_id,
                 mut topics,
                 ..
-            } = source.layout(None).await?;
+            } = source.metadata(None).await?;
             topics.retain(|topic, _| selector.has_topic(topic));
             let settings = source
                 .settings(None, &Vec::from_iter(topics.keys().cloned()))
                 .await?;
             Ok::<_, klamm_source::SourceError>((cluster_id, topics, settings))
         };
-        let (cluster_id, topics, mut settings) = within(SOURCE_TIME, surveying)
+        let (cluster_id, topics, mut settings) = with_timeout(SOURCE_TIME, surveying)
             .await
             .map_err(MirrorError::Source)?;
         let own_id = context.shard.cluster_id();

@@ -73,7 +73,7 @@ fn committed<'a>(mirror: &'a Mirror, led: &'a LedPartition, offsets: Range<Offse
 }
 
 impl Export<'_> {
-    fn goes_on(&self) -> bool {
+    fn is_current(&self) -> bool {
         is_wanted(self.led)
             && self
                 .led
@@ -100,7 +100,7 @@ impl Export<'_> {
         mut export: impl AsyncFnMut(Vec<RecordBatch>) -> Result<(), CopyError>,
     ) -> Result<(), CopyError> {
         let mut count = 1;
-        while self.goes_on() {
+        while self.is_current() {
             let end = self.led.partition.driver().last_stable_offset().max(from);
             let mut reader = committed(self.mirror, self.led, from..end);
             loop {
@@ -108,7 +108,7 @@ impl Export<'_> {
                 let Some(next) = run.last().map(RecordBatch::next_offset) else {
                     break;
                 };
-                if !self.goes_on() {
+                if !self.is_current() {
                     return Ok(());
                 }
                 export(run).await?;

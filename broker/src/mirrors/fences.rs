@@ -13,8 +13,8 @@ use klamm_mirror::promotion::StepError;
 use klamm_source::{Address, SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
-pub(super) use self::comparing::compare;
-use super::{LinkedTopic, Mirror};
+pub(super) use self::comparing::reconcile;
+use super::{LinkedTopic, Mirror, topic_names};
 
 /// A refusal of the source is final, unless clients would retry it.
 pub(super) fn step_error(error: &SourceError) -> StepError {
@@ -29,10 +29,6 @@ pub(super) fn step_error(error: &SourceError) -> StepError {
     }
 }
 
-pub(super) fn names(topics: &[LinkedTopic]) -> Vec<String> {
-    topics.iter().map(LinkedTopic::name).collect()
-}
-
 /// The settings of all topics, as one broker or any knows them.
 pub(super) async fn settings(
     source: &Source,
@@ -40,7 +36,7 @@ pub(super) async fn settings(
     topics: &[LinkedTopic],
 ) -> Result<BTreeMap<String, SourceSettings>, StepError> {
     let all = source
-        .settings(broker, &names(topics))
+        .settings(broker, &topic_names(topics))
         .await
         .map_err(|error| step_error(&error))?;
     all.into_iter()
@@ -178,18 +174,18 @@ pub(super) async fn lift(
 }
 
 /// Checks that the source has no partitions that the mirror lacks. Returns their leaders.
-pub(super) async fn leaders(
+pub(super) async fn check_partitions(
     source: &Source,
     topics: &[LinkedTopic],
 ) -> Result<BTreeSet<Address>, StepError> {
-    let mut layout = source
-        .layout(Some(&names(topics)))
+    let mut metadata = source
+        .metadata(Some(&topic_names(topics)))
         .await
         .map_err(|error| step_error(&error))?;
     let mut leaders = BTreeSet::new();
     for one in topics {
         let name = one.name();
-        let found = layout
+        let found = metadata
             .topics
             .remove(&name)
             .ok_or_else(|| StepError::Abort(format!("the source has no topic {name}")))?;
@@ -212,7 +208,7 @@ pub(super) async fn leaders(
 }
 
 /// Checks that all leaders at the source know the fence, or that none does.
-pub(super) async fn confirm(
+pub(super) async fn confirm_at_leaders(
     source: &Source,
     cluster_id: &str,
     topics: &[LinkedTopic],
@@ -220,7 +216,7 @@ pub(super) async fn confirm(
 ) -> Result<(), StepError> {
     confirm_at(
         source,
-        &leaders(source, topics).await?,
+        &check_partitions(source, topics).await?,
         cluster_id,
         topics,
         expected,
@@ -235,13 +231,13 @@ pub(super) async fn confirm_at_all_brokers(
     topics: &[LinkedTopic],
     expected: FenceState,
 ) -> Result<(), StepError> {
-    let layout = source
-        .layout(Some(&[]))
+    let metadata = source
+        .metadata(Some(&[]))
         .await
         .map_err(|error| step_error(&error))?;
     confirm_at(
         source,
-        &layout.brokers.into_values().collect(),
+        &metadata.brokers.into_values().collect(),
         cluster_id,
         topics,
         expected,

@@ -63,7 +63,7 @@ pub(super) async fn assign(mirror: Rc<Mirror>, source: Rc<Source>, all: Vec<Rc<L
                 FollowedPartition::new(led, route, mirror.shard().clock.now()),
             ),
             Err(error) => {
-                source.forget(&led.key.0);
+                source.invalidate_routes(&led.key.0);
                 led.release(&mirror, Some(error));
             }
         }

@@ -55,22 +55,23 @@ fn retriable(reason: impl ToString) -> (ErrorCode, String) {
 
 impl Mirrors {
     /// Returns true while a write has to wait to learn whether it is appended here or forwarded.
-    pub(crate) fn is_undecided(&self, partition: &Partition) -> bool {
-        let is_informed = || {
+    pub(crate) fn must_hold_writes(&self, partition: &Partition) -> bool {
+        let has_fresh_metadata = || {
             self.of(partition)
                 .and_then(|mirror| mirror.leading.get(partition))
-                .is_some_and(|led| led.is_informed.get())
+                .is_some_and(|led| led.has_fresh_metadata.get())
         };
         partition.driver().is_leader()
             && partition.link().is_some_and(|link| {
-                link.phase.holds_writes() || link.phase == MirrorPhase::Following && !is_informed()
+                link.phase.holds_writes()
+                    || link.phase == MirrorPhase::Following && !has_fresh_metadata()
             })
     }
 
     /// Waits until that is decided, or the producer has waited long enough.
-    pub(crate) async fn decided(&self, partition: &Partition) {
+    pub(crate) async fn wait_while_holding_writes(&self, partition: &Partition) {
         let waiting = async {
-            while self.is_undecided(partition) {
+            while self.must_hold_writes(partition) {
                 // Nothing reports a lost leadership here.
                 tokio::time::timeout(RETRY * 2, self.context.changed.notified())
                     .await
@@ -144,7 +145,7 @@ impl Mirrors {
             MirrorPhase::Following if led.is_stopped() => {
                 "its copy has stopped: see `klamm mirror status`"
             }
-            MirrorPhase::Following if led.is_informed.get() => return Ok((mirror, led)),
+            MirrorPhase::Following if led.has_fresh_metadata.get() => return Ok((mirror, led)),
             _ => "it takes no writes at the moment: see `klamm mirror status`",
         };
         Err(retriable(format!(

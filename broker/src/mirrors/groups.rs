@@ -24,7 +24,7 @@ use tokio::sync::Mutex;
 use self::deciding::{SourceAnswer, decide};
 pub(super) use self::local::offsets_in;
 use super::rounds::Rounds;
-use super::{Mirror, Mirrors, pause, reports, within};
+use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
 use crate::controller::internal_topics::ensure_offsets_topic;
 use crate::coordinator::place_of;
 
@@ -261,7 +261,7 @@ async fn at_source(
         }
         Ok::<_, SourceError>(found)
     };
-    within(SOURCE_TIME, asking).await
+    with_timeout(SOURCE_TIME, asking).await
 }
 
 /// Decides about a group, and carries that out. Returns why its clients have to wait. A round over all groups
@@ -316,7 +316,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
             Ok(())
         });
         copied.await.ok();
-        pause(&rounds.wanted, INTERVAL).await;
+        wait_for_wakeup(&rounds.wanted, INTERVAL).await;
     }
 }
 
@@ -338,7 +338,8 @@ async fn copy_all(mirror: &Rc<Mirror>) {
         decide(mirror, id, Trigger::Routine, None).await.ok();
     }
     let listed =
-        async { within(SOURCE_TIME, mirror.source()?.reachable_groups(LIST_TIME)).await }.await;
+        async { with_timeout(SOURCE_TIME, mirror.source()?.reachable_groups(LIST_TIME)).await }
+            .await;
     mirror.groups.strangers.take();
     let GroupList {
         groups: mut listed,

@@ -20,7 +20,7 @@ use klamm_protocol::ErrorCode;
 use klamm_source::{PartitionKey, SourceError};
 
 use super::fetching::{self, Fetchers};
-use super::{Mirror, exporting, pause};
+use super::{Mirror, exporting, wait_for_wakeup};
 use crate::controller::catching_up::catch_up;
 
 /// The first pause after a failure. It doubles up to the second.
@@ -44,7 +44,7 @@ pub(super) struct LedPartition {
     pub(super) epoch: LeaderEpoch,
     /// Whether this broker has read the newest metadata since the election. A leader with an old phase
     /// would copy records after the promotion.
-    pub(super) is_informed: Cell<bool>,
+    pub(super) has_fresh_metadata: Cell<bool>,
     /// Whether a task fetches or exports.
     pub(super) is_busy: Cell<bool>,
     /// Bytes that are staged, and not replicated yet.
@@ -268,7 +268,7 @@ impl LedPartitions {
 }
 
 /// Brings the list of partitions up to date.
-pub(super) fn review(mirror: &Mirror) {
+pub(super) fn refresh_partitions(mirror: &Mirror) {
     let mut before = mirror.leading.led.take();
     let mut led = BTreeMap::new();
     let topics = mirror.shard().topics.borrow();
@@ -288,7 +288,7 @@ pub(super) fn review(mirror: &Mirror) {
                             partition: partition.clone(),
                             key: (linked.name(), partition.id().partition.0),
                             epoch,
-                            is_informed: Cell::new(false),
+                            has_fresh_metadata: Cell::new(false),
                             is_busy: Cell::new(false),
                             unacknowledged: Cell::new(0),
                             state: RefCell::default(),
@@ -304,18 +304,21 @@ pub(super) fn review(mirror: &Mirror) {
 /// Starts the work on each partition that needs some, until the mirror is deleted.
 pub(super) async fn run(mirror: Rc<Mirror>) {
     while !mirror.is_deleted.get() {
-        review(&mirror);
+        refresh_partitions(&mirror);
         let all = mirror.leading.all();
-        let new: Vec<_> = all.iter().filter(|led| !led.is_informed.get()).collect();
-        let is_informed = new.is_empty() || catch_up(&mirror.context.controller).await;
-        if is_informed && !new.is_empty() {
-            new.iter().for_each(|led| led.is_informed.set(true));
+        let new: Vec<_> = all
+            .iter()
+            .filter(|led| !led.has_fresh_metadata.get())
+            .collect();
+        let has_fresh_metadata = new.is_empty() || catch_up(&mirror.context.controller).await;
+        if has_fresh_metadata && !new.is_empty() {
+            new.iter().for_each(|led| led.has_fresh_metadata.set(true));
             mirror.context.changed.notify_waiters();
         }
         let next = start_due(&mirror, &all);
-        pause(
+        wait_for_wakeup(
             &mirror.leading.changed,
-            if is_informed {
+            if has_fresh_metadata {
                 next
             } else {
                 next.min(RETRY.0 * 4)
@@ -331,7 +334,7 @@ fn start_due(mirror: &Rc<Mirror>, all: &[Rc<LedPartition>]) -> Duration {
     let (mut next, mut to_fetch) = (IDLE, Vec::new());
     for led in all
         .iter()
-        .filter(|led| led.is_informed.get() && !led.is_busy.get() && !led.is_stopped())
+        .filter(|led| led.has_fresh_metadata.get() && !led.is_busy.get() && !led.is_stopped())
     {
         let fetches = led.phase().is_some_and(MirrorPhase::fetches);
         let retry_at = led.state.borrow().retry_at.filter(|at| *at > now);

@@ -20,9 +20,9 @@ use klamm_mirror::some_of;
 use klamm_model::Instant;
 use klamm_source::Source;
 
-pub(super) use self::reverting::commit_at_source;
-pub(super) use self::yielding::adopted;
-use super::{LinkedTopic, Mirror, MirrorError, fences, pause, reports};
+pub(super) use self::reverting::revert_group;
+pub(super) use self::yielding::adopt_topic;
+use super::{LinkedTopic, Mirror, MirrorError, fences, reports, topic_names, wait_for_wakeup};
 
 /// The pause between two attempts while producers wait, and while they do not.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
@@ -58,7 +58,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
                 });
             }
         }
-        pause(&mirror.phase_changed, FENCE_PAUSE_MAX).await;
+        wait_for_wakeup(&mirror.phase_changed, FENCE_PAUSE_MAX).await;
     }
 }
 
@@ -176,20 +176,20 @@ impl Step<'_> {
     }
 
     async fn reports(&self, kind: ReportKind) -> Reports {
-        reports::gather(self.mirror, &fences::names(self.topics), kind).await
+        reports::gather(self.mirror, &topic_names(self.topics), kind).await
     }
 
-    async fn relink(
+    async fn update_links(
         &self,
         edit: impl FnMut(&LinkedTopic, &mut MirrorLink),
     ) -> Result<(), StepError> {
-        Ok(self.mirror.context.relink(self.topics, edit).await?)
+        Ok(self.mirror.context.update_links(self.topics, edit).await?)
     }
 
     fn log(&self, message: &str) {
         tracing::info!(
             mirror = self.mirror.name,
-            topics = some_of(fences::names(self.topics)),
+            topics = some_of(topic_names(self.topics)),
             "{message}"
         );
     }
@@ -222,10 +222,10 @@ impl Step<'_> {
                 .await;
             }
         };
-        tracing::warn!(mirror = self.mirror.name, topics = some_of(fences::names(self.topics)),
+        tracing::warn!(mirror = self.mirror.name, topics = some_of(topic_names(self.topics)),
             command, reason = %delay, "a command has failed");
         if self
-            .relink(|_, link| {
+            .update_links(|_, link| {
                 (link.phase, link.note) = (before, format!("{command} has failed: {delay}"))
             })
             .await
@@ -246,8 +246,8 @@ impl Step<'_> {
         {
             return;
         }
-        let noted = self.relink(|_, link| {
-            settle_fence(link, link.fence_state);
+        let noted = self.update_links(|_, link| {
+            set_fence_state(link, link.fence_state);
             let separator = if link.note.is_empty() { "" } else { "; " };
             link.note = format!("{}{separator}{FENCE_PROBLEM}{delay}", link.note);
         });
@@ -282,7 +282,7 @@ impl Step<'_> {
         };
         let lifted = tokio::time::timeout(SOURCE_TIME, lifting).await;
         lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
-        self.relink(|_, link| settle_fence(link, FenceState::Absent))
+        self.update_links(|_, link| set_fence_state(link, FenceState::Absent))
             .await
     }
 
@@ -301,7 +301,7 @@ const NOTED_FAILURES: u32 = 6;
 const NO_ANSWER: &str = "the source does not answer";
 const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
 
-pub(super) fn settle_fence(link: &mut MirrorLink, state: FenceState) {
+pub(super) fn set_fence_state(link: &mut MirrorLink, state: FenceState) {
     link.fence_state = state;
     if let Some((earlier, _)) = link.note.split_once(FENCE_PROBLEM) {
         link.note = earlier.trim_end_matches("; ").to_owned();

@@ -148,14 +148,14 @@ impl<'a> Reader<'a> {
                     .read(key, self.offsets.start, BYTES as i32, self.is_committed)
                     .await
                     .map_err(|error| error.to_string())?;
-                return match read.found.damage {
-                    Some(damage) if read.found.batches.is_empty() => {
+                return match read.parsed.damage {
+                    Some(damage) if read.parsed.batches.is_empty() => {
                         Err(format!("the source sends impossible data: {damage}"))
                     }
-                    None if read.found.batches.is_empty() => {
+                    None if read.parsed.batches.is_empty() => {
                         Err(SourceError::NoRecords(self.offsets.start).to_string())
                     }
-                    _ => Ok((read.found.batches, read.aborted)),
+                    _ => Ok((read.parsed.batches, read.aborted)),
                 };
             }
         };

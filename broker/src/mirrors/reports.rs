@@ -15,7 +15,7 @@ use klamm_metadata::controller::Decision;
 use klamm_metadata::{Fence, GroupHome, MetadataRecord, MirrorPhase, Refusal};
 use klamm_mirror::Query;
 use klamm_mirror::handover::PartitionSet;
-use klamm_mirror::promotion::{Conditions, QUIET};
+use klamm_mirror::promotion::{Conditions, QUIET_TIME_DEFAULT};
 use klamm_mirror::report::{BrokerReport, PartitionReport, Question, ReportKind, Reports};
 use klamm_mirror::status::StatusInputs;
 use klamm_model::{BrokerId, Offset};
@@ -70,7 +70,7 @@ impl Mirrors {
         let (image, conditions) = (
             shard.image(),
             Conditions {
-                quiet: QUIET,
+                quiet: QUIET_TIME_DEFAULT,
                 fence: Fence::Size,
                 now: shard.clock.wall(),
             },
@@ -279,7 +279,7 @@ async fn report(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> Bro
         ReportKind::FreshGroups => groups::refresh(mirror).await,
         ReportKind::Current | ReportKind::FinalEnds => None,
     };
-    leading::review(mirror);
+    leading::refresh_partitions(mirror);
     let topics = BTreeSet::from_iter(topics);
     let mut led = mirror.leading.all();
     led.retain(|led| topics.is_empty() || topics.contains(&led.key.0));
@@ -312,7 +312,7 @@ async fn report(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> Bro
         .zip(source_ends)
         .filter(|(led, _)| led.is_leading());
     report.partitions = leading
-        .map(|(led, source_end)| of_partition(mirror, led, source_end))
+        .map(|(led, source_end)| partition_report(mirror, led, source_end))
         .collect();
     (report.groups, report.groups_problem) = (
         groups::reports(mirror),
@@ -384,7 +384,7 @@ fn sync_replicas(mirror: &Mirror, topics: &BTreeSet<&String>) -> Vec<(String, i3
         .collect()
 }
 
-pub(super) fn of_partition(
+pub(super) fn partition_report(
     mirror: &Mirror,
     led: &LedPartition,
     source_end: Option<Offset>,

@@ -55,7 +55,7 @@ fn survey(mirror: &Mirror) -> MirrorSurvey {
         .iter()
         .filter_map(|led| Some((led, led.partition.link()?)))
     {
-        let report = reports::of_partition(mirror, led, None);
+        let report = reports::partition_report(mirror, led, None);
         survey.partitions.push(state(
             link.phase,
             mirror.compiled().definition.is_paused,

@@ -137,8 +137,8 @@ async fn check_partition_count(
     source: &Source,
     topic: &str,
 ) -> Result<(), String> {
-    let layout = source
-        .layout(Some(&[topic.to_owned()]))
+    let metadata = source
+        .metadata(Some(&[topic.to_owned()]))
         .await
         .map_err(|error| format!("not compared: {error}"))?;
     let count_here = mirror
@@ -146,7 +146,7 @@ async fn check_partition_count(
         .image()
         .topic(topic)
         .map_or(0, |topic| topic.partitions.len());
-    match layout.topics.get(topic) {
+    match metadata.topics.get(topic) {
         Some(Ok(found)) if found.leaders.len() > count_here => Err(format!(
             "the source has {} partitions, and this cluster {count_here}",
             found.leaders.len()

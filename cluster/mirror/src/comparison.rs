@@ -6,7 +6,7 @@ use bytes::Bytes;
 use klamm_model::record_batch::{BatchBuilder, Compression, Marker, Record};
 use klamm_model::{Offset, RecordBatch};
 
-use crate::following::{INFLATED_BYTES_MAX, are_same};
+use crate::following::{INFLATED_BYTES_MAX, is_same_batch};
 
 /// The records of a batch.
 pub fn records_of(batch: &RecordBatch) -> Result<Vec<Record>, String> {
@@ -119,7 +119,7 @@ impl Comparison {
     ) -> Result<(), String> {
         match (here, source) {
             (Some(here), Some(source))
-                if are_same(here.header(), source.header(), false)
+                if is_same_batch(here.header(), source.header(), false)
                     && here.record_bytes() == source.record_bytes() =>
             {
                 self.records += u64::try_from(here.header().record_count()).unwrap_or(0);

@@ -23,7 +23,7 @@ impl SourceSettings {
     }
 
     /// Whether the source is a Klamm cluster.
-    pub fn are_of_klamm(&self) -> bool {
+    pub fn is_klamm(&self) -> bool {
         self.values.keys().any(|name| name.starts_with("klamm."))
     }
 

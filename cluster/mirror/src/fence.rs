@@ -71,7 +71,7 @@ impl SourceSettings {
 
     /// The limit that fences this topic. Klamm does not apply it to markers, so nothing has to pass there.
     pub fn size_fence(&self) -> usize {
-        if self.are_of_klamm() { 0 } else { MARKER_BYTES }
+        if self.is_klamm() { 0 } else { MARKER_BYTES }
     }
 
     /// Whether the topic has exactly the fence that this version sets.

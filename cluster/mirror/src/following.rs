@@ -92,7 +92,7 @@ fn plausible(batch: RecordBatch) -> Result<RecordBatch, String> {
 
 /// Whether two batches are the same one. Compaction may have removed records from either, and a broker may
 /// have stamped its own time.
-pub fn are_same(one: &BatchHeader, other: &BatchHeader, is_compacted: bool) -> bool {
+pub fn is_same_batch(one: &BatchHeader, other: &BatchHeader, is_compacted: bool) -> bool {
     let identity = |header: &BatchHeader| {
         let producer = (
             header.producer_id(),
@@ -231,7 +231,7 @@ impl Tail {
                 unconfirmed.take_if(|last| header.last_offset() >= last.base_offset())
             {
                 let is_removed = self.is_compacted && header.base_offset() >= end;
-                if !is_removed && !are_same(&last, &header, self.is_compacted) {
+                if !is_removed && !is_same_batch(&last, &header, self.is_compacted) {
                     return Err(StopReason::Diverged(end));
                 }
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_metadata::TopicImage;
 use klamm_model::Timestamp;
 
-use crate::promotion::QUIET;
+use crate::promotion::QUIET_TIME_DEFAULT;
 use crate::report::{PartitionReport, Reports};
 use crate::some_of;
 
@@ -35,7 +35,7 @@ impl ForcedTopic<'_> {
                     let has_producers = report
                         .foreign
                         .iter()
-                        .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET);
+                        .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET_TIME_DEFAULT);
                     has_producers
                         || report.is_stopped
                         || source_end > report.end

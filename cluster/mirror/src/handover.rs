@@ -137,7 +137,7 @@ pub struct MirroredGroup<'a> {
     /// Where the group has last committed, if it has moved here.
     pub last_change: LastChange,
     /// Whether this cluster is a standby, and the group has not committed on either side for a while.
-    pub is_resting_on_standby: bool,
+    pub is_idle_on_standby: bool,
 }
 
 /// How the source's offsets of a group differ from those here.
@@ -156,7 +156,7 @@ struct Differences {
 impl MirroredGroup<'_> {
     /// The decision that needs no source, if there is one: the group runs here already, or one of its topics
     /// was promoted by force.
-    pub fn decide_alone(&self, trigger: Trigger) -> Option<Handover> {
+    pub fn decide_without_source(&self, trigger: Trigger) -> Option<Handover> {
         if self.home() != Some(GroupHome::Source) {
             return None;
         }
@@ -295,7 +295,7 @@ impl MirroredGroup<'_> {
             LastChange::Here => !is_ahead_here && (source.has_members || !missing.is_empty()),
         };
         // The primary has all that the group has done here. Whatever it does next, a new standby would copy.
-        let is_level = self.is_resting_on_standby
+        let is_level = self.is_idle_on_standby
             && positions(&self.here.offsets)
                 .all(|ours| ours.offset_in(&source.offsets) == Some(ours.offset));
         if (is_level || runs_at_source && !changed.is_empty()) && !self.has_read_after_force() {

@@ -16,7 +16,7 @@ use crate::some_of;
 const LAG_MS_MAX: i64 = 5_000;
 
 /// How long nobody must have used the source before a promotion, by default.
-pub const QUIET: Duration = Duration::from_secs(10);
+pub const QUIET_TIME_DEFAULT: Duration = Duration::from_secs(10);
 
 /// The conditions of a planned promotion.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,7 @@ impl Conditions {
         groups: &[String],
         reports: &Reports,
     ) -> Vec<String> {
-        let partitions = match leaders(topic, reports) {
+        let partitions = match leader_reports(topic, reports) {
             Ok(partitions) => partitions,
             Err(delay) => return vec![delay.to_string()],
         };
@@ -168,7 +168,7 @@ pub enum StepError {
 }
 
 /// The reports of all leaders of a topic.
-pub fn leaders<'a>(
+pub fn leader_reports<'a>(
     topic: &TopicImage,
     reports: &'a Reports,
 ) -> Result<Vec<&'a PartitionReport>, StepError> {
@@ -190,7 +190,7 @@ fn ends(
     reports: &Reports,
     check: impl Fn(&PartitionReport) -> Result<(), StepError>,
 ) -> Result<Vec<Offset>, StepError> {
-    let each = leaders(topic, reports)?.into_iter().map(|report| {
+    let each = leader_reports(topic, reports)?.into_iter().map(|report| {
         check(report)?;
         let end = Offset::checked(report.end).filter(|_| report.committed >= report.end);
         end.ok_or_else(|| wait(report, "is not on the disks of a majority"))
@@ -222,8 +222,8 @@ fn check_transactions(report: &PartitionReport) -> Result<(), StepError> {
 }
 
 /// Checks that no write is on its way to the source.
-pub fn drained(topic: &TopicImage, reports: &Reports) -> Result<(), StepError> {
-    let busy = leaders(topic, reports)?
+pub fn check_no_forwarded_writes(topic: &TopicImage, reports: &Reports) -> Result<(), StepError> {
+    let busy = leader_reports(topic, reports)?
         .into_iter()
         .find(|one| one.forwarding > 0);
     busy.map_or(Ok(()), |report| {
@@ -237,7 +237,7 @@ pub fn check_no_tiny_batches(
     elapsed: Duration,
     reports: &Reports,
 ) -> Result<(), StepError> {
-    for report in leaders(topic, reports)? {
+    for report in leader_reports(topic, reports)? {
         if report
             .tiny_batch_age_ms
             .is_some_and(|age| Duration::from_millis(age) <= elapsed)
@@ -253,7 +253,7 @@ pub fn check_no_tiny_batches(
 }
 
 /// The ends of a topic that has everything of its fenced source.
-pub fn sealed(
+pub fn end_offsets_if_caught_up(
     topic: &TopicImage,
     fence: Fence,
     reports: &Reports,
@@ -271,13 +271,16 @@ pub fn sealed(
 }
 
 /// The ends of a topic that is promoted without its source.
-pub fn forced(topic: &TopicImage, reports: &Reports) -> Result<Vec<Offset>, StepError> {
+pub fn end_offsets_if_no_open_transactions(
+    topic: &TopicImage,
+    reports: &Reports,
+) -> Result<Vec<Offset>, StepError> {
     ends(topic, reports, check_transactions)
 }
 
 /// Checks that all brokers with a replica have reported. One with old metadata could be elected, and acknowledge
 /// writes.
-pub fn all_replicas_answer(topic: &TopicImage, reports: &Reports) -> Result<(), StepError> {
+pub fn check_all_replicas_answer(topic: &TopicImage, reports: &Reports) -> Result<(), StepError> {
     let mut holders = topic
         .partitions
         .iter()
@@ -297,7 +300,7 @@ pub fn closed(
     is_exported: bool,
     reports: &Reports,
 ) -> Result<Vec<Offset>, StepError> {
-    all_replicas_answer(topic, reports)?;
+    check_all_replicas_answer(topic, reports)?;
     for (name, index, end) in reports
         .brokers
         .values()
@@ -321,8 +324,8 @@ pub fn closed(
 }
 
 /// The number of offsets that `revert` has yet to copy.
-pub fn left_to_export(topic: &TopicImage, reports: &Reports) -> Result<i64, StepError> {
-    let mut leaders = leaders(topic, reports)?;
+pub fn offsets_left_to_export(topic: &TopicImage, reports: &Reports) -> Result<i64, StepError> {
+    let mut leaders = leader_reports(topic, reports)?;
     // A partition that has failed for good ends the command, even if another one waits.
     leaders.sort_by_key(|report| !report.is_stopped);
     let each = leaders.into_iter().map(|report| match report.exported {

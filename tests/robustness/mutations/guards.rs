@@ -582,7 +582,7 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "mirror-divergence",
         loses: "a mirror continues behind records that its source has replaced",
         file: "cluster/mirror/src/following.rs",
-        guard: "!is_removed && !are_same(&last, &header, self.is_compacted)",
+        guard: "!is_removed && !is_same_batch(&last, &header, self.is_compacted)",
         without: "false",
         noticed_by: Simulation::MirrorRules,
     },

@@ -7,7 +7,7 @@ use klamm_protocol::client::fetch_request::{FetchRequest, ForgottenTopic};
 
 use super::{FetchReply, FetchSpec, FetchedPartition};
 use crate::PartitionKey;
-use crate::layout::by_topic;
+use crate::metadata::by_topic;
 
 /// What a broker remembers of the requests on one connection. After an error, both have to be replaced.
 #[derive(Debug, Default)]
@@ -73,7 +73,7 @@ impl FetchSession {
         } else {
             self.epoch.checked_add(1).unwrap_or(1)
         };
-        if reply.is_withheld() {
+        if reply.is_throttled() {
             return;
         }
         for (key, known) in &mut self.partitions {

@@ -12,7 +12,7 @@ use klamm_protocol::messages::describe_share_group_offsets_request::{
 use klamm_protocol::messages::{GroupId, text_of};
 
 use super::ListedGroup;
-use crate::layout::name_of;
+use crate::metadata::name_of;
 use crate::{Landmark, PartitionKey, Source, SourceError};
 
 impl Source {

@@ -19,13 +19,14 @@ pub(super) fn divert(
     batch: AdmittedBatch,
     now: Timestamp,
 ) {
-    if batch.validated.batch.header().is_transactional() || !mirrors.is_undecided(&batch.partition)
+    if batch.validated.batch.header().is_transactional()
+        || !mirrors.must_hold_writes(&batch.partition)
     {
         return pass_on(mirrors, connection.number, batch, now);
     }
     let (mirrors, hold, number) = (mirrors.clone(), connection.hold(), connection.number);
     tasks::spawn(async move {
-        mirrors.decided(&batch.partition).await;
+        mirrors.wait_while_holding_writes(&batch.partition).await;
         pass_on(&mirrors, number, batch, now);
         drop(hold);
     });

@@ -8,7 +8,7 @@ use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::forcing::ForcedTopic;
-use klamm_mirror::promotion::{Conditions, QUIET, unread_before_start};
+use klamm_mirror::promotion::{Conditions, QUIET_TIME_DEFAULT, unread_before_start};
 use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
 use klamm_mirror::status::{FENCES, StatusInputs};
@@ -16,7 +16,7 @@ use klamm_source::{Landmark, PartitionKey};
 
 use super::{CommandHandler, SOURCE_TIME, conflict};
 use crate::mirrors::phases::{HOLD_MS_MAX, REVERT};
-use crate::mirrors::{LinkedTopic, MirrorError, fences, reports, rules, within};
+use crate::mirrors::{LinkedTopic, MirrorError, fences, reports, rules, topic_names, with_timeout};
 
 /// How long a promotion may hold producers back, by default.
 const HOLD_MS: u64 = 10_000;
@@ -40,7 +40,7 @@ impl CommandHandler<'_> {
             let following = self.topics_where(|link| link.phase == MirrorPhase::Following)?;
             self.mirror
                 .copier
-                .refresh(fences::names(&following), SOURCE_TIME)
+                .refresh(topic_names(&following), SOURCE_TIME)
                 .await;
         }
         let mut topics = self.topics()?;
@@ -50,7 +50,7 @@ impl CommandHandler<'_> {
                 self.mirror.name
             )));
         }
-        self.change.topics = fences::names(&topics);
+        self.change.topics = topic_names(&topics);
         let reverting: Vec<_> = topics
             .extract_if(.., |one| one.link.phase == MirrorPhase::CopyingBack)
             .collect();
@@ -120,10 +120,13 @@ impl CommandHandler<'_> {
             }
         }
         let reports =
-            reports::gather(self.mirror, &fences::names(topics), ReportKind::FreshGroups).await;
+            reports::gather(self.mirror, &topic_names(topics), ReportKind::FreshGroups).await;
         let (shard, compiled) = (self.mirror.shard(), self.mirror.compiled());
         let conditions = Conditions {
-            quiet: self.command.quiet_ms.map_or(QUIET, Duration::from_millis),
+            quiet: self
+                .command
+                .quiet_ms
+                .map_or(QUIET_TIME_DEFAULT, Duration::from_millis),
             fence,
             now: shard.clock.wall(),
         };
@@ -148,7 +151,7 @@ impl CommandHandler<'_> {
             )));
         }
         let source = self.mirror.source().map_err(MirrorError::Conflict)?;
-        within(SOURCE_TIME, fences::prepare(&source, fence, topics))
+        with_timeout(SOURCE_TIME, fences::prepare(&source, fence, topics))
             .await
             .map(drop)
             .map_err(MirrorError::Source)
@@ -190,8 +193,7 @@ impl CommandHandler<'_> {
     /// Names the missing records in a dry run, and refuses to fence a source in use without an explicit order.
     async fn check_force(&mut self, topics: &[LinkedTopic]) -> Result<(), MirrorError> {
         let (source_ends, uncopied) = join(self.source_ends(topics), self.uncopied_topics()).await;
-        let reports =
-            reports::gather(self.mirror, &fences::names(topics), ReportKind::Current).await;
+        let reports = reports::gather(self.mirror, &topic_names(topics), ReportKind::Current).await;
         let now = self.mirror.shard().clock.wall();
         let mut missing = Vec::from_iter(
             uncopied
@@ -230,7 +232,7 @@ impl CommandHandler<'_> {
             // The source answers, so its last changes of ACLs and offsets need not be lost. A failure stops nothing.
             let (_rules, _groups) = join(
                 rules::copy_now(self.mirror),
-                reports::gather(self.mirror, &fences::names(topics), ReportKind::FreshGroups),
+                reports::gather(self.mirror, &topic_names(topics), ReportKind::FreshGroups),
             )
             .await;
         }
@@ -247,9 +249,9 @@ impl CommandHandler<'_> {
         let Some(source) = source else {
             return Vec::new();
         };
-        let all = within(SOURCE_TIME, source.layout(None))
+        let all = with_timeout(SOURCE_TIME, source.metadata(None))
             .await
-            .map(|layout| layout.topics)
+            .map(|metadata| metadata.topics)
             .unwrap_or_default();
         let image = self.mirror.shard().image();
         let compiled = self.mirror.compiled();
@@ -265,10 +267,10 @@ impl CommandHandler<'_> {
         };
         let mut ends = BTreeMap::new();
         let asking = async {
-            let layout = source.layout(Some(&fences::names(topics))).await.ok()?;
+            let metadata = source.metadata(Some(&topic_names(topics))).await.ok()?;
             let mut by_leader = BTreeMap::<_, Vec<_>>::new();
             for linked in topics {
-                let Some(Ok(found)) = layout.topics.get(&linked.name()) else {
+                let Some(Ok(found)) = metadata.topics.get(&linked.name()) else {
                     continue;
                 };
                 // A topic that was created again is never fenced.

@@ -9,14 +9,14 @@ use klamm_metadata::{
     MirrorPhase, Refusal,
 };
 use klamm_mirror::acls::AclEntry;
-use klamm_mirror::promotion::all_replicas_answer;
+use klamm_mirror::promotion::check_all_replicas_answer;
 use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
 use klamm_model::{Offset, Term};
 
 use super::{CommandHandler, SOURCE_TIME, conflict};
-use crate::mirrors::phases::{adopted, commit_at_source};
-use crate::mirrors::{Mirror, MirrorError, fences, reports, within};
+use crate::mirrors::phases::{adopt_topic, revert_group};
+use crate::mirrors::{Mirror, MirrorError, fences, reports, topic_names, with_timeout};
 
 impl CommandHandler<'_> {
     pub(super) async fn revert(&mut self) -> Result<(), MirrorError> {
@@ -32,7 +32,7 @@ impl CommandHandler<'_> {
                 .command
                 .groups
                 .iter()
-                .map(|group| commit_at_source(self.mirror, group));
+                .map(|group| revert_group(self.mirror, group));
             return futures_util::future::join_all(each)
                 .await
                 .into_iter()
@@ -51,10 +51,10 @@ impl CommandHandler<'_> {
         if !mirrors.is_empty() {
             self.change.notes.push(format!(
                 "there is nothing to revert in topics that are not promoted: {}",
-                some_of(fences::names(&mirrors))
+                some_of(topic_names(&mirrors))
             ));
         }
-        self.change.topics = fences::names(&topics);
+        self.change.topics = topic_names(&topics);
         if let Some(busy) = topics.iter().find(|one| {
             one.link.phase.holds_writes() && one.link.phase != MirrorPhase::Reverting
                 || one.link.phase == MirrorPhase::Saving
@@ -70,11 +70,11 @@ impl CommandHandler<'_> {
         }
         let source = self.mirror.source().map_err(MirrorError::Conflict)?;
         let checking = async {
-            fences::leaders(&source, &topics)
+            fences::check_partitions(&source, &topics)
                 .await
                 .and(fences::settings(&source, None, &topics).await)
         };
-        let settings = within(SOURCE_TIME * 2, checking)
+        let settings = with_timeout(SOURCE_TIME * 2, checking)
             .await
             .map_err(MirrorError::Source)?;
         if let Some(switched) = topics
@@ -96,7 +96,7 @@ impl CommandHandler<'_> {
         }
         let reports = reports::gather(self.mirror, &self.change.topics, ReportKind::Current).await;
         for one in &topics {
-            all_replicas_answer(&one.topic, &reports)
+            check_all_replicas_answer(&one.topic, &reports)
                 .map_err(|delay| MirrorError::Conflict(delay.to_string()))?;
         }
         let translates = self.command.translate;
@@ -123,7 +123,7 @@ impl CommandHandler<'_> {
             mirror.shard().image(),
             mirror.source().map_err(MirrorError::Conflict)?,
         );
-        let settings = within(SOURCE_TIME * 2, source.settings(None, names))
+        let settings = with_timeout(SOURCE_TIME * 2, source.settings(None, names))
             .await
             .map_err(MirrorError::Source)?;
         let (operation, mut changes) = (entropy::seed(), Vec::new());
@@ -169,12 +169,12 @@ impl CommandHandler<'_> {
                     (MirrorPhase::Promoted, _)
                     | (MirrorPhase::Following | MirrorPhase::Stopped, true),
                 ) => {
-                    if settings.are_of_klamm()
+                    if settings.is_klamm()
                         && link.is_none_or(|link| link.phase == MirrorPhase::Promoted)
                     {
                         taken_over.insert(name.clone());
                     }
-                    changes.push(adopted(mirror, &image, topic, |link| {
+                    changes.push(adopt_topic(mirror, &image, topic, |link| {
                         (link.phase, link.operation) = (MirrorPhase::Saving, operation)
                     }));
                 }
@@ -233,7 +233,7 @@ fn become_standby(
             shared.push(entry);
         }
     }
-    let edited = mirror.edited(decider, |definition| {
+    let edited = mirror.decide_edit(decider, |definition| {
         definition.is_standby |= !topics.is_empty();
         definition.copied_acls.extend(shared);
     });

@@ -11,8 +11,8 @@ use klamm_mirror::some_of;
 use klamm_source::{SizeLimits, Source, SourceError};
 
 use super::{CommandHandler, SOURCE_TIME};
-use crate::mirrors::phases::settle_fence;
-use crate::mirrors::{LinkedTopic, MirrorError, fences, within};
+use crate::mirrors::phases::set_fence_state;
+use crate::mirrors::{LinkedTopic, MirrorError, fences, with_timeout};
 
 impl CommandHandler<'_> {
     pub(super) async fn unfence(&mut self) -> Result<(), MirrorError> {
@@ -29,7 +29,7 @@ impl CommandHandler<'_> {
         // 1. Without the source: give up promotions, and cancel the fences that wait for it to answer.
         let pending =
             self.topics_where(|link| link.phase == MirrorPhase::Promoting || is_pending(link))?;
-        let cancelled = context.relink(&pending, |_, link| {
+        let cancelled = context.update_links(&pending, |_, link| {
             if link.phase == MirrorPhase::Promoting {
                 link.phase = MirrorPhase::Following;
                 link.note = "promote has failed: `unfence` has cancelled it".to_owned();
@@ -54,14 +54,18 @@ impl CommandHandler<'_> {
                 .map_err(|error| fences::step_error(&error))?;
             Ok::<_, StepError>(changing)
         };
-        let _changing = within(SOURCE_TIME * 3, lifting).await.map_err(|reason| {
-            MirrorError::Source(format!(
-                "the source may still be fenced, so run the command again: {reason}"
-            ))
-        })?;
+        let _changing = with_timeout(SOURCE_TIME * 3, lifting)
+            .await
+            .map_err(|reason| {
+                MirrorError::Source(format!(
+                    "the source may still be fenced, so run the command again: {reason}"
+                ))
+            })?;
         // 3. The links of topics that follow are left to the step that lifts a failed promotion's fence.
         let lifted = self.topics_where(wants_fence)?;
-        context.relink(&lifted, |_, link| drop_fence(link)).await?;
+        context
+            .update_links(&lifted, |_, link| drop_fence(link))
+            .await?;
         self.mirror
             .edit(|definition| {
                 definition
@@ -157,5 +161,5 @@ fn is_pending(link: &MirrorLink) -> bool {
 
 fn drop_fence(link: &mut MirrorLink) {
     link.fence = Fence::None;
-    settle_fence(link, FenceState::Absent);
+    set_fence_state(link, FenceState::Absent);
 }

@@ -133,7 +133,7 @@ impl Round<'_> {
                 new.iter().any(|(topic, _)| topic.name == *name)
                     && decision.reply.iter().all(|(refused, _)| refused != name)
             };
-            let edited = self.mirror.edited(decider, |definition| {
+            let edited = self.mirror.decide_edit(decider, |definition| {
                 definition.resynced.retain(|name, _| !is_created(name))
             })?;
             decision.records.extend(edited.records);
@@ -214,7 +214,7 @@ impl Round<'_> {
         if start == Offset::ZERO || start >= end {
             return Ok(start);
         }
-        let found = self.source.read(key, start, 1, false).await?.found;
+        let found = self.source.read(key, start, 1, false).await?.parsed;
         match found.batches.first() {
             Some(first) => Ok(first.base_offset().min(start)),
             // The fetcher reports the damage.

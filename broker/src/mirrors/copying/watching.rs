@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_data_plane::opening::topic_config;
 use klamm_metadata::{Fence, MirrorPhase};
-use klamm_mirror::promotion::leaders;
+use klamm_mirror::promotion::leader_reports;
 use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_source::{Landmark, PartitionKey, Source};
@@ -134,7 +134,7 @@ impl Round<'_> {
         )
         .await;
         let complete_at = |one: &LinkedTopic| {
-            let all = leaders(&one.topic, &reports).ok()?;
+            let all = leader_reports(&one.topic, &reports).ok()?;
             let oldest = all
                 .iter()
                 .map(|report| report.complete_at.filter(|_| report.problem.is_none()))
@@ -143,7 +143,7 @@ impl Round<'_> {
             oldest.filter(|at| !one.link.accepts_gap || *at > one.link.deadline.millis())
         };
         topics.retain(|one| complete_at(one).is_some_and(|at| is_due(one, at)));
-        let noted = self.mirror.context.relink(&topics, |one, link| {
+        let noted = self.mirror.context.update_links(&topics, |one, link| {
             (link.complete_at, link.accepts_gap) =
                 (complete_at(one).map_or(link.complete_at, Timestamp), false);
         });

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use klamm_metadata::Fence;
 use klamm_mirror::comparison::{have_same_records, records_of};
-use klamm_mirror::following::are_same;
+use klamm_mirror::following::is_same_batch;
 use klamm_mirror::translation::{Anchor, Translation};
 use klamm_model::record_batch::TimestampType;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
@@ -97,7 +97,7 @@ impl Export<'_> {
         // Following compares in the same way. A translated batch has the same records, but would stop it.
         if ours
             .zip(theirs)
-            .is_some_and(|(ours, theirs)| are_same(ours.header(), theirs.header(), false))
+            .is_some_and(|(ours, theirs)| is_same_batch(ours.header(), theirs.header(), false))
         {
             return Ok(added.end);
         }
@@ -202,7 +202,7 @@ impl Export<'_> {
         let (newest, earlier) = batches.split_last().expect("a run has a batch");
         match self
             .source
-            .produce_run(&self.led.key, earlier, newest)
+            .produce_pipelined(&self.led.key, earlier, newest)
             .await
         {
             Ok(appended) if appended.base_offset == Some(last.start) => Ok(last.end),

@@ -2,7 +2,7 @@
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;
-use klamm_mirror::following::are_same;
+use klamm_mirror::following::is_same_batch;
 use klamm_model::{Offset, PartitionIndex};
 use klamm_source::Landmark;
 
@@ -40,11 +40,11 @@ impl Export<'_> {
     /// The end of the last batch that both sides have, before any on which they disagree.
     async fn common_end(&self) -> Result<Offset, CopyError> {
         let (key, partition) = (&self.led.key, &self.led.partition);
-        let layout = self
+        let metadata = self
             .source
-            .layout(Some(std::slice::from_ref(&key.0)))
+            .metadata(Some(std::slice::from_ref(&key.0)))
             .await?;
-        if let Some(Ok(topic)) = layout.topics.get(&key.0)
+        if let Some(Ok(topic)) = metadata.topics.get(&key.0)
             && usize::try_from(key.1).is_ok_and(|index| index >= topic.leaders.len())
         {
             // The source lacks the whole partition.
@@ -78,7 +78,7 @@ impl Export<'_> {
         while let Some(pair) = here.next_pair(&mut there).await.map_err(CopyError::local)? {
             match pair {
                 [Some(ours), Some(theirs)]
-                    if are_same(ours.header(), theirs.header(), is_compacted) =>
+                    if is_same_batch(ours.header(), theirs.header(), is_compacted) =>
                 {
                     common = ours.next_offset()
                 }

@@ -3,14 +3,14 @@
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_source::Source;
 
-use super::{confirm_at_all_brokers, names};
-use crate::mirrors::{LinkedTopic, Mirror, MirrorError};
+use super::confirm_at_all_brokers;
+use crate::mirrors::{LinkedTopic, Mirror, MirrorError, topic_names};
 
 /// How long after its deadline the request of a failed promotion may still reach the source.
 const LATE_FENCE_MS: i64 = 2 * 60 * 1_000;
 
 /// `is_fenced` says whether the source has just shown a topic's fence of this kind.
-pub(in crate::mirrors) async fn compare(
+pub(in crate::mirrors) async fn reconcile(
     mirror: &Mirror,
     source: &Source,
     fence: Fence,
@@ -49,12 +49,12 @@ pub(in crate::mirrors) async fn compare(
     if is_confirmed(&late, FenceState::Set).await {
         // This starts the step that lifts it.
         context
-            .relink(&late, |_, link| link.fence_state = FenceState::Unknown)
+            .update_links(&late, |_, link| link.fence_state = FenceState::Unknown)
             .await?;
     }
     if is_confirmed(&lifted, FenceState::Absent).await {
-        source.remove_size_backups(&names(&lifted)).await?;
-        let noted = context.relink(&lifted, |_, link| {
+        source.remove_size_backups(&topic_names(&lifted)).await?;
+        let noted = context.update_links(&lifted, |_, link| {
             link.fence = Fence::None;
             link.fence_state = FenceState::Absent;
         });

@@ -13,7 +13,7 @@ use klamm_source::{
 use super::partition::FollowedPartition;
 use super::{FetchMode, FetcherKey, Inbox, hand_to_fetcher};
 use crate::mirrors::leading::{CopyError, StallCause};
-use crate::mirrors::{Mirror, pause};
+use crate::mirrors::{Mirror, wait_for_wakeup};
 
 /// How long the source waits for records: 1 ms for two partitions, within these bounds. A partition that joins
 /// the connection waits as long.
@@ -125,12 +125,12 @@ impl Fetcher {
             if !self.followed.is_empty() || !is_current || clock.now() >= deadline {
                 return !self.followed.is_empty();
             }
-            pause(&self.inbox.filled, LINGER_TIME).await;
+            wait_for_wakeup(&self.inbox.filled, LINGER_TIME).await;
         }
     }
 
     fn give_up(&self, followed: &FollowedPartition, error: CopyError) {
-        self.source.forget(&followed.led.key.0);
+        self.source.invalidate_routes(&followed.led.key.0);
         followed.led.release(&self.mirror, Some(error));
     }
 
@@ -155,7 +155,7 @@ impl Fetcher {
             // Kafka reads only the first of the partitions from its tiered store, so the order must be ours.
             FetchMode::Backlog => connection.fetch(&order).await,
             FetchMode::Live | FetchMode::Idle => {
-                connection.fetch_in(&mut self.session, &order).await
+                connection.fetch_in_session(&mut self.session, &order).await
             }
         };
         let elapsed = clock.now().since(asked_at);
@@ -163,7 +163,7 @@ impl Fetcher {
             self.halvings += 2;
         }
         let reply = reply?;
-        if reply.is_withheld() {
+        if reply.is_throttled() {
             self.halvings += u32::from(order.bytes > 1);
             self.followed
                 .iter()
@@ -289,7 +289,7 @@ impl Fetcher {
                         .await
                 }
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => followed
-                    .look_around(&self.source, &tail)
+                    .handle_out_of_range(&self.source, &tail)
                     .await
                     .map(|()| 0.0),
                 Err(error) => Err(error.into()),

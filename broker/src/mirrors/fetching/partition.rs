@@ -175,7 +175,7 @@ impl FollowedPartition {
     }
 
     /// Finds out why the source does not have the offset.
-    pub(super) async fn look_around(
+    pub(super) async fn handle_out_of_range(
         &mut self,
         source: &Source,
         tail: &Tail,
@@ -210,7 +210,7 @@ impl FollowedPartition {
         tail: &Tail,
         fetched: FetchedPartition,
     ) -> Result<f64, CopyError> {
-        let (clock, found) = (mirror.shard().clock, fetched.found);
+        let (clock, found) = (mirror.shard().clock, fetched.parsed);
         let next = tail.continuation(
             found.batches,
             fetched.high_watermark.map_or(-1, Offset::get),

@@ -61,9 +61,9 @@ pub(super) async fn decide(
             here: &here,
             failing: answer.map_or(&none_failing, |answer| answer.failing),
             last_change: last_change(mirror, id),
-            is_resting_on_standby: is_resting_on_standby(mirror, id),
+            is_idle_on_standby: is_idle_on_standby(mirror, id),
         };
-        let handover = match (group.decide_alone(trigger), source) {
+        let handover = match (group.decide_without_source(trigger), source) {
             (Some(alone), _) if alone.home == Some(GroupHome::Here) || !alone.commit.is_empty() => {
                 alone
             }
@@ -176,12 +176,12 @@ fn last_change(mirror: &Mirror, id: &str) -> LastChange {
         .unwrap_or(assumed)
 }
 
-fn is_resting_on_standby(mirror: &Mirror, id: &str) -> bool {
+fn is_idle_on_standby(mirror: &Mirror, id: &str) -> bool {
     let known = mirror.groups.known.borrow();
     mirror.compiled().definition.is_standby
         && known
             .get(id)
-            .is_some_and(|known| known.history.is_resting(known.asked_at))
+            .is_some_and(|known| known.history.is_idle(known.asked_at))
 }
 
 fn note_decision(

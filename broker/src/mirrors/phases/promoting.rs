@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
-use klamm_mirror::promotion::{StepError, check_no_tiny_batches, drained, forced, leaders, sealed};
+use klamm_mirror::promotion::{
+    StepError, check_no_forwarded_writes, check_no_tiny_batches, end_offsets_if_caught_up,
+    end_offsets_if_no_open_transactions, leader_reports,
+};
 use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, Timestamp};
 
-use super::{REVERT, Step, settle_fence};
-use crate::mirrors::{LinkedTopic, fences, rules};
+use super::{REVERT, Step, set_fence_state};
+use crate::mirrors::{LinkedTopic, fences, rules, topic_names};
 
 /// How long a broker may take to append a batch that it has accepted before it knew the fence.
 const APPEND_TIME: Duration = Duration::from_millis(100);
@@ -34,11 +37,17 @@ impl Step<'_> {
             // 2. Forwarded writes would be refused by the fence. Wait for them, then set it.
             let reports = self.reports(ReportKind::Current).await;
             for linked in self.topics {
-                drained(&linked.topic, &reports)?;
+                check_no_forwarded_writes(&linked.topic, &reports)?;
             }
             self.set_fence().await?;
             self.at_source(async |source| {
-                fences::confirm(source, &shard.cluster_id(), self.topics, FenceState::Set).await
+                fences::confirm_at_leaders(
+                    source,
+                    &shard.cluster_id(),
+                    self.topics,
+                    FenceState::Set,
+                )
+                .await
             })
             .await?;
             // 3. A broker may still append a batch that it has accepted before the fence.
@@ -67,16 +76,17 @@ impl Step<'_> {
                     &reports,
                 )?;
             }
-            ends.push(sealed(&linked.topic, fence, &reports)?);
+            ends.push(end_offsets_if_caught_up(&linked.topic, fence, &reports)?);
         }
         // 5. Meanwhile, somebody may have added a partition or lifted the fence.
         let confirmed = self.at_source(async |source| {
-            fences::confirm(source, &shard.cluster_id(), self.topics, FenceState::Set).await
+            fences::confirm_at_leaders(source, &shard.cluster_id(), self.topics, FenceState::Set)
+                .await
         });
         confirmed.await?;
         let mut ends = ends.iter();
         let now = shard.clock.wall();
-        self.relink(|_, link| {
+        self.update_links(|_, link| {
             promote(link, ends.next().expect("each topic has its ends"));
             link.complete_at = now;
             link.fence_state = if fence == Fence::None {
@@ -103,7 +113,7 @@ impl Step<'_> {
         let mut sizes = self
             .at_source(async |source| fences::prepare(source, fence, topics).await)
             .await?;
-        let recorded = self.mirror.context.relink(topics, |one, link| {
+        let recorded = self.mirror.context.update_links(topics, |one, link| {
             link.fence_state = FenceState::Unknown;
             link.size_before = sizes.remove(&one.name()).flatten();
         });
@@ -116,12 +126,15 @@ impl Step<'_> {
         let ready: Vec<_> = self
             .topics
             .iter()
-            .filter(|one| forced(&one.topic, &reports).is_ok())
+            .filter(|one| end_offsets_if_no_open_transactions(&one.topic, &reports).is_ok())
             .cloned()
             .collect();
-        let promoted = self.mirror.context.relink(&ready, |one, link| {
-            promote(link, &forced(&one.topic, &reports).unwrap_or_default());
-            let known = leaders(&one.topic, &reports)
+        let promoted = self.mirror.context.update_links(&ready, |one, link| {
+            promote(
+                link,
+                &end_offsets_if_no_open_transactions(&one.topic, &reports).unwrap_or_default(),
+            );
+            let known = leader_reports(&one.topic, &reports)
                 .unwrap_or_default()
                 .into_iter()
                 .map(|report| report.complete_at)
@@ -139,18 +152,18 @@ impl Step<'_> {
         }
         self.topics
             .iter()
-            .try_for_each(|one| forced(&one.topic, &reports).map(drop))
+            .try_for_each(|one| end_offsets_if_no_open_transactions(&one.topic, &reports).map(drop))
     }
 
     /// Fences a source that could not be asked at the promotion.
     pub(super) async fn fence_later(&self) -> Result<(), StepError> {
-        let names = fences::names(self.topics);
-        let (mut settings, mut layout) = self
+        let names = topic_names(self.topics);
+        let (mut settings, mut metadata) = self
             .at_source(async |source| {
                 let both = async {
                     Ok((
                         source.settings(None, &names).await?,
-                        source.layout(Some(&names)).await?,
+                        source.metadata(Some(&names)).await?,
                     ))
                 };
                 both.await.map_err(|error| fences::step_error(&error))
@@ -164,7 +177,7 @@ impl Step<'_> {
             let known_id = linked.link.source_id;
             match settings
                 .remove(&linked.name())
-                .zip(layout.topics.remove(&linked.name()))
+                .zip(metadata.topics.remove(&linked.name()))
             {
                 // A topic of the same name may be another one by now.
                 Some((Ok(settings), Ok(topic)))
@@ -180,9 +193,9 @@ impl Step<'_> {
             }
         }
         if !others.is_empty() {
-            let forgotten = self.mirror.context.relink(&others, |_, link| {
+            let forgotten = self.mirror.context.update_links(&others, |_, link| {
                 link.fence = Fence::None;
-                settle_fence(link, FenceState::Absent);
+                set_fence_state(link, FenceState::Absent);
             });
             return Ok(forgotten.await?);
         }
@@ -211,7 +224,7 @@ impl Step<'_> {
                 })
                 .await?;
             recorded
-                .relink(|_, link| settle_fence(link, FenceState::Set))
+                .update_links(|_, link| set_fence_state(link, FenceState::Set))
                 .await?;
             recorded.log("the source is fenced");
             return Ok(());

@@ -9,7 +9,7 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::controller::{DeletionRights, TopicRef};
 use klamm_metadata::{Fence, FenceState, GroupHome, MirrorPhase, ResourceKind};
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
-use klamm_mirror::promotion::{QUIET, StepError, closed, left_to_export};
+use klamm_mirror::promotion::{QUIET_TIME_DEFAULT, StepError, closed, offsets_left_to_export};
 use klamm_mirror::report::{GroupOffsets, Question, ReportKind, Reports};
 use klamm_mirror::some_of;
 use klamm_model::{PartitionIndex, Timestamp};
@@ -17,7 +17,7 @@ use klamm_protocol::ErrorCode;
 use klamm_source::{Landmark, Source, SourceError};
 
 use super::{PAUSES, SOURCE_TIME, Step};
-use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports};
+use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports, topic_names};
 
 /// Producers are held back once so few offsets are left to copy.
 const LEFT_MAX: i64 = 5_000;
@@ -36,7 +36,7 @@ impl Step<'_> {
             let noted = self
                 .mirror
                 .context
-                .relink(&fenced, |_, link| link.fence_state = FenceState::Unknown);
+                .update_links(&fenced, |_, link| link.fence_state = FenceState::Unknown);
             return Ok(noted.await?);
         }
         let topics = &self.topics_where(|link| link.fence_state == FenceState::Unknown);
@@ -47,7 +47,7 @@ impl Step<'_> {
         let mut left: Vec<_> = self
             .topics
             .iter()
-            .map(|one| left_to_export(&one.topic, &reports))
+            .map(|one| offsets_left_to_export(&one.topic, &reports))
             .collect();
         left.sort_by_key(|left| !matches!(left, Err(StepError::Abort(_))));
         let left = left.into_iter().sum::<Result<i64, _>>()?;
@@ -55,8 +55,10 @@ impl Step<'_> {
             return Err(StepError::Retry("records are being copied".to_owned()));
         }
         let deadline = Timestamp(self.mirror.shard().clock.wall().millis() + HOLD_MS);
-        self.relink(|_, link| (link.phase, link.deadline) = (MirrorPhase::Reverting, deadline))
-            .await
+        self.update_links(|_, link| {
+            (link.phase, link.deadline) = (MirrorPhase::Reverting, deadline)
+        })
+        .await
     }
 
     /// Whether the records in these reports reach the source in a small part of the time that producers may wait.
@@ -80,7 +82,7 @@ impl Step<'_> {
         self.topics
             .iter()
             .try_for_each(|one| closed(&one.topic, true, &reports).map(drop))?;
-        let mut groups = groups_of(self.mirror, &fences::names(self.topics))
+        let mut groups = groups_of(self.mirror, &topic_names(self.topics))
             .await
             .map_err(StepError::Retry)?;
         // Those that have never moved have their newest offsets at the source.
@@ -117,7 +119,7 @@ impl Step<'_> {
             );
         }
         let now = self.mirror.shard().clock.wall();
-        self.relink(|_, link| {
+        self.update_links(|_, link| {
             link.phase = if link.translates {
                 MirrorPhase::Stopped
             } else {
@@ -151,7 +153,7 @@ impl Step<'_> {
         // The revert's own last batches may still be on their way.
         tokio::time::sleep(EXPORT_END_TIME).await;
         let ends_before = self.at_source(ends).await?;
-        tokio::time::sleep(QUIET).await;
+        tokio::time::sleep(QUIET_TIME_DEFAULT).await;
         let ends_after = self.at_source(ends).await?;
         let mut used = BTreeSet::new();
         for (at, (topic, index)) in keys.iter().enumerate() {
@@ -170,7 +172,7 @@ impl Step<'_> {
                 })
                 .cloned(),
         );
-        let opened = self.mirror.context.relink(&used, |_, link| {
+        let opened = self.mirror.context.update_links(&used, |_, link| {
             link.fence = Fence::None;
             link.note
                 .push_str("; the source has producers, and stays open");
@@ -233,7 +235,9 @@ impl Step<'_> {
         let deleted = self.mirror.context.change(|decider| {
             let image = decider.image;
             decider
-                .replace_links(&Vec::from_iter(saved.iter().map(|one| one.changed(|_| ()))))
+                .replace_links(&Vec::from_iter(
+                    saved.iter().map(|one| one.link_change(|_| ())),
+                ))
                 .map(drop)?;
             let topics: Vec<_> = saved
                 .iter()
@@ -260,7 +264,7 @@ impl Step<'_> {
             });
             let mut decision = self
                 .mirror
-                .edited(decider, |definition| definition.resynced.extend(settings))?;
+                .decide_edit(decider, |definition| definition.resynced.extend(settings))?;
             decision.records.splice(..0, deletion.records);
             Ok(decision)
         });
@@ -328,7 +332,7 @@ async fn commit(source: &Source, offsets: &GroupOffsets) -> Result<(), SourceErr
 }
 
 /// Commits the offsets of a stopped group at the source, so that it can continue there.
-pub(in crate::mirrors) async fn commit_at_source(
+pub(in crate::mirrors) async fn revert_group(
     mirror: &Rc<Mirror>,
     group: &str,
 ) -> Result<(), String> {
@@ -339,7 +343,7 @@ pub(in crate::mirrors) async fn commit_at_source(
     let all: Vec<GroupOffsets> = reports::ask(
         mirror,
         coordinator,
-        Question::Offsets(fences::names(&topics)),
+        Question::Offsets(topic_names(&topics)),
         Duration::from_secs(2),
     )
     .await?;
@@ -374,6 +378,6 @@ pub(in crate::mirrors) async fn commit_at_source(
         // The revert has committed the translated offsets. Those here would skip records there.
         found.offsets.remove(&topic);
     }
-    crate::mirrors::within(SOURCE_TIME / 2, commit(&*mirror.source()?, &found)).await?;
+    crate::mirrors::with_timeout(SOURCE_TIME / 2, commit(&*mirror.source()?, &found)).await?;
     reports::record_home(mirror, group, Some(GroupHome::Source)).await
 }

@@ -32,7 +32,7 @@ fn is_asked(image: &MetadataImage, topic: &str, cluster_id: &str) -> bool {
 }
 
 /// The change that makes a topic of this cluster follow a mirror's source soon.
-pub(in crate::mirrors) fn adopted(
+pub(in crate::mirrors) fn adopt_topic(
     mirror: &Mirror,
     image: &MetadataImage,
     topic: &TopicImage,
@@ -94,13 +94,13 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
         };
         let changes: Vec<_> = asked(decider.image)
             .iter()
-            .map(|topic| adopted(mirror, decider.image, topic, yielding))
+            .map(|topic| adopt_topic(mirror, decider.image, topic, yielding))
             .collect();
         let image = decider.image;
         let mut decision = decider.replace_links(&changes)?;
         decision.records.extend(
             mirror
-                .edited(decider, |definition| {
+                .decide_edit(decider, |definition| {
                     definition.is_standby = true;
                     // The source has copied these topics again, without the fences of a failover.
                     for topic in asked(image) {
@@ -138,8 +138,9 @@ impl Step<'_> {
             } else {
                 self.topics.to_vec()
             };
-            let Decision { mut records, reply } = decider
-                .replace_links(&Vec::from_iter(topics.iter().map(|one| one.changed(&edit))))?;
+            let Decision { mut records, reply } = decider.replace_links(&Vec::from_iter(
+                topics.iter().map(|one| one.link_change(&edit)),
+            ))?;
             records.extend(topics.iter().filter(|_| !is_withdrawn).map(|one| {
                 MetadataRecord::Config {
                     resource: ConfigResource::new(ResourceKind::Topic, one.topic.name.as_str()),
@@ -180,7 +181,7 @@ impl Step<'_> {
         rules::copy_now(self.mirror)
             .await
             .map_err(StepError::Retry)?;
-        self.relink(|_, link| link.phase = MirrorPhase::Yielded)
+        self.update_links(|_, link| link.phase = MirrorPhase::Yielded)
             .await
     }
 

@@ -78,7 +78,7 @@ pub(super) async fn copy(
     };
     let Some(listed) = listed else { return Ok(()) };
     let all = BTreeSet::from_iter(&listed);
-    fences::compare(mirror, source, Fence::Acl, &topics, |topic| {
+    fences::reconcile(mirror, source, Fence::Acl, &topics, |topic| {
         all.contains(&AclEntry::fence(topic))
     })
     .await?;
@@ -95,7 +95,7 @@ pub(super) async fn copy(
         let image = decider.image;
         let removed = mirror.rules.removed_acls.borrow();
         let mut changes = AclChanges::default();
-        let edited = mirror.edited(decider, |definition| {
+        let edited = mirror.decide_edit(decider, |definition| {
             let mut scope = AclScope::new(
                 image,
                 &mirror.name,

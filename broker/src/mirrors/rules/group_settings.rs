@@ -63,7 +63,7 @@ pub(super) async fn copy(
         noted.retain(|_, settings| !settings.is_empty());
         records.extend(
             mirror
-                .edited(decider, |definition| definition.group_settings = noted)?
+                .decide_edit(decider, |definition| definition.group_settings = noted)?
                 .records,
         );
         Ok(Decision { records, reply: () })

@@ -90,7 +90,7 @@ impl Cluster {
         cluster
     }
 
-    fn relink(&mut self, edit: impl FnOnce(&mut MirrorLink)) {
+    fn update_links(&mut self, edit: impl FnOnce(&mut MirrorLink)) {
         let mut link = MirrorLink::clone(self.image.link_of("orders").unwrap());
         edit(&mut link);
         let id = self.image.topic("orders").unwrap().id;
@@ -183,7 +183,7 @@ fn only_the_mirrors_own_fence_is_left_out() {
     let fence = [AclEntry::fence("orders")];
     assert_eq!(Cluster::mirroring(".*").copy(&fence).len(), 1);
     let mut fencing = Cluster::mirroring(".*");
-    fencing.relink(|link| link.fence = klamm_metadata::Fence::Acl);
+    fencing.update_links(|link| link.fence = klamm_metadata::Fence::Acl);
     assert_eq!(fencing.copy(&fence).len(), 0);
 }
 
@@ -191,10 +191,10 @@ fn only_the_mirrors_own_fence_is_left_out() {
 fn a_former_primary_follows_the_removal_of_its_own_acls() {
     let both = "+topic:orders +group:billing";
     let mut west = Cluster::mirroring(".*");
-    west.relink(|link| link.phase = MirrorPhase::Yielding);
+    west.update_links(|link| link.phase = MirrorPhase::Yielding);
     west.change(both, |acl| MetadataRecord::Acl { acl });
     west.check(both, both);
-    west.relink(|link| link.phase = MirrorPhase::Following);
+    west.update_links(|link| link.phase = MirrorPhase::Following);
     west.check("", "");
 }
 
@@ -202,10 +202,10 @@ fn a_former_primary_follows_the_removal_of_its_own_acls() {
 fn a_promoted_topic_keeps_its_acls_and_a_revoked_one_does_not_return() {
     let mut cluster = Cluster::mirroring(".*");
     cluster.check("+topic:orders", "+topic:orders");
-    cluster.relink(|link| link.phase = MirrorPhase::Promoted);
+    cluster.update_links(|link| link.phase = MirrorPhase::Promoted);
     cluster.check("", "+topic:orders");
     cluster.change("+topic:orders", |acl| MetadataRecord::RemoveAcl { acl });
-    cluster.relink(|link| link.phase = MirrorPhase::Following);
+    cluster.update_links(|link| link.phase = MirrorPhase::Following);
     cluster.check("+topic:orders", "");
 }
 

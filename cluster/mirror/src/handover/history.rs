@@ -7,7 +7,7 @@ use klamm_model::Instant;
 
 use super::{Offsets, positions};
 
-const REST_TIME: Duration = Duration::from_secs(4);
+const IDLE_TIME: Duration = Duration::from_secs(4);
 
 /// Where the offsets of a group have last changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,9 +59,9 @@ impl History {
     }
 
     /// Whether the offsets have stayed the same on both sides, from one round of copying to the next.
-    pub fn is_resting(&self, now: Instant) -> bool {
+    pub fn is_idle(&self, now: Instant) -> bool {
         self.unchanged_since
-            .is_some_and(|since| now.since(since) >= REST_TIME)
+            .is_some_and(|since| now.since(since) >= IDLE_TIME)
     }
 
     /// Notes that the group has moved here.

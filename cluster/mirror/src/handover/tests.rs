@@ -39,7 +39,7 @@ struct Situation {
     image: MetadataImage,
     failing: PartitionSet,
     last_change: LastChange,
-    is_resting_on_standby: bool,
+    is_idle_on_standby: bool,
 }
 
 fn situation(phase: MirrorPhase, is_forced: bool) -> Situation {
@@ -47,7 +47,7 @@ fn situation(phase: MirrorPhase, is_forced: bool) -> Situation {
         image: image(phase, is_forced),
         failing: PartitionSet::new(),
         last_change: LastChange::Here,
-        is_resting_on_standby: false,
+        is_idle_on_standby: false,
     }
 }
 
@@ -60,7 +60,7 @@ fn check_in(
         mut image,
         failing,
         last_change,
-        is_resting_on_standby,
+        is_idle_on_standby,
     }: Situation,
     home: Option<GroupHome>,
     here: GroupSide,
@@ -80,11 +80,11 @@ fn check_in(
         id: "g",
         here: &here,
         failing: &failing,
-        is_resting_on_standby,
+        is_idle_on_standby,
         last_change,
     };
     let decided = group
-        .decide_alone(trigger)
+        .decide_without_source(trigger)
         .unwrap_or_else(|| group.decide(source.as_ref().ok_or("down"), trigger));
     let decided = group.fit_into_copy(
         decided,
@@ -247,7 +247,7 @@ fn a_group_that_rests_on_a_standby_returns_once_the_primary_has_its_offsets() {
     let check = |here| {
         check_in(
             Situation {
-                is_resting_on_standby: true,
+                is_idle_on_standby: true,
                 ..following()
             },
             Some(Here),

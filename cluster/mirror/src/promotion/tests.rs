@@ -16,7 +16,7 @@ fn topic() -> TopicImage {
 
 fn obstacles(fence: Fence, groups: &[&str], change: impl FnOnce(&mut PartitionReport)) -> String {
     let conditions = Conditions {
-        quiet: QUIET,
+        quiet: QUIET_TIME_DEFAULT,
         fence,
         now: Timestamp(60_000),
     };
@@ -63,7 +63,9 @@ fn a_topic_is_ready_once_it_has_caught_up_and_nobody_uses_the_source() {
 
 #[test]
 fn a_partition_is_sealed_when_a_majority_has_synced_the_sources_log_end() {
-    let check = |change: fn(&mut PartitionReport)| sealed(&topic(), Fence::Size, &reports(change));
+    let check = |change: fn(&mut PartitionReport)| {
+        end_offsets_if_caught_up(&topic(), Fence::Size, &reports(change))
+    };
     assert_eq!(check(|_| ()), Ok(vec![Offset::new(100)]));
     assert!(matches!(
         check(|one| one.committed = 99),
@@ -85,9 +87,9 @@ fn a_partition_is_sealed_when_a_majority_has_synced_the_sources_log_end() {
         check(|one| one.open_transactions = vec![4]),
         Err(StepError::Abort(_))
     ));
-    assert!(drained(&topic(), &reports(|one| one.forwarding = 1)).is_err());
+    assert!(check_no_forwarded_writes(&topic(), &reports(|one| one.forwarding = 1)).is_err());
     assert!(
-        forced(
+        end_offsets_if_no_open_transactions(
             &topic(),
             &reports(|one| (one.source_log_end, one.is_stopped) = (None, true))
         )

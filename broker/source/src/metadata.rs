@@ -21,7 +21,7 @@ pub(crate) type ByPartition<T> = BTreeMap<PartitionKey, Result<T, SourceError>>;
 
 /// The metadata of a source.
 #[derive(Debug)]
-pub struct Layout {
+pub struct SourceMetadata {
     /// The id of the cluster; empty if it has none.
     pub cluster_id: String,
     /// Its live brokers, by id.
@@ -121,15 +121,15 @@ impl SourceTopic {
 
 impl Source {
     /// Asks for the metadata of some topics, or of all that the user may see.
-    pub async fn layout(&self, topics: Option<&[String]>) -> Result<Layout, SourceError> {
-        self.layout_with(topics, false).await
+    pub async fn metadata(&self, topics: Option<&[String]>) -> Result<SourceMetadata, SourceError> {
+        self.request_metadata(topics, false).await
     }
 
-    pub(crate) async fn layout_with(
+    pub(crate) async fn request_metadata(
         &self,
         topics: Option<&[String]>,
         with_operations: bool,
-    ) -> Result<Layout, SourceError> {
+    ) -> Result<SourceMetadata, SourceError> {
         let response = self
             .call_any(|version| metadata_request(topics, version, with_operations))
             .await?;
@@ -160,7 +160,7 @@ impl Source {
                 *old = topic.clone();
             }
         }
-        Ok(Layout {
+        Ok(SourceMetadata {
             cluster_id: printable(response.cluster_id.as_deref().unwrap_or_default()),
             brokers,
             topics,
@@ -179,11 +179,11 @@ impl Source {
         }
         let unknown = Vec::from_iter(unknown);
         if !unknown.is_empty() {
-            let layout = self.layout(Some(&unknown)).await;
+            let metadata = self.metadata(Some(&unknown)).await;
             for name in unknown {
-                let found = layout.as_ref().map_err(Clone::clone);
-                let found = found.and_then(|layout| {
-                    layout
+                let found = metadata.as_ref().map_err(Clone::clone);
+                let found = found.and_then(|metadata| {
+                    metadata
                         .topics
                         .get(&name)
                         .cloned()
@@ -206,19 +206,19 @@ impl Source {
             };
             route
                 .map_err(|code| SourceError::Refused(code, None))
-                .inspect_err(|_| self.forget(name))
+                .inspect_err(|_| self.invalidate_routes(name))
         };
         partitions.iter().map(route).collect()
     }
 
     /// Makes the next request look for the leaders of a topic.
-    pub fn forget(&self, topic: &str) {
+    pub fn invalidate_routes(&self, topic: &str) {
         self.topics.borrow_mut().remove(topic);
     }
 
     /// Sends one request to each leader, and returns the result for each partition. `call` gets the positions
     /// and epochs of the leader's partitions.
-    pub(crate) async fn on_leaders<T>(
+    pub(crate) async fn call_leaders<T>(
         &self,
         partitions: &[PartitionKey],
         call: impl AsyncFn(&Address, &[(usize, LeaderEpoch)]) -> Result<ByPartition<T>, SourceError>,
@@ -248,7 +248,7 @@ impl Source {
                     .unwrap_or(Err(SourceError::incomplete())),
                 Err(error) => Err(error.clone()),
             };
-            result.inspect_err(|_| self.forget(&key.0))
+            result.inspect_err(|_| self.invalidate_routes(&key.0))
         });
         results.collect()
     }

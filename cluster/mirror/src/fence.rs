@@ -30,7 +30,7 @@ const BACKUP_PREFIX: &str = "2147483647:";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RecordedFence {
-    /// With the topic's own limit before it.
+    /// The size fence, with the limit to restore; `None` if the topic used the broker's default.
     Size(Option<String>),
     /// An ACL that denies Write.
     Acl,
@@ -53,7 +53,8 @@ pub fn is_size_fence(limit: &str) -> bool {
     matches!(limit.parse(), Ok(0 | MARKER_BYTES))
 }
 
-/// A value of [`BACKUP_SETTING`] with `limit` as its backup, and its other entries; `None` if it is empty.
+/// Replaces the backup in a value of [`BACKUP_SETTING`] with `limit`, and keeps the other entries. Returns `None`
+/// if no entry is left.
 pub fn with_backup(list: &str, limit: Option<&str>) -> Option<String> {
     let others = list
         .split(',')
@@ -69,7 +70,7 @@ impl SourceSettings {
         self.get(SIZE_SETTING).is_some_and(is_size_fence)
     }
 
-    /// The limit that fences this topic. Klamm does not apply it to markers, so nothing has to pass there.
+    /// The limit that fences this topic. A Klamm source exempts markers from the limit, so 0 is safe there.
     pub fn size_fence(&self) -> usize {
         if self.is_klamm() { 0 } else { MARKER_BYTES }
     }

@@ -1,5 +1,5 @@
-//! What an operator has to know before a forced promotion: which records are missing, and whether the source
-//! is still in use.
+//! Finds the facts that an operator needs before a forced promotion: which records are missing, and whether the
+//! source is still in use.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,8 @@ pub struct ForcedTopic<'a> {
 
     /// The reports of its leaders, made after the source was asked.
     pub reports: &'a Reports,
-    /// By topic and partition, the ends that the source has just named. Empty if it is lost.
+    /// The source's current high watermarks, by topic and partition. Partitions whose leaders do not answer are
+    /// missing.
     pub source_ends: &'a BTreeMap<(String, i32), i64>,
 }
 
@@ -27,21 +28,28 @@ impl ForcedTopic<'_> {
     /// Whether the source answers, and has producers or records that are not here.
     pub fn is_source_in_use(&self) -> bool {
         self.uncopied_partitions().next().is_some()
-            || self.topic.partition_indexes().any(|index| {
-                let Some(source_end) = self.source_end(index.0) else {
-                    return false;
-                };
-                self.leader(index.0).is_none_or(|report| {
-                    let has_producers = report
-                        .foreign
-                        .iter()
-                        .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET_TIME_DEFAULT);
-                    has_producers
-                        || report.is_stopped
-                        || source_end > report.end
-                        || !report.open_transactions.is_empty()
-                })
-            })
+            || self
+                .topic
+                .partition_indexes()
+                .any(|index| self.is_partition_in_use(index.0))
+    }
+
+    fn is_partition_in_use(&self, index: i32) -> bool {
+        let Some(source_end) = self.source_end(index) else {
+            return false;
+        };
+        let Some(report) = self.leader(index) else {
+            // The source answers, and no leader here can tell that it is unused.
+            return true;
+        };
+        let has_producers = report
+            .foreign
+            .iter()
+            .any(|(_, age_ms)| Duration::from_millis(*age_ms) < QUIET_TIME_DEFAULT);
+        has_producers
+            || report.is_stopped
+            || source_end > report.end
+            || !report.open_transactions.is_empty()
     }
 
     /// A sentence about each set of records that the topic lacks, or may lack.
@@ -50,51 +58,65 @@ impl ForcedTopic<'_> {
         let mut lines = Vec::from_iter(self.uncopied_partitions().map(|index| {
             format!("{name}-{index} exists only at the source, with all its records")
         }));
-        let mut unknown_since = None;
         for index in self.topic.partition_indexes().map(|index| index.0) {
-            let Some(report) = self.leader(index) else {
-                lines.push(format!(
-                    "{name}-{index} has no leader that knows what is missing"
-                ));
-                continue;
-            };
-            let source_end = self.source_end(index);
-            if let Some(end) = source_end
-                .or(report.source_end)
-                .filter(|end| *end > report.end)
-            {
-                lines.push(format!(
-                    "{name}-{index} lacks the offsets {} to {}",
-                    report.end,
-                    end - 1
-                ));
-            }
-            if report.is_stopped {
-                lines.push(format!(
-                    "{name}-{index} is stopped, so the source's earlier records may differ, too"
-                ));
-            }
-            if !report.open_transactions.is_empty() {
-                lines.push(format!(
-                    "{name}-{index} aborts the open transactions of these producers: {}",
-                    some_of(&report.open_transactions)
-                ));
-            }
-            if source_end.is_none() {
-                let complete_at = report.complete_at.unwrap_or(i64::MIN);
-                unknown_since = Some(complete_at.min(unknown_since.unwrap_or(i64::MAX)));
-            }
+            lines.extend(self.known_losses(index));
         }
-        lines.extend(unknown_since.map(|since| match since {
-            i64::MIN => format!(
+        lines.extend(self.possible_losses(now));
+        lines
+    }
+
+    fn known_losses(&self, index: i32) -> Vec<String> {
+        let name = &self.topic.name;
+        let mut lines = Vec::new();
+        let Some(report) = self.leader(index) else {
+            lines.push(format!(
+                "{name}-{index} has no leader that knows what is missing"
+            ));
+            return lines;
+        };
+        let source_end = self.source_end(index);
+        if let Some(end) = source_end
+            .or(report.source_end)
+            .filter(|end| *end > report.end)
+        {
+            lines.push(format!(
+                "{name}-{index} lacks the offsets {} to {}",
+                report.end,
+                end - 1
+            ));
+        }
+        if report.is_stopped {
+            lines.push(format!(
+                "{name}-{index} is stopped, so the source's earlier records may differ, too"
+            ));
+        }
+        if !report.open_transactions.is_empty() {
+            lines.push(format!(
+                "{name}-{index} aborts the open transactions of these producers: {}",
+                some_of(&report.open_transactions)
+            ));
+        }
+        lines
+    }
+
+    /// Estimates the loss by time, for the partitions whose leaders at the source do not answer.
+    fn possible_losses(&self, now: Timestamp) -> Option<String> {
+        let name = &self.topic.name;
+        let complete_times = self
+            .topic
+            .partition_indexes()
+            .filter(|index| self.source_end(index.0).is_none())
+            .filter_map(|index| self.leader(index.0))
+            .map(|report| report.complete_at);
+        Some(match complete_times.min()? {
+            None => format!(
                 "{name} may lack any number of records: its leaders have not seen it complete"
             ),
-            _ => format!(
+            Some(oldest) => format!(
                 "{name} may lack the records of the last {} s",
-                (now.millis() - since).max(0) / 1_000 + 1
+                (now.millis() - oldest).max(0) / 1_000 + 1
             ),
-        }));
-        lines
+        })
     }
 
     /// The partitions with records that the source has added, and the mirror has not found yet.

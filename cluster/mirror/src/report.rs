@@ -1,4 +1,7 @@
-//! What brokers ask each other about a mirror, and their answers. Both travel as JSON.
+//! The questions that brokers ask each other about a mirror, and their answers.
+//!
+//! Both travel as JSON between brokers of different versions, so serialized names and tuples must not change.
+//! Points in time are milliseconds since 1970.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +14,10 @@ use crate::handover::{OffsetKind, Offsets, PartitionSet};
 pub struct Query {
     /// The name of the mirror.
     pub mirror: String,
-    /// The metadata below this offset is applied before the answer.
+    /// The sender's metadata offset. The receiver applies the metadata up to here before it answers, so an answer
+    /// proves that the receiver knows the topics' current phases.
     pub applied: i64,
-    /// What is asked.
+    /// The question.
     pub subject: Question,
 }
 
@@ -22,30 +26,31 @@ pub struct Query {
 pub enum Question {
     /// A [`BrokerReport`] on these topics, or on all if there are none.
     Report(Vec<String>, ReportKind),
-    /// The controller records whether a group runs here; `None` forgets it. The answer is the offset of the
-    /// metadata after that.
+    /// Asks the controller to record a group's home: `Some(true)` is this cluster, `Some(false)` the source, and
+    /// `None` forgets the group. The answer is the metadata offset after the change.
     Home(String, Option<bool>),
-    /// The coordinator moves a group here, whatever runs at the source.
+    /// Asks the coordinator to move a group here, even if it has members at the source.
     Take(String),
-    /// The [`GroupOffsets`] of the groups that are coordinated there and read one of these topics.
+    /// Asks for the [`GroupOffsets`] of the receiver's groups that read one of these topics.
     Offsets(Vec<String>),
-    /// A leader maps offsets of its partition to those that `revert --translate` has given the records.
+    /// Asks the leader of this topic and partition for the offsets that `revert --translate` has given the records
+    /// at the source.
     Translate(String, i32, Vec<i64>),
-    /// The [`PartitionSet`] of those that are led there, and are failing or stopped.
+    /// Asks for the [`PartitionSet`] of the failing or stopped partitions that the receiver leads.
     Failing,
 }
 
-/// What a broker does for a report.
+/// The work that a broker does before it reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReportKind {
-    /// Nothing.
+    /// The broker only reports its current state.
     #[serde(rename = "Known")]
     Current,
-    /// It asks the source about its groups.
+    /// The broker first reads its groups from the source again.
     #[serde(rename = "Groups")]
     FreshGroups,
-    /// It syncs its replicas. Leaders ask for the source's log end or, in a forced promotion, abort open
-    /// transactions.
+    /// The broker prepares the end of a phase by starting to sync its replicas. In a planned promotion, leaders
+    /// also look up the source's log end. In a forced one, they abort open transactions.
     #[serde(rename = "Seal")]
     FinalEnds,
 }
@@ -54,7 +59,7 @@ pub enum ReportKind {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BrokerReport {
-    /// The time on its clock.
+    /// The time on the broker's clock.
     pub now: i64,
     /// The partitions that it leads.
     pub partitions: Vec<PartitionReport>,
@@ -64,7 +69,7 @@ pub struct BrokerReport {
     pub groups: Vec<GroupReport>,
     /// Why its list of groups may be incomplete.
     pub groups_problem: Option<String>,
-    /// What the controller cannot copy.
+    /// The topics, settings and ACLs that cannot be copied, with the reasons. Only the controller reports them.
     pub problems: Vec<String>,
     /// How many records the source has after the promotion of each topic, if this is the controller.
     pub late_records: BTreeMap<String, i64>,
@@ -73,13 +78,16 @@ pub struct BrokerReport {
 impl BrokerReport {
     /// Converts all times to another clock, which shows `now`. The clocks of brokers may differ.
     pub fn on_clock(mut self, now: i64) -> Self {
-        let of_partitions = self.partitions.iter_mut().map(|one| &mut one.complete_at);
-        let of_groups = self
+        let partition_times = self
+            .partitions
+            .iter_mut()
+            .map(|report| &mut report.complete_at);
+        let group_times = self
             .groups
             .iter_mut()
-            .flat_map(|one| [&mut one.changed_at, &mut one.copied_at]);
-        of_partitions
-            .chain(of_groups)
+            .flat_map(|report| [&mut report.changed_at, &mut report.copied_at]);
+        partition_times
+            .chain(group_times)
             .flatten()
             .for_each(|time| *time += now - self.now);
         Self { now, ..self }
@@ -104,7 +112,8 @@ pub struct PartitionReport {
     pub source_start: Option<i64>,
     /// The source's high watermark.
     pub source_end: Option<i64>,
-    /// The source's log end, if it was asked for this report and its log continues this one.
+    /// The source's log end offset. Set only for [`ReportKind::FinalEnds`] in a planned promotion, and only if the
+    /// leader has confirmed that the two logs have not diverged.
     #[serde(rename = "sealed_at")]
     pub source_log_end: Option<i64>,
     /// When the partition last had all of the source's records.
@@ -113,7 +122,7 @@ pub struct PartitionReport {
     pub problem: Option<String>,
     /// Whether the problem lasts until an operator acts.
     pub is_stopped: bool,
-    /// The batches that are being forwarded.
+    /// The number of forwarded batches that the source has not answered yet.
     pub forwarding: usize,
     /// The producers with an open transaction.
     pub open_transactions: Vec<i64>,
@@ -121,18 +130,27 @@ pub struct PartitionReport {
     pub aborted: Vec<(i64, i64)>,
     /// For how long the source's producers have been watched.
     pub watched_ms: u64,
-    /// The latest producers at the source, with the milliseconds since their last batch.
+    /// The producers that have most recently written to the source directly: each one's id, and the age of its last
+    /// batch in milliseconds.
     pub foreign: Vec<(i64, u64)>,
-    /// The milliseconds since one of them has written a batch that would pass the size fence.
+    /// The age of the last directly written batch that was small enough to pass the size fence.
     pub tiny_batch_age_ms: Option<u64>,
     /// Records that this leader has forwarded.
     pub forwarded_records: u64,
-    /// Records that it has fetched, and not forwarded.
+    /// Records that producers have written to the source directly.
     pub foreign_records: u64,
     /// The offset up to which `revert` or `resync` has copied the records.
     pub exported: Option<i64>,
     /// Whether `revert` has stopped at records that somebody else has written to the source.
     pub has_met_foreign_writes: bool,
+}
+
+impl PartitionReport {
+    /// The problem, prefixed with the number of the partition.
+    pub(crate) fn problem_with_partition(&self) -> Option<String> {
+        let problem = self.problem.as_ref()?;
+        Some(format!("partition {}: {problem}", self.partition))
+    }
 }
 
 /// A group, as its coordinator knows it.
@@ -174,16 +192,16 @@ pub struct GroupOffsets {
 /// The reports of all brokers.
 #[derive(Debug, Default)]
 pub struct Reports {
-    /// By the id of the broker.
+    /// The reports by broker id, without their partitions: see [`leader`](Self::leader).
     pub brokers: BTreeMap<i32, BrokerReport>,
     /// The brokers that have not answered, and why.
     pub missing: BTreeMap<i32, String>,
-    /// By topic and partition.
+    /// The leaders' reports, by topic and partition.
     leaders: BTreeMap<String, BTreeMap<i32, PartitionReport>>,
 }
 
 impl Reports {
-    /// Adds a broker's report. Of two leaders of a partition, the later one counts.
+    /// Adds a broker's report. If two brokers claim to lead a partition, the higher epoch wins.
     pub fn add(&mut self, broker: i32, mut report: BrokerReport) {
         for partition in report.partitions.drain(..) {
             let known = self.leaders.entry(partition.topic.clone()).or_default();

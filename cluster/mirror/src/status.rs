@@ -23,7 +23,7 @@ pub const FENCES: [(&str, Fence); 4] = [
 
 const FENCED: &str = "another cluster has promoted its copy, and fenced this topic: see `resync`";
 
-/// Everything that a status is made of.
+/// The data from which a mirror's status is computed.
 #[derive(Clone, Copy, Debug)]
 pub struct StatusInputs<'a> {
     /// The name of the mirror.
@@ -53,9 +53,9 @@ impl StatusInputs<'_> {
             .clone()
             .flat_map(|report| report.problems.clone())
             .collect();
-        let of_groups = brokers.filter_map(|report| report.groups_problem.as_ref());
+        let group_problems = brokers.filter_map(|report| report.groups_problem.as_ref());
         problems.extend(
-            of_groups
+            group_problems
                 .take(1)
                 .map(|problem| format!("the offsets of groups are not copied: {problem}")),
         );
@@ -80,92 +80,105 @@ impl StatusInputs<'_> {
             .partition_indexes()
             .map(|index| self.reports.leader(name, index.0))
             .collect();
-        let known = || reports.iter().flatten();
-        let at_source = self.reports.groups().filter(|group| {
-            group.topics.iter().any(|read| read == name)
-                && self
-                    .conditions
-                    .is_at_source(group, self.image.home_of(self.name, &group.group))
-        });
-        let groups_at_source: Vec<_> = at_source.map(|group| group.group.clone()).collect();
-        let state = state(link.phase, self.definition.is_paused, &reports);
-        let obstacles = match state {
-            TopicState::Paused => vec!["the mirror is paused".to_owned()],
-            _ if link.phase == MirrorPhase::Stopped => vec![link.note.clone()],
-            _ if link.phase == MirrorPhase::Following => {
-                let mut obstacles =
-                    self.conditions
-                        .obstacles(topic, &groups_at_source, self.reports);
-                obstacles.extend(unread_before_start(topic, link, self.reports));
-                obstacles
-            }
-            _ => Vec::new(),
-        };
-        let worst = known()
-            .filter(|one| one.problem.is_some())
-            .max_by_key(|one| (one.is_stopped, -one.partition));
-        let problem = worst.and_then(|one| {
-            Some(format!(
-                "partition {}: {}",
-                one.partition,
-                one.problem.as_ref()?
-            ))
-        });
-        let leaderless = reports
-            .iter()
-            .position(Option::is_none)
-            .filter(|_| link.phase != MirrorPhase::Promoted);
-        let is_fenced = self
-            .image
-            .configs(ResourceKind::Topic, name)
-            .get(SIZE_SETTING)
-            .is_some_and(|size| is_size_fence(size));
-        let lags = reports
-            .iter()
-            // The last response of a source that fails says nothing about now.
-            .map(|report| {
-                report
-                    .filter(|report| report.problem.is_none())
-                    .and_then(|report| lag(report, link.phase))
-            });
-        let complete = reports.iter().map(|report| {
-            report
-                .and_then(|report| report.complete_at)
-                .unwrap_or(link.complete_at.millis())
-        });
+        let leaders = || reports.iter().flatten();
+        let groups_at_source = self.groups_at_source(name);
         TopicStatus {
             name: name.to_owned(),
-            state,
-            lag_records: lags.sum(),
-            lag_seconds: complete
-                .min()
-                .filter(|_| link.phase.is_mirror())
-                .map(|at| self.seconds_since(at)),
-            forwarded_records: known().map(|one| one.forwarded_records).sum(),
-            foreign_records: known().map(|one| one.foreign_records).sum(),
+            state: state(link.phase, self.definition.is_paused, &reports),
+            lag_records: lag_records(link.phase, &reports),
+            lag_seconds: self.lag_seconds(link, &reports),
+            forwarded_records: leaders().map(|report| report.forwarded_records).sum(),
+            foreign_records: leaders().map(|report| report.foreign_records).sum(),
             late_records: self
                 .reports
                 .brokers
                 .values()
                 .find_map(|report| report.late_records.get(name).copied()),
-            fence: FENCES
-                .iter()
-                .find(|(_, fence)| *fence == link.fence && link.fence_state == FenceState::Set)
-                .map(|(name, _)| (*name).to_owned()),
+            fence: confirmed_fence_name(link),
+            obstacles: self.promotion_obstacles(topic, link, &groups_at_source),
             groups_at_source,
-            obstacles,
-            reason:
-                Some(link.note.clone())
-                    .filter(|note| !note.is_empty())
-                    .or(problem)
-                    .or(is_fenced.then(|| FENCED.to_owned()))
-                    .or(leaderless
-                        .map(|index| format!("partition {index} has no leader that answers"))),
+            reason: self.reason(name, link, &reports),
             partitions: (0..)
                 .zip(&reports)
                 .map(|(index, report)| partition(index, link, *report))
                 .collect(),
         }
+    }
+
+    /// The ids of the groups that still read a topic at the source.
+    fn groups_at_source(&self, topic: &str) -> Vec<String> {
+        let readers = self.reports.groups().filter(|report| {
+            let home = self.image.home_of(self.name, &report.group);
+            report.topics.iter().any(|name| name == topic)
+                && self.conditions.is_at_source(report, home)
+        });
+        readers.map(|report| report.group.clone()).collect()
+    }
+
+    fn promotion_obstacles(
+        &self,
+        topic: &TopicImage,
+        link: &MirrorLink,
+        groups_at_source: &[String],
+    ) -> Vec<String> {
+        match link.phase {
+            MirrorPhase::Following if self.definition.is_paused => {
+                vec!["the mirror is paused".to_owned()]
+            }
+            MirrorPhase::Following => {
+                let mut obstacles =
+                    self.conditions
+                        .obstacles(topic, groups_at_source, self.reports);
+                obstacles.extend(unread_before_start(topic, link, self.reports));
+                obstacles
+            }
+            MirrorPhase::Stopped => vec![link.note.clone()],
+            _ => Vec::new(),
+        }
+    }
+
+    /// The most important explanation of a topic's state, if it needs one.
+    fn reason(
+        &self,
+        topic: &str,
+        link: &MirrorLink,
+        reports: &[Option<&PartitionReport>],
+    ) -> Option<String> {
+        if !link.note.is_empty() {
+            return Some(link.note.clone());
+        }
+        let failing = reports
+            .iter()
+            .flatten()
+            .filter(|report| report.problem.is_some());
+        if let Some(worst) = failing.max_by_key(|report| (report.is_stopped, -report.partition)) {
+            return worst.problem_with_partition();
+        }
+        let settings = self.image.configs(ResourceKind::Topic, topic);
+        if settings
+            .get(SIZE_SETTING)
+            .is_some_and(|size| is_size_fence(size))
+        {
+            return Some(FENCED.to_owned());
+        }
+        if link.phase == MirrorPhase::Promoted {
+            return None;
+        }
+        let index = reports.iter().position(Option::is_none)?;
+        Some(format!("partition {index} has no leader that answers"))
+    }
+
+    /// The time since the slowest partition last had all of the source's records.
+    fn lag_seconds(&self, link: &MirrorLink, reports: &[Option<&PartitionReport>]) -> Option<f64> {
+        if !link.phase.is_mirror() {
+            return None;
+        }
+        let complete_times = reports.iter().map(|report| {
+            report
+                .and_then(|report| report.complete_at)
+                .unwrap_or(link.complete_at.millis())
+        });
+        Some(self.seconds_since(complete_times.min()?))
     }
 
     fn groups(&self) -> Vec<GroupStatus> {
@@ -215,13 +228,13 @@ pub fn state(
 ) -> TopicState {
     match phase {
         MirrorPhase::Following if is_paused => TopicState::Paused,
-        MirrorPhase::Following if reports.iter().flatten().any(|one| one.is_stopped) => {
+        MirrorPhase::Following if reports.iter().flatten().any(|report| report.is_stopped) => {
             TopicState::Stopped
         }
         MirrorPhase::Following
             if reports
                 .iter()
-                .any(|one| one.is_none_or(|one| one.problem.is_some())) =>
+                .any(|report| report.is_none_or(|report| report.problem.is_some())) =>
         {
             TopicState::Failing
         }
@@ -241,6 +254,21 @@ pub fn lag(report: &PartitionReport, phase: MirrorPhase) -> Option<i64> {
         true => Some((report.source_end? - report.end).max(0)),
         false => Some((report.end - report.exported?).max(0)),
     }
+}
+
+/// The lag of a whole topic; `None` if that of any partition is unknown.
+fn lag_records(phase: MirrorPhase, reports: &[Option<&PartitionReport>]) -> Option<i64> {
+    let lags = reports.iter().map(|report| {
+        // A failing partition only knows where the source ended before the failure.
+        let healthy = report.filter(|report| report.problem.is_none())?;
+        lag(healthy, phase)
+    });
+    lags.sum()
+}
+
+fn confirmed_fence_name(link: &MirrorLink) -> Option<String> {
+    let (name, _) = FENCES.iter().find(|(_, fence)| *fence == link.fence)?;
+    (link.fence_state == FenceState::Set).then(|| (*name).to_owned())
 }
 
 fn partition(index: i32, link: &MirrorLink, report: Option<&PartitionReport>) -> PartitionStatus {

@@ -9,7 +9,9 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::controller::{DeletionRights, TopicRef};
 use klamm_metadata::{Fence, FenceState, GroupHome, MirrorPhase, ResourceKind};
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
-use klamm_mirror::promotion::{QUIET_TIME_DEFAULT, StepError, closed, offsets_left_to_export};
+use klamm_mirror::promotion::{
+    QUIET_TIME_DEFAULT, StepError, check_fully_exported, offsets_left_to_export,
+};
 use klamm_mirror::report::{GroupOffsets, Question, ReportKind, Reports};
 use klamm_mirror::some_of;
 use klamm_model::{PartitionIndex, Timestamp};
@@ -81,7 +83,7 @@ impl Step<'_> {
         let reports = self.reports(ReportKind::FinalEnds).await;
         self.topics
             .iter()
-            .try_for_each(|one| closed(&one.topic, true, &reports).map(drop))?;
+            .try_for_each(|one| check_fully_exported(&one.topic, &reports))?;
         let mut groups = groups_of(self.mirror, &topic_names(self.topics))
             .await
             .map_err(StepError::Retry)?;
@@ -226,7 +228,7 @@ impl Step<'_> {
         let saved: Vec<_> = self
             .topics
             .iter()
-            .filter(|one| closed(&one.topic, true, &reports).is_ok())
+            .filter(|one| check_fully_exported(&one.topic, &reports).is_ok())
             .cloned()
             .collect();
         if saved.is_empty() {

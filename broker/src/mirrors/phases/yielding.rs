@@ -14,7 +14,7 @@ use klamm_metadata::{
     Fence, FenceState, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
     ResourceKind, TopicImage,
 };
-use klamm_mirror::promotion::{StepError, closed};
+use klamm_mirror::promotion::{StepError, check_ready_to_yield};
 use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, Term, Timestamp, TopicId};
 
@@ -176,7 +176,7 @@ impl Step<'_> {
         let reports = self.reports(ReportKind::FinalEnds).await;
         self.topics
             .iter()
-            .try_for_each(|one| closed(&one.topic, false, &reports).map(drop))?;
+            .try_for_each(|one| check_ready_to_yield(&one.topic, &reports))?;
         // This notes which ACLs the successor has, so that it can revoke them as soon as it has taken over.
         rules::copy_now(self.mirror)
             .await

@@ -1,4 +1,4 @@
-//! What keeps a topic from changing sides.
+//! The conditions for promoting, reverting and switching a topic.
 
 use klamm_metadata::MirrorPhase;
 
@@ -29,21 +29,21 @@ fn obstacles(fence: Fence, groups: &[&str], change: impl FnOnce(&mut PartitionRe
 #[test]
 fn a_topic_is_ready_once_it_has_caught_up_and_nobody_uses_the_source() {
     let check = |groups, change: fn(&mut PartitionReport)| obstacles(Fence::Size, groups, change);
-    assert_eq!(check(&[], |one| one.foreign = vec![(7, 10_000)]), "");
+    assert_eq!(check(&[], |report| report.foreign = vec![(7, 10_000)]), "");
     assert_eq!(
-        check(&[], |one| one.complete_at = Some(54_000)),
+        check(&[], |report| report.complete_at = Some(54_000)),
         "partitions are more than 5 s behind: 0"
     );
     assert_eq!(
-        check(&[], |one| one.foreign = vec![(7, 9_000), (-1, 0)]),
+        check(&[], |report| report.foreign = vec![(7, 9_000), (-1, 0)]),
         "producers have written at the source in the last 10s (--quiet): one without an id, id 7"
     );
     assert_eq!(
-        check(&[], |one| one.watched_ms = 3_000),
+        check(&[], |report| report.watched_ms = 3_000),
         "the source has been watched for producers for only 3 of 10s"
     );
     assert_eq!(
-        check(&[], |one| one.open_transactions = vec![4]),
+        check(&[], |report| report.open_transactions = vec![4]),
         "producers have open transactions at the source: 4"
     );
     assert_eq!(
@@ -51,11 +51,11 @@ fn a_topic_is_ready_once_it_has_caught_up_and_nobody_uses_the_source() {
         "groups still read at the source: billing"
     );
     assert_eq!(
-        check(&[], |one| one.partition = 1),
+        check(&[], |report| report.partition = 1),
         "orders-0 has no leader that answers"
     );
     assert_eq!(
-        obstacles(Fence::Switch, &["billing"], |one| one.foreign =
+        obstacles(Fence::Switch, &["billing"], |report| report.foreign =
             vec![(7, 0)]),
         ""
     );
@@ -68,30 +68,30 @@ fn a_partition_is_sealed_when_a_majority_has_synced_the_sources_log_end() {
     };
     assert_eq!(check(|_| ()), Ok(vec![Offset::new(100)]));
     assert!(matches!(
-        check(|one| one.committed = 99),
+        check(|report| report.committed = 99),
         Err(StepError::Retry(_))
     ));
     assert!(matches!(
-        check(|one| one.source_log_end = Some(101)),
+        check(|report| report.source_log_end = Some(101)),
         Err(StepError::Retry(_))
     ));
     assert!(matches!(
-        check(|one| one.source_log_end = None),
+        check(|report| report.source_log_end = None),
         Err(StepError::Retry(_))
     ));
     assert!(matches!(
-        check(|one| (one.source_log_end, one.is_stopped) = (None, true)),
+        check(|report| (report.source_log_end, report.is_stopped) = (None, true)),
         Err(StepError::Abort(_))
     ));
     assert!(matches!(
-        check(|one| one.open_transactions = vec![4]),
+        check(|report| report.open_transactions = vec![4]),
         Err(StepError::Abort(_))
     ));
-    assert!(check_no_forwarded_writes(&topic(), &reports(|one| one.forwarding = 1)).is_err());
+    assert!(check_no_forwarded_writes(&topic(), &reports(|report| report.forwarding = 1)).is_err());
     assert!(
         end_offsets_if_no_open_transactions(
             &topic(),
-            &reports(|one| (one.source_log_end, one.is_stopped) = (None, true))
+            &reports(|report| (report.source_log_end, report.is_stopped) = (None, true))
         )
         .is_ok()
     );
@@ -99,13 +99,13 @@ fn a_partition_is_sealed_when_a_majority_has_synced_the_sources_log_end() {
 
 #[test]
 fn a_topic_is_closed_only_when_all_its_replicas_know() {
-    assert!(closed(&topic(), true, &reports(|_| ())).is_ok());
-    assert!(closed(&topic(), true, &reports(|one| one.exported = Some(99))).is_err());
+    assert!(check_fully_exported(&topic(), &reports(|_| ())).is_ok());
+    assert!(check_fully_exported(&topic(), &reports(|report| report.exported = Some(99))).is_err());
     let mut silent = reports(|_| ());
     silent.missing.insert(3, String::new());
-    assert!(closed(&topic(), false, &silent).is_ok());
+    assert!(check_ready_to_yield(&topic(), &silent).is_ok());
     silent.missing.insert(2, String::new());
-    assert!(closed(&topic(), false, &silent).is_err());
+    assert!(check_ready_to_yield(&topic(), &silent).is_err());
     let mut deposed = reports(|_| ());
     deposed.add(
         2,
@@ -114,7 +114,7 @@ fn a_topic_is_closed_only_when_all_its_replicas_know() {
             ..BrokerReport::default()
         },
     );
-    assert!(closed(&topic(), false, &deposed).is_err());
+    assert!(check_ready_to_yield(&topic(), &deposed).is_err());
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_metadata::{FenceState, MirrorLink, MirrorPhase};
-use klamm_mirror::comparison::rebuilt;
+use klamm_mirror::comparison::{OffsetHeader, reencode};
 use klamm_model::{Offset, RecordBatch};
 use klamm_source::Source;
 
@@ -128,14 +128,14 @@ impl Export<'_> {
     }
 
     /// Encodes each batch again, without gaps, producer id or transaction.
-    async fn rebuilt(
+    async fn reencode(
         &self,
         run: Vec<RecordBatch>,
-        notes_offsets: bool,
+        offset_header: OffsetHeader,
     ) -> Result<Vec<RecordBatch>, CopyError> {
         let work = move || {
             run.iter()
-                .map(|batch| rebuilt(batch, notes_offsets))
+                .map(|batch| reencode(batch, offset_header))
                 .collect::<Result<_, _>>()
         };
         self.mirror

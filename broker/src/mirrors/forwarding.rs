@@ -261,7 +261,7 @@ impl ForwardedBatch {
             .state
             .borrow_mut()
             .writers
-            .answered(appended, mirror.shard().clock.now());
+            .note_forward_result(appended, mirror.shard().clock.now());
         mirror.counts.borrow_mut().foreign_records += foreign;
         (self.respond)(result);
     }

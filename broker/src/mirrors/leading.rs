@@ -182,7 +182,8 @@ impl LedPartition {
         let open = producers.open_transactions().filter_map(|(first, id)| {
             let entry = producers.get(id)?;
             Some(OpenTransaction {
-                producer: (id, entry.epoch()),
+                producer_id: id,
+                producer_epoch: entry.epoch(),
                 coordinator_epoch: entry.coordinator_epoch().max(0),
                 first,
             })

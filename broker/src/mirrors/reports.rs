@@ -339,7 +339,7 @@ fn abort_transactions(mirror: &Mirror, led: &LedPartition) {
         if shard
             .append(
                 &led.partition,
-                open.abort(end, shard.clock.wall()),
+                open.abort_marker(end, shard.clock.wall()),
                 AppendOrigin::Mirror,
                 AckWhen::Visible,
                 None,
@@ -349,7 +349,7 @@ fn abort_transactions(mirror: &Mirror, led: &LedPartition) {
             return;
         }
         tracing::warn!(mirror = mirror.name, partition = %led.partition.id(),
-            producer_id = open.producer.0.0, first = %open.first,
+            producer_id = open.producer_id.0, first = %open.first,
             "a forced promotion aborts a transaction");
         led.state.borrow_mut().aborted.push(open);
         end = end.plus(1);
@@ -418,12 +418,12 @@ pub(super) fn partition_report(
         aborted: state
             .aborted
             .iter()
-            .map(|one| (one.producer.0.0, one.first.get()))
+            .map(|one| (one.producer_id.0, one.first.get()))
             .collect(),
-        watched_ms: millis(state.writers.watched(now)),
+        watched_ms: millis(state.writers.watched_for(now)),
         foreign: state
             .writers
-            .foreign(now)
+            .foreign_producers(now)
             .map(|(producer, ago)| (producer, millis(ago)))
             .collect(),
         tiny_batch_age_ms: state.writers.tiny_batch_at.map(|at| millis(now.since(at))),

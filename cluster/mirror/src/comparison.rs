@@ -21,9 +21,17 @@ pub fn records_of(batch: &RecordBatch) -> Result<Vec<Record>, String> {
     })
 }
 
-/// The records of a batch in a new one, without gaps, a producer or a transaction. With `notes_offsets`, each
-/// gets its offset as a header.
-pub fn rebuilt(batch: &RecordBatch, notes_offsets: bool) -> Result<RecordBatch, String> {
+/// Whether [`reencode`] stores each record's original offset in the header `klamm.offset`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetHeader {
+    /// Each record gets the header.
+    Add,
+    /// The headers stay as they are.
+    Omit,
+}
+
+/// Encodes the records of a batch again, without gaps, producer id or transaction.
+pub fn reencode(batch: &RecordBatch, offset_header: OffsetHeader) -> Result<RecordBatch, String> {
     let codec = batch.header().compression().unwrap_or(Compression::None);
     let mut builder = BatchBuilder::new().compression(codec, codec.default_level());
     for record in records_of(batch)? {
@@ -33,7 +41,10 @@ pub fn rebuilt(batch: &RecordBatch, notes_offsets: bool) -> Result<RecordBatch, 
             .iter()
             .map(|header| (header.key.as_str(), header.value.as_deref()));
         let headers: Vec<_> = headers
-            .chain(notes_offsets.then_some(("klamm.offset", Some(offset.as_bytes()))))
+            .chain(
+                (offset_header == OffsetHeader::Add)
+                    .then_some(("klamm.offset", Some(offset.as_bytes()))),
+            )
             .collect();
         builder.append(
             record.timestamp,
@@ -93,10 +104,17 @@ pub fn committed(batches: Vec<RecordBatch>, aborted: &[(i64, i64)]) -> Vec<Recor
 #[derive(Debug, Default)]
 pub struct Comparison {
     is_compacted: bool,
-    /// The records that only one side has, and that nothing replaces so far: key, offset, and that side.
-    lone: BTreeMap<Bytes, (Offset, &'static str)>,
+    /// By key, the records that only one side has, and that no later record has replaced so far.
+    unmatched: BTreeMap<Bytes, UnmatchedRecord>,
     /// The number of records that both sides have.
     pub records: u64,
+}
+
+/// A record that only one side has.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct UnmatchedRecord {
+    offset: Offset,
+    side: &'static str,
 }
 
 const HERE: &str = "here";
@@ -130,10 +148,13 @@ impl Comparison {
                 "the batches at offset {} differ",
                 here.base_offset()
             )),
-            (Some(lone), None) => Err(format!("offset {} exists only {HERE}", lone.base_offset())),
-            (None, Some(lone)) => Err(format!(
+            (Some(unmatched), None) => Err(format!(
+                "offset {} exists only {HERE}",
+                unmatched.base_offset()
+            )),
+            (None, Some(unmatched)) => Err(format!(
                 "offset {} exists only {SOURCE}",
-                lone.base_offset()
+                unmatched.base_offset()
             )),
             (None, None) => Ok(()),
         }
@@ -156,17 +177,17 @@ impl Comparison {
         for (offset, sides) in by_offset {
             let (record, side) = &sides[0];
             let key = record.key.as_deref().unwrap_or_default();
-            self.lone.remove(key);
+            self.unmatched.remove(key);
             match sides.get(1) {
                 Some((other, _)) if (&other.key, &other.value) == (&record.key, &record.value) => {
                     self.records += 1
                 }
                 Some(_) => return Err(format!("the records at offset {offset} differ")),
-                // A copy, so that the response can be freed.
-                None if record.value.is_some() => drop(
-                    self.lone
-                        .insert(Bytes::copy_from_slice(key), (offset, side)),
-                ),
+                // The key is copied, so that the response's buffer can be freed.
+                None if record.value.is_some() => drop(self.unmatched.insert(
+                    Bytes::copy_from_slice(key),
+                    UnmatchedRecord { offset, side },
+                )),
                 None => {}
             }
         }
@@ -175,9 +196,10 @@ impl Comparison {
 
     /// Notes the keys of a batch that replace earlier records. It may be beyond the compared offsets.
     pub fn replace_keys(&mut self, batch: &RecordBatch) -> Result<(), String> {
-        if !self.lone.is_empty() {
+        if !self.unmatched.is_empty() {
             for record in records_of(batch)? {
-                self.lone.remove(record.key.as_deref().unwrap_or_default());
+                self.unmatched
+                    .remove(record.key.as_deref().unwrap_or_default());
             }
         }
         Ok(())
@@ -185,7 +207,7 @@ impl Comparison {
 
     /// The first record that only one side has, although nothing has replaced it so far.
     pub fn difference(&self) -> Option<String> {
-        let (offset, side) = self.lone.values().min()?;
+        let UnmatchedRecord { offset, side } = self.unmatched.values().min()?;
         Some(format!(
             "the newest record of a key exists only {side}: offset {offset}"
         ))

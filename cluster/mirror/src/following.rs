@@ -9,9 +9,9 @@ use bytes::Bytes;
 use klamm_model::record_batch::{BatchError, BatchHeader, LegacyError, Marker, TimestampType};
 use klamm_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, RecordBatch, Term, Timestamp};
 
-/// The largest distance between two batches.
+/// The largest gap between two batches, in offsets. A larger one counts as damage.
 const GAP_MAX: i64 = 1 << 40;
-/// The offsets of one placeholder.
+/// The most offsets that one empty placeholder batch covers.
 const PLACEHOLDER_OFFSETS: i64 = 1 << 30;
 /// The largest offset. Sums of offsets cannot overflow below it.
 pub const OFFSET_MAX: i64 = 1 << 61;
@@ -38,14 +38,15 @@ pub struct SourceBatches {
     pub batches: Vec<RecordBatch>,
     /// How many of them had format 0 or 1.
     pub converted: u64,
-    /// What is wrong with the next one.
+    /// The defect of the first batch that could not be parsed, if any.
     pub damage: Option<String>,
 }
 
 impl SourceBatches {
     /// Checks the batches of a response. A partial one at its end is normal.
     pub fn parse(mut bytes: Bytes) -> Self {
-        let (mut found, length) = (Self::default(), bytes.len());
+        let mut found = Self::default();
+        let length = bytes.len();
         while !bytes.is_empty() && (found.converted == 0 || length - bytes.len() < LEGACY_BYTES_MAX)
         {
             let is_legacy = RecordBatch::is_legacy(&bytes);
@@ -59,7 +60,7 @@ impl SourceBatches {
                     parsed => parsed.map_err(|error| error.to_string()),
                 },
             };
-            match parsed.and_then(plausible) {
+            match parsed.and_then(check_header) {
                 Ok(batch) => found.batches.push(batch),
                 Err(damage) => {
                     return Self {
@@ -74,7 +75,7 @@ impl SourceBatches {
     }
 }
 
-fn plausible(batch: RecordBatch) -> Result<RecordBatch, String> {
+fn check_header(batch: RecordBatch) -> Result<RecordBatch, String> {
     let header = batch.header();
     let counts = 0..=i64::from(header.last_offset_delta()) + 1;
     let is_plausible = counts.contains(&header.record_count().into())
@@ -92,7 +93,7 @@ fn plausible(batch: RecordBatch) -> Result<RecordBatch, String> {
 
 /// Whether two batches are the same one. Compaction may have removed records from either, and a broker may
 /// have stamped its own time.
-pub fn is_same_batch(one: &BatchHeader, other: &BatchHeader, is_compacted: bool) -> bool {
+pub fn is_same_batch(ours: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool {
     let identity = |header: &BatchHeader| {
         let producer = (
             header.producer_id(),
@@ -106,24 +107,26 @@ pub fn is_same_batch(one: &BatchHeader, other: &BatchHeader, is_compacted: bool)
             header.is_control(),
         )
     };
-    let both = [one, other];
-    let is_cleaned = one.record_count() != other.record_count()
-        || both.iter().any(|one| one.delete_horizon().is_some());
-    let is_stamped = both
+    let both = [ours, theirs];
+    let was_cleaned = ours.record_count() != theirs.record_count()
+        || both.iter().any(|header| header.delete_horizon().is_some());
+    let have_broker_times = both
         .iter()
-        .all(|one| one.timestamp_type() == TimestampType::LogAppendTime);
-    let is_sparse = i64::from(one.record_count()) <= i64::from(one.last_offset_delta());
-    identity(one) == identity(other)
-        && (one.checksum() == other.checksum()
-            || is_compacted && (is_cleaned || is_sparse)
-            || is_stamped && one.size_bytes() == other.size_bytes())
+        .all(|header| header.timestamp_type() == TimestampType::LogAppendTime);
+    let is_sparse = i64::from(ours.record_count()) <= i64::from(ours.last_offset_delta());
+    identity(ours) == identity(theirs)
+        && (ours.checksum() == theirs.checksum()
+            || is_compacted && (was_cleaned || is_sparse)
+            || have_broker_times && ours.size_bytes() == theirs.size_bytes())
 }
 
 /// A transaction without a marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenTransaction {
-    /// The id and the epoch of its producer.
-    pub producer: (ProducerId, ProducerEpoch),
+    /// The id of its producer.
+    pub producer_id: ProducerId,
+    /// The epoch of its producer.
+    pub producer_epoch: ProducerEpoch,
     /// The epoch of the coordinator that ended the producer's last transaction.
     pub coordinator_epoch: i32,
     /// Its first offset.
@@ -132,23 +135,23 @@ pub struct OpenTransaction {
 
 impl OpenTransaction {
     /// The marker that aborts it at an offset.
-    pub fn abort(&self, at: Offset, now: Timestamp) -> RecordBatch {
+    pub fn abort_marker(&self, offset: Offset, now: Timestamp) -> RecordBatch {
         let marker = Marker {
             aborts: true,
             coordinator_epoch: self.coordinator_epoch,
         };
-        let mut batch = marker.batch(self.producer.0, self.producer.1, now);
-        batch.stamp(at, LeaderEpoch::UNKNOWN);
+        let mut batch = marker.batch(self.producer_id, self.producer_epoch, now);
+        batch.stamp(offset, LeaderEpoch::UNKNOWN);
         batch
     }
 }
 
-/// The end of a mirror partition.
+/// The state of a mirror partition's log when a fetch is sent.
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     /// The offset of the next record.
     pub end: Offset,
-    /// The last batch, if the source has to show it again.
+    /// The log's last batch, if it has to be fetched again to confirm that the source has not diverged.
     pub unconfirmed: Option<BatchHeader>,
     /// The source's log start, if that is beyond `end`.
     pub source_start: Option<Offset>,
@@ -181,21 +184,21 @@ pub enum StopReason {
             copy the topic again with `resync`, or continue with `resume --accept-gap`"
     )]
     Overdue,
-    /// The source sends what no log contains.
+    /// The source sends batches that no valid log can contain.
     #[error("the source sends impossible data, `resume` tries again: {0}")]
     Damage(String),
 }
 
-/// What to append to a log.
+/// The batches to append to a log, and the facts that were learned from the response.
 #[derive(Debug, Default)]
 pub struct Continuation {
     /// Batches without gaps, from the end of the log on.
     pub batches: Vec<RecordBatch>,
-    /// Whether the source's log is known to begin with this one.
+    /// Whether this log is known to be a prefix of the source's.
     pub is_confirmed: bool,
-    /// The offsets that the source had deleted.
+    /// The number of offsets that the source had deleted before they were copied.
     pub skipped: u64,
-    /// The transactions whose markers may have been among those.
+    /// The transactions that are aborted here, because their markers may have been among the deleted offsets.
     pub aborted: Vec<OpenTransaction>,
 }
 
@@ -215,18 +218,23 @@ impl Tail {
         now: Timestamp,
     ) -> Result<Continuation, StopReason> {
         let mut unconfirmed = self.unconfirmed.filter(|_| self.source_start.is_none());
-        let mut next = Continuation::default();
+        let mut continuation = Continuation::default();
         let mut end = self.end;
+
+        // 1. Skip the offsets that the source has deleted before they were copied.
         if let Some(start) = self.source_start {
             // A log can start within a batch, whose first offset is only known once it has arrived.
             let first = fetched.first().map(|batch| batch.base_offset().min(start));
             let Some(first) = first.or((high_watermark == start.get()).then_some(start)) else {
-                return Ok(next);
+                return Ok(continuation);
             };
-            end = self.skip_deleted(first.max(end), now, &mut next)?;
+            end = self.skip_deleted(first.max(end), now, &mut continuation)?;
         }
         for batch in fetched {
             let header = *batch.header();
+
+            // 2. The source must still have the last copied batch, unless compaction has removed it. Otherwise the
+            //    following batches would continue a different log.
             if let Some(last) =
                 unconfirmed.take_if(|last| header.last_offset() >= last.base_offset())
             {
@@ -235,40 +243,65 @@ impl Tail {
                     return Err(StopReason::Diverged(end));
                 }
             }
+
+            // 3. Skip batches that are copied already. They can only be at the start of a response.
             if batch.next_offset() <= end {
-                match next.batches.is_empty() {
+                match continuation.batches.is_empty() {
                     true => continue,
                     false => return Err(StopReason::Damage(format!("offsets go back at {end}"))),
                 }
             }
-            let is_sparse =
-                batch.base_offset() > end || header.record_count() <= header.last_offset_delta();
-            if self.is_overdue && is_sparse {
-                return Err(StopReason::Overdue);
-            }
-            match batch.base_offset() < end {
-                // Klamm fills gaps with empty batches, whose bounds differ between clusters.
-                true if header.record_count() == 0 => {
-                    fill(end..batch.next_offset(), header.max_timestamp(), &mut next)?
-                }
-                true => return Err(StopReason::Diverged(end)),
-                false => {
-                    fill(end..batch.base_offset(), header.max_timestamp(), &mut next)?;
-                    next.batches.push(batch);
-                }
-            }
+
+            // 4. Append the batch.
+            self.push_batch(batch, end, &mut continuation)?;
             end = header.last_offset().plus(1);
         }
-        next.is_confirmed = unconfirmed.is_none();
-        Ok(next)
+        continuation.is_confirmed = unconfirmed.is_none();
+        Ok(continuation)
     }
 
-    /// Fills the offsets up to `first`, and returns the new end.
+    /// Adds a batch that reaches beyond `end`, after placeholders for any gap before it.
+    fn push_batch(
+        &self,
+        batch: RecordBatch,
+        end: Offset,
+        continuation: &mut Continuation,
+    ) -> Result<(), StopReason> {
+        assert!(batch.next_offset() > end, "copied batches are skipped");
+        let header = *batch.header();
+        // Only where records are missing can compaction have removed a tombstone or a marker.
+        let is_sparse =
+            batch.base_offset() > end || header.record_count() <= header.last_offset_delta();
+        if self.is_overdue && is_sparse {
+            return Err(StopReason::Overdue);
+        }
+        if batch.base_offset() >= end {
+            fill_gap(
+                end..batch.base_offset(),
+                header.max_timestamp(),
+                continuation,
+            )?;
+            continuation.batches.push(batch);
+            Ok(())
+        } else if header.record_count() == 0 {
+            // A Klamm source fills gaps with empty batches, too, and their bounds may differ from those here.
+            fill_gap(
+                end..batch.next_offset(),
+                header.max_timestamp(),
+                continuation,
+            )
+        } else {
+            Err(StopReason::Diverged(end))
+        }
+    }
+
+    /// Fills the deleted offsets before `first`, and returns the new end. The first of them get abort markers for
+    /// the open transactions, whose real markers may be deleted, too.
     fn skip_deleted(
         &self,
         first: Offset,
         now: Timestamp,
-        next: &mut Continuation,
+        continuation: &mut Continuation,
     ) -> Result<Offset, StopReason> {
         if first > self.end && self.needs_all_records {
             return Err(StopReason::Gap(self.end..first));
@@ -279,18 +312,25 @@ impl Tail {
             .iter()
             .take(usize::try_from(first.since(end)).unwrap_or(0))
         {
-            next.batches.push(transaction.abort(end, now));
-            next.aborted.push(*transaction);
+            continuation
+                .batches
+                .push(transaction.abort_marker(end, now));
+            continuation.aborted.push(*transaction);
             end = end.plus(1);
         }
-        fill(end..first, now, next)?;
-        next.skipped = first.since(self.end).unsigned_abs();
+        fill_gap(end..first, now, continuation)?;
+        continuation.skipped = first.since(self.end).unsigned_abs();
         Ok(first)
     }
 }
 
-/// Logs have no gaps, because nothing else would reveal a damaged base offset.
-fn fill(gap: Range<Offset>, time: Timestamp, next: &mut Continuation) -> Result<(), StopReason> {
+/// Fills a gap with empty batches. A log must have contiguous offsets, because nothing else would reveal a damaged
+/// base offset.
+fn fill_gap(
+    gap: Range<Offset>,
+    time: Timestamp,
+    continuation: &mut Continuation,
+) -> Result<(), StopReason> {
     if gap.end.since(gap.start) > GAP_MAX {
         return Err(StopReason::Damage(format!(
             "offsets jump from {} to {}",
@@ -302,7 +342,7 @@ fn fill(gap: Range<Offset>, time: Timestamp, next: &mut Continuation) -> Result<
         .map(Offset::new)
     {
         let offsets = start..start.plus(PLACEHOLDER_OFFSETS).min(gap.end);
-        next.batches.push(RecordBatch::placeholder(
+        continuation.batches.push(RecordBatch::placeholder(
             offsets,
             LeaderEpoch::UNKNOWN,
             time,

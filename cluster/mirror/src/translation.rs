@@ -8,14 +8,14 @@ const ANCHOR_DISTANCE: i64 = 10_000;
 /// The first offset of a batch on both sides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Anchor {
-    /// In this cluster.
+    /// The offset in this cluster.
     pub here: Offset,
-    /// At the source.
+    /// The offset at the source.
     pub at_source: Offset,
 }
 
-/// Some of the batches that were copied. From each anchor to the next, the committed records have consecutive
-/// offsets at the source.
+/// A sparse index of the batches that were copied back. From each anchor to the next, the committed records have
+/// consecutive offsets at the source.
 #[derive(Clone, Debug, Default)]
 pub struct Translation {
     anchors: Vec<Anchor>,

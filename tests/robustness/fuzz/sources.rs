@@ -9,7 +9,7 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{FetchResponse, MetadataResponse, ResponseHeader};
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
-use klamm_mirror::comparison::{Comparison, committed, rebuilt};
+use klamm_mirror::comparison::{Comparison, OffsetHeader, committed, reencode};
 use klamm_mirror::following::{SourceBatches, Tail};
 use klamm_model::{LeaderEpoch, Offset, Timestamp};
 use klamm_protocol::foreign::decode_as_every_response;
@@ -136,7 +136,7 @@ fn damaged_records_continue_a_log_without_gaps_or_not_at_all() {
         let found = SourceBatches::parse(records(&mut draw).into());
         converted += found.converted;
         for batch in committed(found.batches.clone(), &[(-1, 0)]) {
-            rebuilt(&batch, true).ok();
+            reencode(&batch, OffsetHeader::Add).ok();
             Comparison::new(true).add(Some(&batch), None).ok();
         }
         let tail = Tail {

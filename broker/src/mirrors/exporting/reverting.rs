@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use klamm_metadata::Fence;
-use klamm_mirror::comparison::{have_same_records, records_of};
+use klamm_mirror::comparison::{OffsetHeader, have_same_records, records_of};
 use klamm_mirror::following::is_same_batch;
 use klamm_mirror::translation::{Anchor, Translation};
 use klamm_model::record_batch::TimestampType;
@@ -188,7 +188,7 @@ impl Export<'_> {
             }
         }
         let run = if self.link.translates {
-            self.rebuilt(run, false).await?
+            self.reencode(run, OffsetHeader::Omit).await?
         } else {
             run
         };

@@ -2,6 +2,7 @@
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;
+use klamm_mirror::comparison::OffsetHeader;
 use klamm_mirror::following::is_same_batch;
 use klamm_model::{Offset, PartitionIndex};
 use klamm_source::Landmark;
@@ -21,7 +22,7 @@ impl Export<'_> {
         };
         self.note(from);
         self.follow(from, async |run| {
-            for batch in self.rebuilt(run, true).await? {
+            for batch in self.reencode(run, OffsetHeader::Add).await? {
                 let appended = append(
                     self.mirror.shard(),
                     self.unmirrored_partition().await?,

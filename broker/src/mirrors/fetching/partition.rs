@@ -245,7 +245,7 @@ impl FollowedPartition {
                 .state
                 .borrow_mut()
                 .writers
-                .watch(source_end, clock.now());
+                .start_watching(source_end, clock.now());
         }
         let has_records = !next.batches.is_empty();
         let Some(end) = self.stage(mirror, tail.end, next.batches).await? else {
@@ -276,9 +276,7 @@ impl FollowedPartition {
         let Some(source_end) = fetched.high_watermark else {
             return Ok(0.0);
         };
-        let share = state
-            .progress
-            .note((tail.end, end), source_end, clock.wall());
+        let share = state.progress.note(tail.end..end, source_end, clock.wall());
         let is_late = state
             .progress
             .complete_at
@@ -332,7 +330,8 @@ impl FollowedPartition {
                 led.unacknowledged
                     .set(led.unacknowledged.get() + if is_last { bytes } else { 0 });
                 let mut state = led.state.borrow_mut();
-                mirror.counts.borrow_mut().foreign_records += state.writers.fetched(&header, now);
+                mirror.counts.borrow_mut().foreign_records +=
+                    state.writers.note_fetched(&header, now);
                 (state.last, end) = (Some(header), header.last_offset().plus(1));
             }
             if batches.peek().is_none() {

@@ -86,7 +86,8 @@ fn a_last_batch_that_differs_is_a_divergence() {
 #[test]
 fn deleted_records_abort_open_transactions_or_stop_a_topic_with_its_own_history() {
     let open = OpenTransaction {
-        producer: (ProducerId(7), ProducerEpoch(1)),
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(1),
         coordinator_epoch: 3,
         first: Offset::ZERO,
     };

@@ -1,10 +1,18 @@
-//! Decides when the offsets of a group are copied, and when the group moves.
+//! Decides when the offsets of a group are copied, and when the group moves between the clusters.
 //!
-//! A group has one home. While that is the source, members that want to join here wait until the group is
-//! empty there.
+//! A group has one *home*, which the metadata records:
 //!
-//! Invariant: no group skips a record that this cluster has. So a group starts here only with offsets that
-//! lie within the copy: see [`MirroredGroup::fit_into_copy`].
+//! | home | offsets here | members that want to join here |
+//! |---|---|---|
+//! | none | the group's own; it is not known to read a mirror topic at the source | are admitted |
+//! | the source | a copy, which is overwritten in each round | wait until the group is empty at the source |
+//! | here | the group's own | are admitted |
+//!
+//! A decision has two parts. [`MirroredGroup::decide_without_source`] or [`MirroredGroup::decide`] proposes a
+//! [`Handover`]. [`MirroredGroup::fit_into_copy`] then checks its offsets against the partitions' logs.
+//!
+//! Invariant: no group skips a record that this cluster has. So a group starts here only with offsets that lie
+//! within the copy.
 
 mod history;
 mod limits;
@@ -72,15 +80,15 @@ pub enum OffsetKind {
 pub struct GroupSide {
     /// The client id and host of each member that is known.
     pub clients: BTreeSet<String>,
-    /// Whether it has members.
+    /// Whether the group has members.
     pub has_members: bool,
-    /// The topics that are assigned to them.
+    /// The topics that are assigned to its members.
     pub assigned: BTreeSet<String>,
     /// How it stores its offsets.
     pub kind: OffsetKind,
     /// Its offsets.
     pub offsets: Offsets,
-    /// The current ends of the partitions in which it waits for new records, and has no offset yet.
+    /// For a share group: the assumed start offsets in partitions for which the source has not stored one yet.
     pub waiting_at: Offsets,
 }
 
@@ -95,10 +103,10 @@ impl GroupSide {
     }
 }
 
-/// Why a group is looked at.
+/// The event that causes a decision about a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
-    /// Time has passed, or a client asks for the offsets.
+    /// A periodic round runs, or a client reads the offsets.
     Routine,
     /// A member wants to join, or a client without membership commits.
     JoinOrCommit,
@@ -106,10 +114,10 @@ pub enum Trigger {
     Take,
 }
 
-/// What to do about a group.
+/// A decision about a group. The default changes no offsets, and forgets the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Handover {
-    /// The offsets to commit here first.
+    /// The offsets to commit in this cluster.
     pub commit: Offsets,
     /// The copied offsets that clients may use from now on. They have yet to be [checked](Group::fit_into_copy).
     pub unchecked: Offsets,
@@ -145,7 +153,7 @@ pub struct MirroredGroup<'a> {
 struct Differences {
     /// The source's offsets that can be copied.
     changed: Offsets,
-    /// Those of them for which there is no offset here.
+    /// The part of `changed` for which there is no offset here.
     missing: Offsets,
     /// Whether an offset here is higher, or missing at the source.
     is_ahead_here: bool,
@@ -161,65 +169,49 @@ impl MirroredGroup<'_> {
             return None;
         }
         if self.here.has_members {
-            return Some(Handover::at(GroupHome::Here));
+            return Some(Handover::with_home(GroupHome::Here));
         }
         if !self.reads_forced_topic() {
             return None;
         }
         let commit = self.beyond_forced_ends();
-        // Its other topics may be forced later. Their offsets are lowered only while its home is the source.
+        // The group's other topics may be forced later, and offsets are lowered only while its home is the source.
+        // So it does not move before a client or an operator needs that.
         Some(match trigger == Trigger::Routine && self.needs_source() {
-            true => Handover::copying(commit),
-            false => self.arriving(commit),
+            true => Handover::keep_copying(commit),
+            false => self.move_here(commit),
         })
     }
 
-    /// The decision with the group's state at the source, or the reason why that is unknown.
+    /// Decides with the group's state at the source. If the source could not be asked, `source` has the reason.
     pub fn decide(&self, source: Result<&GroupSide, &str>, trigger: Trigger) -> Handover {
         let source = match source {
             Ok(source) => source,
-            Err(reason) => return self.decide_without_answer(reason, trigger),
+            Err(reason) => return self.decide_with_unreachable_source(reason, trigger),
         };
         let differences = self.differences(source);
         let topics = source.topics();
         let reads_mirror = topics.iter().any(|topic| self.is_mirror(topic));
-        // Without a home, copied offsets would count as progress here.
+        // A group is not forgotten while it has offsets in a mirror topic: without a home, the copies would count
+        // as its own progress.
         let is_gone = topics.is_empty()
             && !source.has_members
             && !self.here.offsets.keys().any(|topic| self.is_mirror(topic));
+        let has_own_progress =
+            || self.here.has_members || differences.is_ahead_here || self.has_read_after_force();
         let handover = match (self.home(), trigger) {
             (None, Trigger::Routine | Trigger::JoinOrCommit) if !reads_mirror => {
                 Handover::default()
             }
-            (None, _)
-                if self.here.has_members
-                    || differences.is_ahead_here
-                    || self.has_read_after_force() =>
-            {
-                Handover::at(GroupHome::Here)
-            }
+            // The group ran here before the mirror found it. Copying would overwrite its offsets.
+            (None, _) if has_own_progress() => Handover::with_home(GroupHome::Here),
             (Some(_), Trigger::Routine) if is_gone => Handover::default(),
-            (Some(GroupHome::Here), Trigger::Routine) if reads_mirror && !self.here.has_members => {
-                self.decide_return(source, differences)
+            (Some(GroupHome::Here), Trigger::Routine) if reads_mirror => {
+                self.decide_after_move(source, differences)
             }
-            (Some(GroupHome::Here), Trigger::Routine)
-                if reads_mirror && self.here.kind == OffsetKind::Committed =>
-            {
-                Handover::completing(differences.missing)
-            }
-            (Some(GroupHome::Here), _) => Handover::at(GroupHome::Here),
-            (None | Some(GroupHome::Source), Trigger::Routine) => {
-                Handover::copying(differences.changed)
-            }
-            (None | Some(GroupHome::Source), Trigger::Take) => self.arriving(differences.changed),
-            (None | Some(GroupHome::Source), Trigger::JoinOrCommit) => {
-                match self.reason_to_wait(source, &differences) {
-                    None => self.arriving(differences.changed),
-                    waits_for => Handover {
-                        waits_for,
-                        ..Handover::copying(differences.changed)
-                    },
-                }
+            (Some(GroupHome::Here), _) => Handover::with_home(GroupHome::Here),
+            (None | Some(GroupHome::Source), _) => {
+                self.decide_before_move(source, differences, trigger)
             }
         };
         Handover {
@@ -228,7 +220,42 @@ impl MirroredGroup<'_> {
         }
     }
 
-    /// Operators delete a group or its offsets so that it reads a topic again. After a promotion, they only clean up.
+    /// Decides about a group whose offsets are copied from the source.
+    fn decide_before_move(
+        &self,
+        source: &GroupSide,
+        differences: Differences,
+        trigger: Trigger,
+    ) -> Handover {
+        match trigger {
+            Trigger::Routine => Handover::keep_copying(differences.changed),
+            Trigger::Take => self.move_here(differences.changed),
+            Trigger::JoinOrCommit => match self.reason_to_wait(source, &differences) {
+                None => self.move_here(differences.changed),
+                Some(reason) => Handover {
+                    waits_for: Some(reason),
+                    ..Handover::keep_copying(differences.changed)
+                },
+            },
+        }
+    }
+
+    /// Decides about a group that has moved here, and that the source still knows as a reader of a mirror topic.
+    fn decide_after_move(&self, source: &GroupSide, differences: Differences) -> Handover {
+        if !self.here.has_members {
+            return self.decide_return(source, differences);
+        }
+        // While a group has members, the coordinator accepts missing offsets only if they are committed ones.
+        match self.here.kind {
+            OffsetKind::Committed => Handover::stay_and_add(differences.missing),
+            OffsetKind::ShareStart => Handover::with_home(GroupHome::Here),
+        }
+    }
+
+    /// The partitions whose copied offsets the source has deleted.
+    ///
+    /// Operators delete offsets so that a group reads a topic again, and the copy has to follow. But after a
+    /// promotion they only clean up the source, so the offsets here stay.
     fn deleted_at_source(&self, source: &GroupSide) -> PartitionSet {
         let deleted = positions(&self.here.offsets).filter(|ours| {
             let is_waiting =
@@ -241,20 +268,22 @@ impl MirroredGroup<'_> {
                 && !is_waiting
         });
         let deleted = deleted.map(|ours| (ours.topic.to_owned(), ours.partition));
-        // Deleting a topic deletes its offsets, too. Its copy stays, and so they do.
+        // A failing partition's topic may be deleted at the source, together with its offsets. The copy of the
+        // topic stays, so its offsets must stay, too.
         deleted
             .filter(|partition| !self.failing.contains(partition))
             .collect()
     }
 
-    fn decide_without_answer(&self, reason: &str, trigger: Trigger) -> Handover {
+    /// Keeps clients waiting if the group may still run at the source, since it would then run on both sides.
+    fn decide_with_unreachable_source(&self, reason: &str, trigger: Trigger) -> Handover {
         match (self.home(), trigger) {
             (Some(GroupHome::Source), Trigger::JoinOrCommit) if self.needs_source() => Handover {
                 waits_for: Some(format!("the source cannot be asked: {reason}")),
-                ..Handover::at(GroupHome::Source)
+                ..Handover::with_home(GroupHome::Source)
             },
             (Some(GroupHome::Source), Trigger::JoinOrCommit | Trigger::Take) => {
-                self.arriving(Offsets::new())
+                self.move_here(Offsets::new())
             }
             (home, _) => Handover {
                 home,
@@ -263,6 +292,7 @@ impl MirroredGroup<'_> {
         }
     }
 
+    /// The reason why the group cannot move here yet, if there is one.
     fn reason_to_wait(&self, source: &GroupSide, differences: &Differences) -> Option<String> {
         if source.has_members {
             return Some("the group has members at the source".to_owned());
@@ -280,7 +310,8 @@ impl MirroredGroup<'_> {
         ))
     }
 
-    /// For a group that has moved here, and has no members. It returns only if none of its progress here is lost.
+    /// Decides whether a group that has moved here, and has no members, returns to the source. It returns only if
+    /// none of its progress here is lost.
     fn decide_return(&self, source: &GroupSide, differences: Differences) -> Handover {
         let Differences {
             changed,
@@ -294,25 +325,28 @@ impl MirroredGroup<'_> {
             // Higher offsets at the source alone prove nothing: an operator may have rewound the group here.
             LastChange::Here => !is_ahead_here && (source.has_members || !missing.is_empty()),
         };
-        // The primary has all that the group has done here. Whatever it does next, a new standby would copy.
-        let is_level = self.is_idle_on_standby
+        // The primary has all of the group's progress, so returning loses nothing. A later rewind there is then
+        // copied, even if no coordinator sees it happen.
+        let is_same_on_both_sides = self.is_idle_on_standby
             && positions(&self.here.offsets)
                 .all(|ours| ours.offset_in(&source.offsets) == Some(ours.offset));
-        if (is_level || runs_at_source && !changed.is_empty()) && !self.has_read_after_force() {
-            return Handover::copying(changed);
+        if (is_same_on_both_sides || runs_at_source && !changed.is_empty())
+            && !self.has_read_after_force()
+        {
+            return Handover::keep_copying(changed);
         }
-        Handover::completing(missing)
+        Handover::stay_and_add(missing)
     }
 
     /// The group moves here, with the offsets that were copied earlier and those in `commit`.
-    fn arriving(&self, commit: Offsets) -> Handover {
+    fn move_here(&self, commit: Offsets) -> Handover {
         let mut unchecked = self.here.offsets.clone();
         unchecked.retain(|topic, _| self.link(topic).is_some());
         positions(&commit).for_each(|position| position.insert_into(&mut unchecked));
         Handover {
             commit,
             unchecked,
-            ..Handover::at(GroupHome::Here)
+            ..Handover::with_home(GroupHome::Here)
         }
     }
 
@@ -349,52 +383,58 @@ impl MirroredGroup<'_> {
             is_ahead_here: positions(&self.here.offsets).any(is_only_here),
             ..Differences::default()
         };
-        // Only the first of those ends counts: the records behind it may be unfinished.
+        // `waiting_at` advances with the partition's end. Only its first value is copied, because the group may not
+        // have finished the records after that.
         let waiting =
             positions(&source.waiting_at).filter(|end| end.offset_in(&self.here.offsets).is_none());
-        for mut theirs in positions(&source.offsets).chain(waiting) {
-            let Some(link) = self.link(theirs.topic) else {
-                continue;
-            };
-            let is_translated = link.phase == MirrorPhase::Stopped && link.translates;
-            if is_forced(link)
-                || is_translated
-                || link.phase == MirrorPhase::Saving
-                || link.partition(PartitionIndex(theirs.partition)).is_none()
-            {
-                continue;
+        for theirs in positions(&source.offsets).chain(waiting) {
+            if self.can_copy(theirs) {
+                self.compare(theirs, &mut differences);
             }
-            let ours = self
-                .here
-                .offsets
-                .get(theirs.topic)
-                .and_then(|offsets| offsets.get(&theirs.partition));
-            if let Some(end) = self.shared_end(theirs) {
-                theirs.offset = theirs
-                    .offset
-                    .min(ours.map_or(end, |(offset, _)| end.max(*offset)));
-            }
-            match ours {
-                None => theirs.insert_into(&mut differences.missing),
-                Some((offset, metadata))
-                    if *offset == theirs.offset && metadata == theirs.metadata =>
-                {
-                    continue;
-                }
-                Some((offset, _))
-                    if *offset < theirs.offset
-                        && self
-                            .failing
-                            .contains(&(theirs.topic.to_owned(), theirs.partition)) =>
-                {
-                    differences.left_out = Some(format!("{}-{}", theirs.topic, theirs.partition));
-                    continue;
-                }
-                Some((offset, _)) => differences.is_ahead_here |= *offset > theirs.offset,
-            }
-            theirs.insert_into(&mut differences.changed);
         }
         differences
+    }
+
+    /// Whether the source's offsets in this partition refer to the same records here.
+    fn can_copy(&self, position: Position<'_>) -> bool {
+        let Some(link) = self.link(position.topic) else {
+            return false;
+        };
+        let is_translated = link.phase == MirrorPhase::Stopped && link.translates;
+        let has_diverged = is_forced(link) || is_translated || link.phase == MirrorPhase::Saving;
+        !has_diverged && link.partition(PartitionIndex(position.partition)).is_some()
+    }
+
+    /// Compares one offset of the source with the offset here, and adds the result to `differences`.
+    fn compare(&self, mut theirs: Position<'_>, differences: &mut Differences) {
+        let ours = self
+            .here
+            .offsets
+            .get(theirs.topic)
+            .and_then(|offsets| offsets.get(&theirs.partition));
+        // Beyond a promotion, each side has its own records. Progress through the source's must not skip those here.
+        if let Some(end) = self.shared_end(theirs) {
+            theirs.offset = theirs
+                .offset
+                .min(ours.map_or(end, |(offset, _)| end.max(*offset)));
+        }
+        match ours {
+            None => theirs.insert_into(&mut differences.missing),
+            Some((offset, metadata)) if *offset == theirs.offset && metadata == theirs.metadata => {
+                return;
+            }
+            Some((offset, _))
+                if *offset < theirs.offset
+                    && self
+                        .failing
+                        .contains(&(theirs.topic.to_owned(), theirs.partition)) =>
+            {
+                differences.left_out = Some(format!("{}-{}", theirs.topic, theirs.partition));
+                return;
+            }
+            Some((offset, _)) => differences.is_ahead_here |= *offset > theirs.offset,
+        }
+        theirs.insert_into(&mut differences.changed);
     }
 
     fn reads_forced_topic(&self) -> bool {
@@ -404,33 +444,35 @@ impl MirroredGroup<'_> {
             .any(|topic| self.link(topic).is_some_and(is_forced))
     }
 
-    /// For a group whose offsets here are its own. They would be lowered if its home became the source.
+    /// Whether the group has read beyond a forced promotion, given that its offsets here are its own. Its home must
+    /// then not become the source, which would lower those offsets.
     fn has_read_after_force(&self) -> bool {
         !self.beyond_forced_ends().is_empty()
     }
 }
 
 impl Handover {
-    fn at(home: GroupHome) -> Self {
+    fn with_home(home: GroupHome) -> Self {
         Self {
             home: Some(home),
             ..Self::default()
         }
     }
 
-    /// For a group that stays here. It would begin a topic that was added or copied again as `auto.offset.reset` says.
-    fn completing(missing: Offsets) -> Self {
+    /// Keeps the group here, and adds the offsets that it lacks. Without them, it would start a newly mirrored
+    /// topic as `auto.offset.reset` says, and could skip the backlog.
+    fn stay_and_add(missing: Offsets) -> Self {
         Self {
             commit: missing.clone(),
             unchecked: missing,
-            ..Self::at(GroupHome::Here)
+            ..Self::with_home(GroupHome::Here)
         }
     }
 
-    fn copying(commit: Offsets) -> Self {
+    fn keep_copying(commit: Offsets) -> Self {
         Self {
             commit,
-            ..Self::at(GroupHome::Source)
+            ..Self::with_home(GroupHome::Source)
         }
     }
 }

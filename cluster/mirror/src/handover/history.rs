@@ -1,5 +1,6 @@
-//! Finds out on which side a group has last committed. A job that only assigns partitions has no members that
-//! would tell, and Kafka does not name the time of a commit.
+//! Finds out on which side a group has last committed, by comparing its offsets from round to round.
+//!
+//! Kafka does not report the time of a commit, and consumers that assign their own partitions do not appear as members.
 
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use klamm_model::Instant;
 
 use super::{Offsets, positions};
 
+/// A little less than the interval between two rounds of copying.
 const IDLE_TIME: Duration = Duration::from_secs(4);
 
 /// Where the offsets of a group have last changed.
@@ -25,7 +27,7 @@ pub enum LastChange {
 pub struct History {
     here: Option<Offsets>,
     source: Option<Offsets>,
-    /// `None` until a change has been seen.
+    /// The side of the last change; `None` until one has been seen.
     pub last_change: Option<LastChange>,
     /// When the offsets were first seen as they are.
     unchanged_since: Option<Instant>,

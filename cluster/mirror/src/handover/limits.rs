@@ -25,15 +25,18 @@ impl MirroredGroup<'_> {
         ))
     }
 
-    /// Completes a decision. A client waits until the copy has the records at its offsets. If an operator or a
-    /// forced promotion moves the group, each offset becomes the nearest one within the copy.
+    /// Checks the offsets that clients are about to use against the start and the end of the copy.
+    ///
+    /// Normally, a client waits until the copy has the records at its offsets. If an operator or a forced promotion
+    /// moves the group, each offset is replaced with the nearest one within the copy instead.
     pub fn fit_into_copy(
         &self,
         mut handover: Handover,
         trigger: Trigger,
         reports: &Reports,
     ) -> Handover {
-        // These reports are newer than the source's answer, so they know if it has deleted the topic.
+        // Deleting a topic at the source deletes its offsets there, too, but the copy has to keep them. The reports
+        // are newer than the source's answer, so they show such a topic as failing.
         handover.delete.retain(|(topic, index)| {
             reports
                 .leader(topic, *index)
@@ -50,37 +53,39 @@ impl MirroredGroup<'_> {
             {
                 continue;
             }
-            let reason = match self.nearest_offset(position, reports) {
-                None => format!(
+            let Some(NearestOffset { offset, shortfall }) = self.nearest_offset(position, reports)
+            else {
+                let reason = format!(
                     "{}-{} has no leader that answers",
                     position.topic, position.partition
-                ),
-                Some(NearestOffset {
-                    shortfall: Some(reason),
-                    ..
-                }) if may_wait => reason,
-                Some(NearestOffset { offset, .. }) => {
-                    if offset != position.offset {
-                        Position { offset, ..position }.insert_into(&mut commit);
-                    }
-                    continue;
-                }
+                );
+                return self.postpone(handover, reason);
             };
-            return match self.home() {
-                Some(GroupHome::Here) => Handover {
-                    waits_for: self.here.has_members.then_some(reason),
-                    ..Handover::at(GroupHome::Here)
-                },
-                _ => Handover {
-                    waits_for: Some(reason),
-                    ..Handover::copying(handover.commit)
-                },
-            };
+            if may_wait && let Some(reason) = shortfall {
+                return self.postpone(handover, reason);
+            }
+            if offset != position.offset {
+                Position { offset, ..position }.insert_into(&mut commit);
+            }
         }
         Handover { commit, ..handover }
     }
 
-    /// `None` if the end of the copy is not known.
+    /// Replaces a decision whose offsets clients cannot use yet with one that does not move the group here.
+    fn postpone(&self, handover: Handover, reason: String) -> Handover {
+        match self.home() {
+            Some(GroupHome::Here) => Handover {
+                waits_for: self.here.has_members.then_some(reason),
+                ..Handover::with_home(GroupHome::Here)
+            },
+            Some(GroupHome::Source) | None => Handover {
+                waits_for: Some(reason),
+                ..Handover::keep_copying(handover.commit)
+            },
+        }
+    }
+
+    /// The offset within the copy that is nearest to `position`; `None` if the end of the copy is not known.
     fn nearest_offset(&self, position: Position<'_>, reports: &Reports) -> Option<NearestOffset> {
         let Position {
             topic,
@@ -159,6 +164,6 @@ impl MirroredGroup<'_> {
 
 struct NearestOffset {
     offset: i64,
-    /// Which records the source has for the group, and the copy lacks.
+    /// Describes the records that the copy lacks for this group, although the source has them.
     shortfall: Option<String>,
 }

@@ -47,15 +47,15 @@ impl AclEntry {
         }
     }
 
-    /// Whether the ACL is about this topic.
+    /// Whether the ACL applies to this topic.
     pub fn covers_topic(&self, topic: &str) -> bool {
-        self.is_about(ResourceType::Topic)
+        self.has_type(ResourceType::Topic)
             && self
                 .prefix()
                 .map_or(self.name == topic, |prefix| topic.starts_with(prefix))
     }
 
-    fn is_about(&self, resource_type: ResourceType) -> bool {
+    fn has_type(&self, resource_type: ResourceType) -> bool {
         self.resource_type == resource_type as i8
     }
 
@@ -63,7 +63,7 @@ impl AclEntry {
         self.permission == Permission::Allow as i8
     }
 
-    /// The beginning of all names that the ACL is about; `None` if it is about one name.
+    /// The prefix of the names that the ACL applies to: empty for `*`, and `None` for a single name.
     fn prefix(&self) -> Option<&str> {
         match PatternType::from_wire(self.pattern_type) {
             Some(PatternType::Prefixed) => Some(&self.name),
@@ -71,7 +71,7 @@ impl AclEntry {
         }
     }
 
-    /// Whether the ACL is about all resources that `other` is about.
+    /// Whether the ACL applies to every resource that `other` applies to.
     fn includes(&self, other: &Self) -> bool {
         let has_names = match self.prefix() {
             Some(prefix) => other.prefix().unwrap_or(&other.name).starts_with(prefix),

@@ -12,7 +12,7 @@ use crate::fence::SIZE_SETTING;
 pub struct SourceSettings {
     /// All values.
     pub values: Configs,
-    /// The names of those that the topic sets itself.
+    /// The names of the settings that are set on the topic itself, and not inherited.
     pub own: BTreeSet<String>,
 }
 
@@ -33,32 +33,26 @@ impl SourceSettings {
             .is_some_and(|ids| ids.split(',').any(|id| id == cluster_id))
     }
 
-    /// The origin of a mirror of this topic, which is in the cluster `source`.
+    /// The value of [`ORIGIN_SETTING`] for a mirror of this topic. `source` is the id of the topic's cluster.
     pub fn origin(&self, source: &str) -> String {
         self.get(ORIGIN_SETTING)
-            .map_or(source.to_owned(), |further| format!("{source},{further}"))
+            .map_or(source.to_owned(), |earlier_origins| {
+                format!("{source},{earlier_origins}")
+            })
     }
 
-    /// The settings that make a topic here behave like this one, with the operator's `overrides`. `None` means
-    /// that the default does. Values that Klamm refuses, and the fence, are left out.
+    /// The settings that make a topic here behave like this one, with the operator's `overrides`. A value is `None`
+    /// if this cluster's default is the same. Values that Klamm refuses, and the fence, are left out.
     pub fn changes(
         &self,
         defaults: &TopicConfig,
         overrides: &Configs,
     ) -> Vec<(String, Option<String>)> {
         let copied = COPIED_SETTINGS.iter().filter_map(|name| {
-            let is_bound = name.starts_with("message.timestamp.") && name.ends_with(".max.ms");
-            // Kafka before 3.6 has one setting for both directions, and until 4.0 it applies where they are not set.
-            let both = self
-                .get("message.timestamp.difference.max.ms")
-                .filter(|_| is_bound && !self.own.contains(*name));
-            let value = [self.get(name), both]
-                .into_iter()
-                .flatten()
-                .min_by_key(|value| value.parse::<i64>().ok())?;
+            let value = self.effective_value(name)?;
             TOPIC_SETTINGS.check("topic", name, value).ok()?;
-            let alone = Configs::from([((*name).to_owned(), value.to_owned())]);
-            let is_needed = self.own.contains(*name) || defaults.with(&alone) != *defaults;
+            let single_setting = Configs::from([((*name).to_owned(), value.to_owned())]);
+            let is_needed = self.own.contains(*name) || defaults.with(&single_setting) != *defaults;
             let is_fence = *name == SIZE_SETTING && self.has_size_fence();
             (!is_fence).then(|| ((*name).to_owned(), is_needed.then(|| value.to_owned())))
         });
@@ -66,6 +60,20 @@ impl SourceSettings {
             .iter()
             .map(|(name, value)| (name.clone(), Some(value.clone())));
         Vec::from_iter(BTreeMap::from_iter(copied.chain(overrides)))
+    }
+
+    /// The value that a copied setting has in effect at the source.
+    fn effective_value(&self, name: &str) -> Option<&str> {
+        let is_timestamp_bound =
+            name.starts_with("message.timestamp.") && name.ends_with(".max.ms");
+        // Kafka before 3.6 has one setting for both bounds. Until 4.0, it applies where they are not set.
+        let legacy_bound = self
+            .get("message.timestamp.difference.max.ms")
+            .filter(|_| is_timestamp_bound && !self.own.contains(name));
+        [self.get(name), legacy_bound]
+            .into_iter()
+            .flatten()
+            .min_by_key(|value| value.parse::<i64>().ok())
     }
 }
 

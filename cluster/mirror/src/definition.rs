@@ -1,4 +1,4 @@
-//! What the metadata stores about a mirror.
+//! The definition of a mirror, as the metadata stores it, and the selection of its topics and groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,9 +24,9 @@ pub struct Definition {
     pub cluster_id: String,
     /// Regular expressions for the whole names of topics.
     pub topics: Vec<String>,
-    /// The same for topics that are left out.
+    /// Regular expressions for the topics that are left out.
     pub exclude: Vec<String>,
-    /// The same for groups.
+    /// Regular expressions for the ids of groups.
     pub groups: Vec<String>,
     /// The time from which new topics are copied; `None` for their start.
     pub since: Option<i64>,
@@ -46,7 +46,7 @@ pub struct Definition {
     pub fences: BTreeMap<String, RecordedFence>,
     /// The ACLs that both sides had in the last round. The mirror removes no others.
     pub copied_acls: BTreeSet<AclEntry>,
-    /// Whether those were cut down to what is mirrored. Earlier versions copied them unchanged.
+    /// Whether `copied_acls` were narrowed to the mirror's resources. Earlier versions copied ACLs unchanged.
     pub has_scoped_acls: bool,
     /// The settings that the source's groups had in the last round.
     pub group_settings: BTreeMap<String, Configs>,
@@ -62,7 +62,7 @@ impl Definition {
             .any(|name| self.settings.contains_key(*name))
     }
 
-    /// These options, with everything that the running mirror has noted in `current`.
+    /// Combines the operator's options in `self` with the state that the running mirror has stored in `current`.
     #[must_use]
     pub fn with_state_of(self, current: Self) -> Self {
         Self {
@@ -80,11 +80,11 @@ impl Definition {
     /// Compiles the regular expressions.
     pub fn selector(&self) -> Result<Selector, String> {
         Ok(Selector {
-            topics: compiled(&self.topics)?,
-            exclude: compiled(&self.exclude)?,
-            groups: compiled(&self.groups)?,
-            topic_prefixes: compiled(&open_ended(&self.topics))?,
-            group_prefixes: compiled(&open_ended(&self.groups))?,
+            topics: compile(&self.topics)?,
+            exclude: compile(&self.exclude)?,
+            groups: compile(&self.groups)?,
+            topic_prefixes: compile(&prefix_patterns(&self.topics))?,
+            group_prefixes: compile(&prefix_patterns(&self.groups))?,
         })
     }
 }
@@ -95,13 +95,13 @@ pub struct Selector {
     topics: RegexSet,
     exclude: RegexSet,
     groups: RegexSet,
-    /// Matches the texts that are selected however they continue.
+    /// Matches a prefix if every name that begins with it is selected.
     topic_prefixes: RegexSet,
     group_prefixes: RegexSet,
 }
 
 /// The topics that brokers keep for themselves.
-const OF_BROKERS: [&str; 8] = [
+const INTERNAL_TOPIC_PREFIXES: [&str; 8] = [
     "__consumer_offsets",
     "__transaction_state",
     "__share_group_state",
@@ -115,17 +115,20 @@ const OF_BROKERS: [&str; 8] = [
 impl Selector {
     /// Whether a topic is mirrored. Those of brokers, of MirrorMaker and of `resync` never are.
     pub fn has_topic(&self, name: &str) -> bool {
-        let is_of_mirror_maker = name.ends_with(".internal")
+        let belongs_to_mirror_maker = name.ends_with(".internal")
             && (name.starts_with("mm2-") || name.ends_with(".checkpoints.internal"));
         !Self::is_reserved(name)
-            && !is_of_mirror_maker
+            && !belongs_to_mirror_maker
             && self.topics.is_match(name)
             && !self.exclude.is_match(name)
     }
 
     /// Whether a topic belongs to the brokers, or to `resync`.
     pub(crate) fn is_reserved(name: &str) -> bool {
-        OF_BROKERS.iter().any(|start| name.starts_with(start)) || name.ends_with(".unmirrored")
+        INTERNAL_TOPIC_PREFIXES
+            .iter()
+            .any(|start| name.starts_with(start))
+            || name.ends_with(".unmirrored")
     }
 
     /// Whether all topics with this prefix are mirrored. In doubt, they are not.
@@ -133,7 +136,7 @@ impl Selector {
         self.exclude.is_empty() && self.topic_prefixes.is_match(prefix)
     }
 
-    /// The same for groups.
+    /// Whether all groups with this prefix are mirrored. In doubt, they are not.
     pub(crate) fn has_all_groups(&self, prefix: &str) -> bool {
         self.group_prefixes.is_match(prefix)
     }
@@ -145,7 +148,7 @@ impl Selector {
 }
 
 /// The alternatives that are a plain name followed by `.*`. Patterns with brackets are not taken apart.
-fn open_ended(patterns: &[String]) -> Vec<String> {
+fn prefix_patterns(patterns: &[String]) -> Vec<String> {
     let is_plain = |text: &str| {
         text.replace("\\.", "")
             .chars()
@@ -161,8 +164,8 @@ fn open_ended(patterns: &[String]) -> Vec<String> {
         .collect()
 }
 
-fn compiled(patterns: &[String]) -> Result<RegexSet, String> {
-    // Alone, because `a)|(b` would be valid in brackets.
+fn compile(patterns: &[String]) -> Result<RegexSet, String> {
+    // Each pattern is first checked alone, because `a)|(b` would become valid inside the brackets below.
     if let Some(invalid) = patterns
         .iter()
         .find(|pattern| regex::Regex::new(pattern).is_err())
@@ -204,9 +207,11 @@ fn patterns_match_whole_names_and_never_internal_topics() {
         }
         .selector()
     };
-    let (some, all) = (selector("orders|pay.*").unwrap(), selector(".*").unwrap());
-    assert!(some.has_topic("orders") && some.has_topic("payments"));
-    assert!(!some.has_topic("orders2") && !some.has_topic("repay") && !some.has_topic("pay-test"));
+    let (named, all) = (selector("orders|pay.*").unwrap(), selector(".*").unwrap());
+    assert!(named.has_topic("orders") && named.has_topic("payments"));
+    assert!(
+        !named.has_topic("orders2") && !named.has_topic("repay") && !named.has_topic("pay-test")
+    );
     assert!(all.has_topic("_schemas") && all.has_topic("orders.internal"));
     for reserved in [
         "__consumer_offsets",

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_metadata::acl::ResourceType;
 use klamm_metadata::{Acl, MetadataRecord};
 
-use super::scope::{Authority, covered};
+use super::scope::{Authority, WantedAcls, covered};
 use super::{AclEntry, AclScope};
 use crate::some_of;
 
@@ -23,43 +23,30 @@ pub struct AclChanges {
 }
 
 impl AclChanges {
-    /// Compares the `listed` ACLs of the source with this cluster's. `was_just_removed` tells those that an operator
-    /// has removed here so recently that a source that follows this cluster may still have its copy.
+    /// Compares the source's ACLs with this cluster's.
+    ///
+    /// `was_just_removed` says whether an operator has recently removed an ACL here. A source that follows this
+    /// cluster may still have its copy, which must not be copied back.
     pub fn of(
         scope: &AclScope<'_>,
-        listed: &[AclEntry],
+        at_source: &[AclEntry],
         was_just_removed: impl Fn(&Acl) -> bool,
     ) -> Self {
         let mut changes = Self::default();
-        let mut wanted = scope.wanted(listed);
+        let mut wanted = scope.wanted(at_source);
         changes.leave_out_invalid(&mut wanted.entries);
         changes.add(scope, &wanted.entries, was_just_removed);
-        changes.remove(scope, &wanted.entries, listed);
+        changes.remove(scope, &wanted.entries, at_source);
         changes.split_originals(scope, &wanted.entries);
+        // Denials come last, because they depend on the permissions that were added and kept above.
         changes.keep_denials(scope, &wanted.entries);
-        if scope.following.is_empty() {
+        if scope.written_at_source.is_empty() {
             changes.problems.clear();
             return changes;
         }
-        let absent = wanted
-            .narrowed
-            .iter()
-            .filter_map(|acl| acl.parse().ok())
-            .filter(|acl| !scope.image.acls().contains(acl));
-        changes.report(
-            "ACLs apply only to the mirrored topics and groups here; for other names, use `klamm acl add`",
-            absent.collect(),
-        );
-        let read_only = wanted
-            .entries
-            .iter()
-            .filter(|acl| !acl.allows() && **acl == AclEntry::fence(&acl.name));
-        changes.report(
-            "copied ACLs will keep all producers out after the promotion",
-            read_only.filter_map(|acl| acl.parse().ok()).collect(),
-        );
+        changes.report_restrictions(scope, &wanted);
         if scope.definition.is_standby {
-            changes.report_local(scope, listed);
+            changes.report_local(scope, at_source);
         }
         changes
     }
@@ -79,7 +66,8 @@ impl AclChanges {
         )
     }
 
-    /// Without a denial, the permissions that it limits would be wider than at the source.
+    /// Drops the ACLs that this cluster cannot store. If a denial is dropped, so are the permissions that it
+    /// limits, which would otherwise be wider than at the source.
     fn leave_out_invalid(&mut self, wanted: &mut BTreeSet<AclEntry>) {
         let invalid = Vec::from_iter(
             wanted
@@ -101,6 +89,7 @@ impl AclChanges {
         }
     }
 
+    /// Adds the wanted ACLs that are missing here, unless this cluster has removed them or is their authority.
     fn add(
         &mut self,
         scope: &AclScope<'_>,
@@ -114,7 +103,7 @@ impl AclChanges {
             // The other cluster's narrowed copy of an ACL of this one must not come back as a second ACL.
             if !scope.image.acls().contains(&acl) && scope.originals_of(entry).next().is_none() {
                 match (scope.authority(entry), was_shared) {
-                    // An operator has revoked it here. Adding it again would undo that silently.
+                    // An operator has revoked this permission here. Adding it again would silently undo that.
                     (Authority::Source, true) if entry.allows() => revoked.push(acl),
                     (Authority::Here | Authority::Both, true) => {}
                     (Authority::Here, false) => continue,
@@ -130,8 +119,14 @@ impl AclChanges {
         );
     }
 
-    fn remove(&mut self, scope: &AclScope<'_>, wanted: &BTreeSet<AclEntry>, listed: &[AclEntry]) {
-        let listed = BTreeSet::from_iter(listed);
+    /// Removes the formerly shared ACLs that the source has removed, unless this cluster is their authority.
+    fn remove(
+        &mut self,
+        scope: &AclScope<'_>,
+        wanted: &BTreeSet<AclEntry>,
+        at_source: &[AclEntry],
+    ) {
+        let at_source = BTreeSet::from_iter(at_source);
         for entry in scope.definition.copied_acls.difference(wanted) {
             let Some(acl) = entry
                 .parse()
@@ -140,15 +135,16 @@ impl AclChanges {
             else {
                 continue;
             };
-            // An earlier version has copied it, although it reaches beyond the mirror.
-            let is_too_wide = listed.contains(entry);
+            // If the source still has the ACL, an earlier version of Klamm copied it although it reaches beyond the
+            // mirror.
+            let is_too_wide = at_source.contains(entry);
             let is_removed = match scope.authority(entry) {
                 Authority::Source => true,
                 Authority::Here => false,
                 Authority::Both if scope.is_pair && !is_too_wide => true,
                 // In a migration, operators clean up the source once an application has moved. It keeps its rights.
-                Authority::Both if entry.is_about(ResourceType::Topic) => {
-                    let kept = covered(entry, &scope.leading)
+                Authority::Both if entry.has_type(ResourceType::Topic) => {
+                    let kept = covered(entry, &scope.written_here)
                         .filter_map(|topic| entry.narrowed_to(topic).parse().ok());
                     self.added
                         .extend(kept.filter(|kept| !scope.image.acls().contains(kept)));
@@ -163,8 +159,8 @@ impl AclChanges {
         }
     }
 
-    /// Follows the removal of a narrowed copy, whose original here is for `*` or a prefix. That becomes one ACL
-    /// for each of its other topics or groups.
+    /// Handles a narrowed copy that the source has removed, and whose original here is for `*` or a prefix. The
+    /// original is replaced with one ACL for each of its other topics or groups.
     fn split_originals(&mut self, scope: &AclScope<'_>, wanted: &BTreeSet<AclEntry>) {
         let mut revoked = BTreeMap::<&AclEntry, BTreeSet<&str>>::new();
         for copy in scope
@@ -197,7 +193,8 @@ impl AclChanges {
         }
     }
 
-    /// Each ACL follows the side on which its topics are written. A permission and its denial must not part so.
+    /// Adds or keeps every denial that limits an added or kept permission. The two may have different authorities,
+    /// so the permission could otherwise be left without its denial.
     fn keep_denials(&mut self, scope: &AclScope<'_>, wanted: &BTreeSet<AclEntry>) {
         let arriving = Vec::from_iter(
             self.added
@@ -226,22 +223,44 @@ impl AclChanges {
         });
     }
 
-    /// A former primary may have permissions that its successor never had, or has revoked before it was followed.
-    fn report_local(&mut self, scope: &AclScope<'_>, listed: &[AclEntry]) {
-        let listed = BTreeSet::from_iter(listed);
+    /// Reports the copied ACLs that allow less here than applications may expect.
+    fn report_restrictions(&mut self, scope: &AclScope<'_>, wanted: &WantedAcls) {
+        let absent = wanted
+            .narrowed
+            .iter()
+            .filter_map(|acl| acl.parse().ok())
+            .filter(|acl| !scope.image.acls().contains(acl));
+        self.report(
+            "ACLs apply only to the mirrored topics and groups here; for other names, use `klamm acl add`",
+            absent.collect(),
+        );
+        let read_only = wanted
+            .entries
+            .iter()
+            .filter(|acl| !acl.allows() && **acl == AclEntry::fence(&acl.name));
+        self.report(
+            "copied ACLs will keep all producers out after the promotion",
+            read_only.filter_map(|acl| acl.parse().ok()).collect(),
+        );
+    }
+
+    /// Reports the permissions that only this standby has. A former primary may have some that its successor never
+    /// had, or revoked before this cluster followed it.
+    fn report_local(&mut self, scope: &AclScope<'_>, at_source: &[AclEntry]) {
+        let at_source = BTreeSet::from_iter(at_source);
         let local = scope.image.acls().iter().filter(|acl| {
             let entry = AclEntry::from(&***acl);
             let concerns_mirror = match acl.resource_type {
-                ResourceType::Topic => covered(&entry, &scope.following).next().is_some(),
+                ResourceType::Topic => covered(&entry, &scope.written_at_source).next().is_some(),
                 ResourceType::Group | ResourceType::TransactionalId => scope.own_topics.is_empty(),
                 _ => false,
             };
-            let is_known = listed.contains(&entry)
+            let is_known = at_source.contains(&entry)
                 || self.shared.contains(&entry)
                 || self.removed.contains(&***acl);
             let has_copies = scope
                 .mirrored_names(&entry)
-                .any(|name| listed.contains(&entry.narrowed_to(name)));
+                .any(|name| at_source.contains(&entry.narrowed_to(name)));
             concerns_mirror && entry.allows() && !is_known && !has_copies
         });
         let local = local.map(|acl| Acl::clone(acl)).collect();

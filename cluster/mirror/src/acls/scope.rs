@@ -22,9 +22,9 @@ pub struct AclScope<'a> {
     mirror: &'a str,
     selector: &'a Selector,
     /// Topics that are written at the source.
-    pub(super) following: Names<'a>,
+    pub(super) written_at_source: Names<'a>,
     /// Topics that both sides have, and that are written here.
-    pub(super) leading: Names<'a>,
+    pub(super) written_here: Names<'a>,
     /// Topics that have nothing to do with the source.
     pub own_topics: Names<'a>,
     groups: Names<'a>,
@@ -45,16 +45,17 @@ pub(super) enum Authority {
     Both,
 }
 
-/// The ACLs that stand for those of the source.
+/// The ACLs that this cluster should have in place of the source's.
 #[derive(Default)]
 pub(super) struct WantedAcls {
+    /// The source's ACLs, narrowed to the mirror where necessary.
     pub(super) entries: BTreeSet<AclEntry>,
-    /// The source's ACLs that allow more than those.
+    /// The source's ACLs that allow more than their narrowed copies do.
     pub(super) narrowed: Vec<AclEntry>,
 }
 
 impl<'a> AclScope<'a> {
-    /// The source copies the topics in `followed` from this cluster.
+    /// Classifies this cluster's topics. `followed` has those that the source copies from this cluster.
     pub fn new(
         image: &'a MetadataImage,
         mirror: &'a str,
@@ -67,8 +68,8 @@ impl<'a> AclScope<'a> {
             definition,
             mirror,
             selector,
-            following: definition.resynced.keys().map(String::as_str).collect(),
-            leading: Names::new(),
+            written_at_source: definition.resynced.keys().map(String::as_str).collect(),
+            written_here: Names::new(),
             own_topics: Names::new(),
             groups: image.mirrored_groups(mirror).map(|(id, _)| id).collect(),
             own_groups: Names::new(),
@@ -80,13 +81,13 @@ impl<'a> AclScope<'a> {
             let name = topic.name.as_str();
             let link = image.link(topic.id).filter(|link| link.mirror == mirror);
             let names = match link.map(|link| link.phase) {
-                // The successor may still give up.
-                Some(MirrorPhase::Yielded) => &mut scope.leading,
+                // The switch is not final: the other cluster may still cancel it.
+                Some(MirrorPhase::Yielded) => &mut scope.written_here,
                 Some(phase) if phase.is_mirror() || phase == MirrorPhase::Saving => {
-                    &mut scope.following
+                    &mut scope.written_at_source
                 }
-                Some(_) => &mut scope.leading,
-                None if followed.contains(name) => &mut scope.leading,
+                Some(_) => &mut scope.written_here,
+                None if followed.contains(name) => &mut scope.written_here,
                 None if Selector::is_reserved(name) => continue,
                 None => &mut scope.own_topics,
             };
@@ -103,7 +104,7 @@ impl<'a> AclScope<'a> {
 
     /// Notes topics that the mirror is about to create.
     pub fn add_new_topics(&mut self, topics: &'a [String]) {
-        self.following.extend(
+        self.written_at_source.extend(
             topics
                 .iter()
                 .map(String::as_str)
@@ -126,7 +127,7 @@ impl<'a> AclScope<'a> {
 
     /// This cluster's own topics or groups that an ACL is about.
     pub(super) fn own_names<'s>(&'s self, acl: &'s AclEntry) -> impl Iterator<Item = &'s str> {
-        let names = if acl.is_about(ResourceType::Topic) {
+        let names = if acl.has_type(ResourceType::Topic) {
             &self.own_topics
         } else {
             &self.own_groups
@@ -143,37 +144,37 @@ impl<'a> AclScope<'a> {
 
     /// Whether the source's ACLs matter, now or after a switch.
     pub fn is_active(&self) -> bool {
-        self.is_pair || !self.following.is_empty()
+        self.is_pair || !self.written_at_source.is_empty()
     }
 
-    pub(super) fn wanted(&self, listed: &[AclEntry]) -> WantedAcls {
-        let (allowing, denying): (Vec<_>, Vec<_>) = listed
+    pub(super) fn wanted(&self, at_source: &[AclEntry]) -> WantedAcls {
+        let (allowing, denying): (Vec<_>, Vec<_>) = at_source
             .iter()
             .filter(|acl| !self.is_own_fence(acl))
             .partition(|acl| acl.allows());
-        let of_topics = allowing.iter().filter(|acl| {
-            acl.is_about(ResourceType::Topic) && self.mirrored_names(acl).next().is_some()
+        let topic_permissions = allowing.iter().filter(|acl| {
+            acl.has_type(ResourceType::Topic) && self.mirrored_names(acl).next().is_some()
         });
-        let users = Names::from_iter(of_topics.map(|acl| acl.principal.as_str()));
+        let users = Names::from_iter(topic_permissions.map(|acl| acl.principal.as_str()));
         let takes_all_users = self.is_open_by_default
             || users.contains(EVERYBODY)
             || self.selector.has_all_topics("");
         let mut wanted = WantedAcls::default();
         for acl in allowing {
-            // The groups and transactional ids of users who have no business with the mirror's topics stay closed.
-            let is_of_user = takes_all_users
+            // ACLs for other groups and transactional ids are copied only for users of the mirror's topics.
+            let is_mirror_user = takes_all_users
                 || acl.principal == EVERYBODY
                 || users.contains(acl.principal.as_str());
-            if self.is_shared(acl) || is_of_user && self.is_within_mirror(acl) {
+            if self.is_shared(acl) || is_mirror_user && self.is_within_mirror(acl) {
                 wanted.entries.insert(acl.clone());
                 continue;
             }
             let copies = Vec::from_iter(self.mirrored_names(acl).map(|name| acl.narrowed_to(name)));
-            let is_missed = match ResourceType::from_wire(acl.resource_type) {
-                Some(ResourceType::Group | ResourceType::TransactionalId) => is_of_user,
+            let loses_names = match ResourceType::from_wire(acl.resource_type) {
+                Some(ResourceType::Group | ResourceType::TransactionalId) => is_mirror_user,
                 _ => !copies.is_empty(),
             };
-            if is_missed && acl.prefix().is_some() {
+            if loses_names && acl.prefix().is_some() {
                 wanted.narrowed.push(acl.clone());
             }
             wanted.entries.extend(copies);
@@ -216,12 +217,13 @@ impl<'a> AclScope<'a> {
         denials
     }
 
-    /// An ACL stays as it was copied. Otherwise an application would lose the topics that it creates with it.
+    /// Whether both sides already have the ACL. It is then not narrowed later, because an application would lose
+    /// access to the topics that it has created with it.
     fn is_shared(&self, acl: &AclEntry) -> bool {
         // Earlier versions copied too much. That is cut down, unless applications that have moved may need it.
         let is_in_use = || {
-            !self.leading.is_empty()
-                && (!acl.is_about(ResourceType::Topic)
+            !self.written_here.is_empty()
+                && (!acl.has_type(ResourceType::Topic)
                     || self
                         .selector
                         .has_all_topics(acl.prefix().unwrap_or(&acl.name)))
@@ -254,7 +256,7 @@ impl<'a> AclScope<'a> {
     /// The topics or groups of both sides that an ACL is about.
     pub(super) fn mirrored_names<'s>(&'s self, acl: &'s AclEntry) -> impl Iterator<Item = &'s str> {
         let sets = match ResourceType::from_wire(acl.resource_type) {
-            Some(ResourceType::Topic) => vec![&self.following, &self.leading],
+            Some(ResourceType::Topic) => vec![&self.written_at_source, &self.written_here],
             Some(ResourceType::Group) => vec![&self.groups],
             _ => Vec::new(),
         };
@@ -264,6 +266,7 @@ impl<'a> AclScope<'a> {
             .filter(|name| *name != "*")
     }
 
+    /// Whether the ACL is a fence that this cluster has set. A copy would lock producers out here, too.
     fn is_own_fence(&self, acl: &AclEntry) -> bool {
         let has_fenced = self
             .image
@@ -273,18 +276,19 @@ impl<'a> AclScope<'a> {
         has_fenced && *acl == AclEntry::fence(&acl.name)
     }
 
+    /// The side whose changes of an ACL count: normally the one on which its topics are written.
     pub(super) fn authority(&self, acl: &AclEntry) -> Authority {
         let covers =
-            |topics| acl.is_about(ResourceType::Topic) && covered(acl, topics).next().is_some();
-        let is_group_at_source = acl.is_about(ResourceType::Group)
+            |topics| acl.has_type(ResourceType::Topic) && covered(acl, topics).next().is_some();
+        let is_group_at_source = acl.has_type(ResourceType::Group)
             && acl.prefix().is_none()
             && self.image.home_of(self.mirror, &acl.name) == Some(GroupHome::Source);
-        match (covers(&self.following), covers(&self.leading)) {
+        match (covers(&self.written_at_source), covers(&self.written_here)) {
             (true, false) => Authority::Source,
             (true, true) => Authority::Both,
             (false, true) => Authority::Here,
-            _ if self.following.is_empty() || covers(&self.own_topics) => Authority::Here,
-            _ if self.leading.is_empty() || is_group_at_source && !self.is_pair => {
+            _ if self.written_at_source.is_empty() || covers(&self.own_topics) => Authority::Here,
+            _ if self.written_here.is_empty() || is_group_at_source && !self.is_pair => {
                 Authority::Source
             }
             _ => Authority::Both,
@@ -292,7 +296,7 @@ impl<'a> AclScope<'a> {
     }
 }
 
-/// Those of the names that an ACL is about.
+/// The subset of `names` that an ACL applies to.
 pub(super) fn covered<'s>(
     acl: &'s AclEntry,
     names: &'s Names<'s>,

@@ -1,4 +1,4 @@
-//! Tells what Klamm would treat differently in another cluster, from a [`Survey`] of it.
+//! Finds the differences that a move from another cluster to Klamm would make, from a [`Survey`] of that cluster.
 //!
 //! The rules for settings and requests come from Klamm's own tables.
 
@@ -25,7 +25,7 @@ pub use sample::Content;
 /// A part of a survey, or the reason why it is missing.
 pub type Answer<T> = Result<T, String>;
 
-/// What was read from a cluster.
+/// The facts that were read from a cluster.
 #[derive(Clone, Debug)]
 pub struct Survey {
     /// The login of the check, which the mirror is expected to use too.
@@ -103,7 +103,7 @@ pub struct TopicSurvey {
     pub contents: BTreeSet<Content>,
     /// The size of one replica of each partition.
     pub bytes: Answer<u64>,
-    /// The records that it gets in a second.
+    /// The number of records that are written per second.
     pub rate: Answer<f64>,
     /// The partitions with a transaction that has been open for long.
     pub hanging: Answer<Vec<i32>>,
@@ -137,10 +137,11 @@ impl Findings {
         });
     }
 
-    /// One finding for all that it is about, if there are any.
-    fn about<'a>(
+    /// Adds one finding that lists `names`, unless there are none.
+    fn add_for_names<'a>(
         &mut self,
-        (verdict, subject): (Verdict, &'static str),
+        verdict: Verdict,
+        subject: &'static str,
         names: impl Iterator<Item = &'a str>,
         finding: &str,
         remedy: &str,
@@ -156,11 +157,11 @@ impl Findings {
         }
     }
 
-    /// The value of an answer. Without one, there is a finding.
-    fn known<'a, T>(
+    /// Returns the value of an answer, or adds a finding that it could not be read.
+    fn value_or_report<'a, T>(
         &mut self,
         subject: &'static str,
-        what: &str,
+        description: &str,
         answer: &'a Answer<T>,
         remedy: &str,
     ) -> Option<&'a T> {
@@ -168,7 +169,7 @@ impl Findings {
             self.add(
                 Verdict::Unknown,
                 subject,
-                format!("{what} could not be read: {reason}"),
+                format!("{description} could not be read: {reason}"),
                 remedy,
             );
         }
@@ -180,22 +181,22 @@ const SUBJECTS: [&str; 9] = [
     "access", "topics", "groups", "logins", "quotas", "schemas", "connect", "clients", "capacity",
 ];
 
-/// The findings about a cluster, the gravest first. A subject without any is `ok`.
+/// The findings about a cluster, the most serious first. A subject without any is `ok`.
 pub fn findings(survey: &Survey) -> Vec<Finding> {
-    let mut all = Findings::default();
-    topics::access(survey, &mut all);
-    topics::settings(survey, &mut all);
-    topics::capacity(survey, &mut all);
-    clients::groups(survey, &mut all);
-    clients::logins(survey, &mut all);
-    open_default::report(survey, &mut all);
-    clients::quotas(survey, &mut all);
-    throttling::report(survey, &mut all);
-    services::schema_registries(survey, &mut all);
-    services::connect_workers(survey, &mut all);
-    clients::versions(survey, &mut all);
+    let mut findings = Findings::default();
+    topics::access(survey, &mut findings);
+    topics::settings(survey, &mut findings);
+    topics::capacity(survey, &mut findings);
+    clients::groups(survey, &mut findings);
+    clients::logins(survey, &mut findings);
+    open_default::report(survey, &mut findings);
+    clients::quotas(survey, &mut findings);
+    throttling::report(survey, &mut findings);
+    services::schema_registries(survey, &mut findings);
+    services::connect_workers(survey, &mut findings);
+    clients::versions(survey, &mut findings);
     for subject in SUBJECTS {
-        if all.0.iter().all(|finding| finding.subject != subject) {
+        if findings.0.iter().all(|finding| finding.subject != subject) {
             let finding = match subject {
                 // These services can run without leaving a trace that the check can see.
                 "schemas" | "connect" => {
@@ -203,16 +204,18 @@ pub fn findings(survey: &Survey) -> Vec<Finding> {
                 }
                 _ => "nothing differs",
             };
-            all.add(Verdict::Ok, subject, finding.to_owned(), "");
+            findings.add(Verdict::Ok, subject, finding.to_owned(), "");
         }
     }
-    all.0.sort_by_key(|finding| {
+    findings.0.sort_by_key(|finding| {
         (
             finding.verdict,
-            SUBJECTS.iter().position(|one| *one == finding.subject),
+            SUBJECTS
+                .iter()
+                .position(|subject| *subject == finding.subject),
         )
     });
-    all.0
+    findings.0
 }
 
 #[cfg(test)]

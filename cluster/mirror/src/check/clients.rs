@@ -7,25 +7,12 @@ use klamm_metadata::acl::{PatternType, ResourceType};
 use klamm_protocol::APIS;
 
 use super::{Findings, GroupSurvey, Survey, is_kafka_authorizer};
+use crate::copying::SourceSettings;
 use crate::some_of;
 
-pub(super) fn groups(survey: &Survey, all: &mut Findings) {
-    let place = (Differs, "groups");
-    if let Some(ids) = all.known(
-        "groups",
-        "transactional ids",
-        &survey.transactional_ids,
-        "find out which applications use transactions",
-    ) {
-        let remedy = "stop the application, promote its output topics, and start it on Klamm";
-        all.about(
-            place,
-            ids.iter().map(String::as_str),
-            "transactions are not forwarded",
-            remedy,
-        );
-    }
-    let Some(groups) = all.known(
+pub(super) fn groups(survey: &Survey, findings: &mut Findings) {
+    report_transactions(survey, findings);
+    let Some(groups) = findings.value_or_report(
         "groups",
         "groups",
         &survey.groups,
@@ -33,38 +20,76 @@ pub(super) fn groups(survey: &Survey, all: &mut Findings) {
     ) else {
         return;
     };
-    let those = |is_meant: fn(&GroupSurvey) -> bool| {
+    let groups_where = |matches: fn(&GroupSurvey) -> bool| {
         groups
             .iter()
-            .filter(move |group| is_meant(group))
+            .filter(move |group| matches(group))
             .map(|group| group.id.as_str())
     };
-    all.about(
-        (Unknown, "groups"),
-        those(|group| group.side.is_err()),
+    findings.add_for_names(
+        Unknown,
+        "groups",
+        groups_where(|group| group.side.is_err()),
         "offsets could not be read",
         "allow Describe on the groups",
     );
-    all.about(
-        place,
-        those(|group| group.kind == "share"),
+    findings.add_for_names(
+        Differs,
+        "groups",
+        groups_where(|group| group.kind == "share"),
         "share groups continue at their start offsets, so records that were acknowledged beyond \
          them are delivered again",
         "let them catch up before they move; the mirror copies their offsets and settings",
     );
-    all.about(
-        (Verdict::Ok, "groups"),
-        those(|group| group.kind == "consumer"),
+    findings.add_for_names(
+        Verdict::Ok,
+        "groups",
+        groups_where(|group| group.kind == "consumer"),
         "groups of KIP-848 move like classic ones",
         "",
     );
-    let stateful = those(|group| group.kind == "streams");
-    all.about(
-        place,
+    let stateful = groups_where(|group| group.kind == "streams");
+    findings.add_for_names(
+        Differs,
+        "groups",
         stateful,
         "Streams applications move together with their internal topics",
         "stop them, promote those topics, and start them on Klamm",
     );
+    report_partly_selected_groups(survey, groups, findings);
+    let clients = groups
+        .iter()
+        .flat_map(|group| &group.side)
+        .flat_map(|side| &side.clients);
+    findings.add_for_names(
+        Verdict::Ok,
+        "clients",
+        clients.map(String::as_str),
+        "members of groups",
+        "",
+    );
+}
+
+fn report_transactions(survey: &Survey, findings: &mut Findings) {
+    if let Some(ids) = findings.value_or_report(
+        "groups",
+        "transactional ids",
+        &survey.transactional_ids,
+        "find out which applications use transactions",
+    ) {
+        let remedy = "stop the application, promote its output topics, and start it on Klamm";
+        findings.add_for_names(
+            Differs,
+            "groups",
+            ids.iter().map(String::as_str),
+            "transactions are not forwarded",
+            remedy,
+        );
+    }
+}
+
+/// A group cannot move while it reads a topic that is not mirrored.
+fn report_partly_selected_groups(survey: &Survey, groups: &[GroupSurvey], findings: &mut Findings) {
     let selected = BTreeSet::from_iter(survey.topics.iter().map(|topic| topic.name.as_str()));
     for (group, side) in groups
         .iter()
@@ -80,7 +105,7 @@ pub(super) fn groups(survey: &Survey, all: &mut Findings) {
                 some_of(inside),
                 some_of(outside)
             );
-            all.add(
+            findings.add(
                 Blocks,
                 "groups",
                 finding,
@@ -88,96 +113,99 @@ pub(super) fn groups(survey: &Survey, all: &mut Findings) {
             );
         }
     }
-    let clients = groups
-        .iter()
-        .flat_map(|group| &group.side)
-        .flat_map(|side| &side.clients);
-    all.about(
-        (Verdict::Ok, "clients"),
-        clients.map(String::as_str),
-        "members of groups",
-        "",
-    );
 }
 
-pub(super) fn logins(survey: &Survey, all: &mut Findings) {
-    if let Some(settings) = all.known(
+pub(super) fn logins(survey: &Survey, findings: &mut Findings) {
+    if let Some(settings) = findings.value_or_report(
         "logins",
         "the brokers' settings",
         &survey.broker_settings,
         "allow DescribeConfigs on the cluster",
     ) {
-        let has_sasl = settings
-            .get("listener.security.protocol.map")
-            .zip(settings.get("listeners"))
-            .is_none_or(|(map, listeners)| {
-                let mut names = map
-                    .split(',')
-                    .filter_map(|pair| pair.trim().split_once(':'));
-                names.any(|(name, protocol)| {
-                    protocol.starts_with("SASL")
-                        && listeners
-                            .split(',')
-                            .any(|one| one.trim().starts_with(&format!("{name}:")))
-                })
-            });
-        let mechanisms = settings
-            .values
-            .iter()
-            .filter(|(name, _)| has_sasl && name.ends_with("sasl.enabled.mechanisms"));
-        let unserved = mechanisms
-            .flat_map(|(_, names)| names.split(','))
-            .map(str::trim)
-            .filter(|name| ["GSSAPI", "AWS_MSK_IAM"].contains(name));
-        all.about(
-            (Differs, "logins"),
-            unserved,
-            "Klamm does not have these logins",
-            "give their clients SCRAM, OAUTHBEARER or certificates",
-        );
-        let authorizer = settings.get("authorizer.class.name").unwrap_or_default();
-        if !authorizer.is_empty() && !is_kafka_authorizer(authorizer) {
-            all.add(
-                Differs,
-                "logins",
-                format!("the rules of {authorizer} are not copied, unless they are ACLs"),
-                "write them as ACLs with `klamm acl add`",
-            );
-        }
+        report_security_settings(settings, findings);
     }
     if survey.is_on_aws() {
-        all.add(
+        findings.add(
             Differs,
             "logins",
             "IAM policies are not ACLs, and are not copied".to_owned(),
             "--iam-policy USER=FILE prints the equivalent `klamm acl add` commands",
         );
     }
-    if let Some(count @ 1..) = all.known(
+    if let Some(count @ 1..) = findings.value_or_report(
         "logins",
         "users",
         &survey.users,
         "allow Describe on the cluster",
     ) {
-        all.add(
+        findings.add(
             Differs,
             "logins",
             format!("Kafka's protocol does not reveal the passwords of its {count} users"),
             "use `klamm secure users`, or `klamm user set`",
         );
     }
-    if let Some(Some(acls)) = all.known(
+    report_acls(survey, findings);
+}
+
+fn report_security_settings(settings: &SourceSettings, findings: &mut Findings) {
+    let has_sasl = may_have_sasl_listener(settings);
+    let mechanisms = settings
+        .values
+        .iter()
+        .filter(|(name, _)| has_sasl && name.ends_with("sasl.enabled.mechanisms"));
+    let unsupported = mechanisms
+        .flat_map(|(_, names)| names.split(','))
+        .map(str::trim)
+        .filter(|name| ["GSSAPI", "AWS_MSK_IAM"].contains(name));
+    findings.add_for_names(
+        Differs,
+        "logins",
+        unsupported,
+        "Klamm does not have these logins",
+        "give their clients SCRAM, OAUTHBEARER or certificates",
+    );
+    let authorizer = settings.get("authorizer.class.name").unwrap_or_default();
+    if !authorizer.is_empty() && !is_kafka_authorizer(authorizer) {
+        findings.add(
+            Differs,
+            "logins",
+            format!("the rules of {authorizer} are not copied, unless they are ACLs"),
+            "write them as ACLs with `klamm acl add`",
+        );
+    }
+}
+
+fn may_have_sasl_listener(settings: &SourceSettings) -> bool {
+    let protocols = settings.get("listener.security.protocol.map");
+    let Some((protocols, listeners)) = protocols.zip(settings.get("listeners")) else {
+        return true;
+    };
+    let is_listener = |name: &str| {
+        listeners
+            .split(',')
+            .any(|listener| listener.trim().starts_with(&format!("{name}:")))
+    };
+    protocols
+        .split(',')
+        .filter_map(|pair| pair.trim().split_once(':'))
+        .any(|(name, protocol)| protocol.starts_with("SASL") && is_listener(name))
+}
+
+fn report_acls(survey: &Survey, findings: &mut Findings) {
+    if let Some(Some(acls)) = findings.value_or_report(
         "logins",
         "ACLs",
         &survey.acls,
         "allow Describe on the cluster, or create the mirror with --no-acls",
     ) {
-        let of_cluster = acls
+        let cluster_acls = acls
             .iter()
             .filter(|acl| acl.resource_type == ResourceType::Cluster as i8);
-        all.about(
-            (Differs, "logins"),
-            of_cluster.map(|acl| acl.principal.as_str()),
+        findings.add_for_names(
+            Differs,
+            "logins",
+            cluster_acls.map(|acl| acl.principal.as_str()),
             "ACLs for the cluster are not copied",
             "add those that are needed with `klamm acl add`",
         );
@@ -185,8 +213,8 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
             acl.resource_type == ResourceType::Topic as i8
                 && (acl.name == "*" || acl.pattern_type == PatternType::Prefixed as i8)
         });
-        all.about(
-            (Differs, "logins"),
+        findings.add_for_names(
+            Differs, "logins",
             for_many_topics.map(|acl| acl.principal.as_str()),
             "ACLs for a prefix or for all topics become one ACL for each mirrored topic, unless the \
              mirror selects all such names and Klamm has no such topic of its own",
@@ -195,8 +223,8 @@ pub(super) fn logins(survey: &Survey, all: &mut Findings) {
     }
 }
 
-pub(super) fn quotas(survey: &Survey, all: &mut Findings) {
-    let quotas = all.known(
+pub(super) fn quotas(survey: &Survey, findings: &mut Findings) {
+    let quotas = findings.value_or_report(
         "quotas",
         "quotas",
         &survey.quotas,
@@ -220,11 +248,11 @@ pub(super) fn quotas(survey: &Survey, all: &mut Findings) {
             "controller_mutation_rate" => ("does not exist in Klamm", "do without it"),
             _ => ("is not copied", "set it with kafka-configs.sh"),
         };
-        all.add(Differs, "quotas", format!("{name} {finding}"), remedy);
+        findings.add(Differs, "quotas", format!("{name} {finding}"), remedy);
     }
 }
 
-pub(super) fn versions(survey: &Survey, all: &mut Findings) {
+pub(super) fn versions(survey: &Survey, findings: &mut Findings) {
     let counted: Vec<_> = survey
         .metrics
         .iter()
@@ -234,32 +262,32 @@ pub(super) fn versions(survey: &Survey, all: &mut Findings) {
     if counted.is_empty() {
         let remedy = "name a Prometheus scrape of the brokers with --metrics, which has RequestsPerSec \
             by request and version";
-        return all.add(
+        return findings.add(
             Unknown,
             "clients",
             "Kafka's protocol does not reveal the versions of clients".to_owned(),
             remedy,
         );
     }
-    let unserved = counted.iter().filter(|(name, version)| {
+    let unsupported = counted.iter().filter(|(name, version)| {
         APIS.iter()
             .any(|api| api.key.name() == *name && *version < api.accepted_min)
     });
-    let unserved =
-        BTreeSet::from_iter(unserved.map(|(name, version)| format!("{name} v{version}")));
-    match unserved.is_empty() {
-        true => all.add(
+    let unsupported =
+        BTreeSet::from_iter(unsupported.map(|(name, version)| format!("{name} v{version}")));
+    match unsupported.is_empty() {
+        true => findings.add(
             Verdict::Ok,
             "clients",
             "no request in the scrape is too old".to_owned(),
             "",
         ),
-        false => all.add(
+        false => findings.add(
             Blocks,
             "clients",
             format!(
                 "clients send requests that Klamm does not serve: {}",
-                some_of(unserved)
+                some_of(unsupported)
             ),
             "upgrade those clients",
         ),

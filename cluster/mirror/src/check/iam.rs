@@ -41,13 +41,13 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
         let user = user_of(policy, &document).map_err(in_file)?;
         by_user.entry(user).or_default().extend(document.statements);
     }
-    let mut all = Findings::default();
+    let mut findings = Findings::default();
     let cluster = match cluster_arn {
         Some(arn) => Cluster::parse(arn)?,
         None => {
             let cluster = Cluster::infer(&Vec::from_iter(by_user.values().flatten()))?;
             let finding = format!("the source is assumed to be {cluster}");
-            all.add(
+            findings.add(
                 Verdict::Ok,
                 SUBJECT,
                 finding,
@@ -59,7 +59,7 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
     for (user, statements) in &by_user {
         let translation = Translation::of(statements, &cluster);
         for gap in &translation.gaps {
-            all.add(
+            findings.add(
                 Verdict::Differs,
                 SUBJECT,
                 format!("user {user}: {}", gap.finding),
@@ -68,7 +68,7 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
         }
         if translation.acls.is_empty() {
             let finding = format!("user {user}: the policies result in no ACL");
-            all.add(
+            findings.add(
                 Verdict::Differs,
                 SUBJECT,
                 finding,
@@ -77,7 +77,7 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
             continue;
         }
         let acls = translation.acls.iter();
-        all.0.push(Finding {
+        findings.0.push(Finding {
             verdict: Verdict::Differs,
             subject: SUBJECT,
             finding: format!("user {user}: the policies become these ACLs"),
@@ -87,7 +87,7 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
                 .collect(),
         });
     }
-    Ok(all.0)
+    Ok(findings.0)
 }
 
 fn user_of(policy: &IamPolicy, document: &Document) -> Result<String, String> {

@@ -26,15 +26,15 @@ enum DefaultAccess {
     Uncertain(&'static str),
 }
 
-pub(super) fn report(survey: &Survey, all: &mut Findings) {
+pub(super) fn report(survey: &Survey, findings: &mut Findings) {
     if matches!(survey.acls, Ok(None)) {
         let finding = "the source has no authorizer that keeps ACLs, so none are copied";
-        return all.add(Verdict::Ok, "logins", finding.to_owned(), REMEDY);
+        return findings.add(Verdict::Ok, "logins", finding.to_owned(), REMEDY);
     }
     let (verdict, mut finding) = match default_access(survey) {
         DefaultAccess::Closed(evidence) => {
             let finding = format!("resources without ACLs are closed, as in Klamm ({evidence})");
-            return all.add(Verdict::Ok, "logins", finding, "");
+            return findings.add(Verdict::Ok, "logins", finding, "");
         }
         DefaultAccess::Open(evidence) => (
             Differs,
@@ -51,7 +51,7 @@ pub(super) fn report(survey: &Survey, all: &mut Findings) {
             finding += &format!("; no ACL exists for {}", some_of(resources));
         }
     }
-    all.add(verdict, "logins", finding, REMEDY);
+    findings.add(verdict, "logins", finding, REMEDY);
 }
 
 fn default_access(survey: &Survey) -> DefaultAccess {

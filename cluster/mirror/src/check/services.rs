@@ -9,38 +9,42 @@ use super::{Content, Findings, GroupSurvey, Survey};
 /// The start of the names of MSK Connect's topics and worker groups.
 const MSK_CONNECT: &str = "__amazon_msk_connect_";
 
-pub(super) fn schema_registries(survey: &Survey, all: &mut Findings) {
-    let place = (Differs, "schemas");
+pub(super) fn schema_registries(survey: &Survey, findings: &mut Findings) {
     let remedy = "mirror the registry's topics in full, without --since, so that schemas keep their \
         ids; then stop all its instances, promote those topics, and start it on Klamm";
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "schemas",
         groups(survey, is_registry_group),
         "groups point to a schema registry",
         remedy,
     );
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "schemas",
         selected_topics(survey, is_registry_topic)
             .chain(topics_with(survey, Content::RegistryState)),
         "topics look like a schema registry's storage",
         remedy,
     );
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "schemas",
         unselected_topics(survey, is_registry_topic),
         "topics look like a schema registry's storage, but are not selected",
         "add them to --topics, or the schemas are lost when the source is shut down",
     );
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "schemas",
         topics_with(survey, Content::ConfluentFormat),
         "the first records look like Confluent's wire format",
         "keep the registry and its schema ids, since Klamm has no registry of its own; set \
          klamm.schema.registry.url for tables and searches",
     );
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "schemas",
         topics_with(survey, Content::GlueFormat),
         "the first records look like the wire format of AWS Glue Schema Registry",
         "keep the registry and the clients' IAM permissions for it; Klamm's tables and searches \
@@ -48,34 +52,37 @@ pub(super) fn schema_registries(survey: &Survey, all: &mut Findings) {
     );
 }
 
-pub(super) fn connect_workers(survey: &Survey, all: &mut Findings) {
-    let place = (Differs, "connect");
+pub(super) fn connect_workers(survey: &Survey, findings: &mut Findings) {
     let remedy = "mirror the workers' config, offset and status topics in full; then stop all workers, \
         promote those topics and the connectors' output, and start the workers on Klamm";
     let is_self_managed = |name: &&str| !name.starts_with(MSK_CONNECT);
     let workers = groups(survey, |group| group.protocol == "connect");
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "connect",
         workers.filter(is_self_managed),
         "groups of Connect workers",
         remedy,
     );
     let internal =
         selected_topics(survey, is_connect_topic).chain(topics_with(survey, Content::ConnectState));
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "connect",
         internal.filter(is_self_managed),
         "topics look like Connect's internal ones",
         remedy,
     );
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "connect",
         unselected_topics(survey, is_connect_topic),
         "topics look like Connect's internal ones, but are not selected",
         "add them to --topics, or connectors lose their settings and source offsets",
     );
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "connect",
         groups(survey, |group| {
             group.protocol != "connect" && group.id.starts_with("connect-")
         }),
@@ -86,8 +93,9 @@ pub(super) fn connect_workers(survey: &Survey, all: &mut Findings) {
     let managed = selected_topics(survey, is_managed)
         .chain(unselected_topics(survey, is_managed))
         .chain(groups(survey, |group| group.id.starts_with(MSK_CONNECT)));
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "connect",
         managed,
         "topics or groups of MSK Connect",
         "delete each connector, promote its offsets topic, and create it for Klamm with the same \

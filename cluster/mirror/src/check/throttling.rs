@@ -27,7 +27,7 @@ struct Limit<'a> {
     value: f64,
 }
 
-pub(super) fn report(survey: &Survey, all: &mut Findings) {
+pub(super) fn report(survey: &Survey, findings: &mut Findings) {
     let remedy = format!(
         "if that is too little, set a higher quota for the mirror's user together with the client \
          id {}, using kafka-configs.sh",
@@ -49,13 +49,13 @@ pub(super) fn report(survey: &Survey, all: &mut Findings) {
             .min_by_key(|limit| (limit.user, limit.client))
         {
             let finding = format!("{name} limits {work} on each broker: {}", limit.describe());
-            all.add(Differs, "quotas", finding, &remedy);
+            findings.add(Differs, "quotas", finding, &remedy);
         }
         if user.is_none() && !of_other_users.is_empty() {
             let limits = some_of(of_other_users.iter().map(Limit::describe));
             let finding =
                 format!("{name} limits {work} if this login is one of these users: {limits}");
-            all.add(Differs, "quotas", finding, &remedy);
+            findings.add(Differs, "quotas", finding, &remedy);
         }
     }
 }

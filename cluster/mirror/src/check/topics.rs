@@ -15,14 +15,14 @@ use super::{Findings, Survey, TopicSurvey};
 /// The default of `klamm.mirror.bytes.per.second`, for three brokers.
 const COPY_BYTES_PER_SECOND: u64 = 3 * (64 << 20);
 
-fn topics<'a>(
+fn topics_where<'a>(
     survey: &'a Survey,
-    is_meant: impl Fn(&TopicSurvey) -> bool + 'a,
+    matches: impl Fn(&TopicSurvey) -> bool + 'a,
 ) -> impl Iterator<Item = &'a str> {
     survey
         .topics
         .iter()
-        .filter(move |topic| is_meant(topic))
+        .filter(move |topic| matches(topic))
         .map(|topic| topic.name.as_str())
 }
 
@@ -34,12 +34,14 @@ fn is_compacted(topic: &TopicSurvey) -> bool {
     setting(topic, "cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
-/// One finding for each reason why a part is missing.
-fn failures<T>(
+/// Adds one finding for each distinct reason why a part of the topics' surveys could not be read.
+fn report_failures<T>(
     survey: &Survey,
-    all: &mut Findings,
-    place: (Verdict, &'static str),
-    (what, remedy): (&str, &str),
+    findings: &mut Findings,
+    verdict: Verdict,
+    subject: &'static str,
+    description: &str,
+    remedy: &str,
     part: fn(&TopicSurvey) -> &super::Answer<T>,
 ) {
     let mut by_reason = BTreeMap::<_, Vec<_>>::new();
@@ -52,20 +54,21 @@ fn failures<T>(
         }
     }
     for (reason, names) in by_reason {
-        all.about(
-            place,
+        findings.add_for_names(
+            verdict,
+            subject,
             names.into_iter(),
-            &format!("{what} could not be read ({reason})"),
+            &format!("{description} could not be read ({reason})"),
             remedy,
         );
     }
 }
 
-pub(super) fn access(survey: &Survey, all: &mut Findings) {
+pub(super) fn access(survey: &Survey, findings: &mut Findings) {
     for (address, answer) in &survey.brokers {
         if let Err(reason) = answer {
             let remedy = "every Klamm broker has to reach every advertised listener of the source";
-            all.add(
+            findings.add(
                 Blocks,
                 "access",
                 format!("the broker at {address} cannot be used: {reason}"),
@@ -74,69 +77,34 @@ pub(super) fn access(survey: &Survey, all: &mut Findings) {
         }
     }
     if survey.topics.is_empty() {
-        all.add(
+        findings.add(
             Blocks,
             "access",
             "no topic that this user may see is selected".to_owned(),
             "check --topics, and allow Describe on the topics",
         );
     }
-    failures(
+    report_failures(
         survey,
-        all,
-        (Blocks, "access"),
-        ("records", "allow Read on the topics"),
+        findings,
+        Blocks,
+        "access",
+        "records",
+        "allow Read on the topics",
         |topic| &topic.has_old_format,
     );
-    failures(
+    report_failures(
         survey,
-        all,
-        (Blocks, "access"),
-        ("settings", "allow DescribeConfigs on the topics"),
+        findings,
+        Blocks,
+        "access",
+        "settings",
+        "allow DescribeConfigs on the topics",
         |topic| &topic.settings,
     );
-    let lacks = |operation: Operation| {
-        topics(survey, move |topic| {
-            topic
-                .operations
-                .is_some_and(|bits| bits & (1 << operation as i32) == 0)
-        })
-    };
-    // Empty partitions are not fetched, so only the authorized operations show this refusal.
-    let unreadable = topics(survey, |topic| {
-        let lacks_read = topic
-            .operations
-            .is_some_and(|bits| bits & (1 << Operation::Read as i32) == 0);
-        lacks_read && topic.has_old_format.is_ok()
-    });
-    all.about(
-        (Blocks, "access"),
-        unreadable,
-        "this user may not read records",
-        "allow Read on the topics",
-    );
-    let place = (Differs, "access");
-    all.about(
-        place,
-        lacks(Operation::Write),
-        "writes cannot be forwarded or copied back",
-        "allow Write on the topics, for --forward and revert",
-    );
-    all.about(
-        place,
-        lacks(Operation::AlterConfigs),
-        "topics cannot be fenced",
-        "allow AlterConfigs on the topics, or promote with another --fence",
-    );
-    let untold = topics(survey, |topic| topic.operations.is_none());
-    all.about(
-        (Unknown, "access"),
-        untold,
-        "the source does not tell the permissions",
-        "--forward needs Write, and promote needs AlterConfigs",
-    );
+    report_missing_permissions(survey, findings);
     if !survey.can_fence {
-        all.add(
+        findings.add(
             Differs,
             "access",
             "the source cannot change single settings, as before Kafka 2.3".to_owned(),
@@ -145,85 +113,144 @@ pub(super) fn access(survey: &Survey, all: &mut Findings) {
     }
 }
 
-pub(super) fn settings(survey: &Survey, all: &mut Findings) {
-    let place = (Differs, "topics");
-    let two = topics(survey, |topic| topic.replicas == 2);
-    all.about(
-        place,
-        two,
+fn report_missing_permissions(survey: &Survey, findings: &mut Findings) {
+    let lacks = |operation: Operation| {
+        topics_where(survey, move |topic| {
+            topic
+                .operations
+                .is_some_and(|bits| bits & (1 << operation as i32) == 0)
+        })
+    };
+    // Empty partitions are not fetched, so only the authorized operations show this refusal.
+    let unreadable = topics_where(survey, |topic| {
+        let lacks_read = topic
+            .operations
+            .is_some_and(|bits| bits & (1 << Operation::Read as i32) == 0);
+        lacks_read && topic.has_old_format.is_ok()
+    });
+    findings.add_for_names(
+        Blocks,
+        "access",
+        unreadable,
+        "this user may not read records",
+        "allow Read on the topics",
+    );
+    findings.add_for_names(
+        Differs,
+        "access",
+        lacks(Operation::Write),
+        "writes cannot be forwarded or copied back",
+        "allow Write on the topics, for --forward and revert",
+    );
+    findings.add_for_names(
+        Differs,
+        "access",
+        lacks(Operation::AlterConfigs),
+        "topics cannot be fenced",
+        "allow AlterConfigs on the topics, or promote with another --fence",
+    );
+    let without_operations = topics_where(survey, |topic| topic.operations.is_none());
+    findings.add_for_names(
+        Unknown,
+        "access",
+        without_operations,
+        "the source does not tell the permissions",
+        "--forward needs Write, and promote needs AlterConfigs",
+    );
+}
+
+pub(super) fn settings(survey: &Survey, findings: &mut Findings) {
+    let with_two_replicas = topics_where(survey, |topic| topic.replicas == 2);
+    findings.add_for_names(
+        Differs,
+        "topics",
+        with_two_replicas,
         "with two replicas, Klamm needs both to write",
         "give them three: mirror topics get default.replication.factor",
     );
-    let unclean = topics(survey, |topic| {
+    let unclean = topics_where(survey, |topic| {
         setting(topic, "unclean.leader.election.enable") == Some("true")
     });
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "topics",
         unclean,
         "Klamm elects uncleanly only on request, and such an election at the source stops the \
         mirror",
         "set unclean.leader.election.enable=false during the move",
     );
-    let tiered = topics(survey, |topic| {
+    let tiered = topics_where(survey, |topic| {
         setting(topic, "remote.storage.enable") == Some("true")
     });
-    all.about(
-        place,
+    findings.add_for_names(
+        Differs,
+        "topics",
         tiered,
         "tiered storage is not switched on for mirror topics, and all records are copied",
         "use --set remote.storage.enable=true, or --since",
     );
-    let old = topics(survey, |topic| topic.has_old_format == Ok(true));
-    all.about(
-        place,
-        old,
+    let with_old_format = topics_where(survey, |topic| topic.has_old_format == Ok(true));
+    findings.add_for_names(
+        Differs,
+        "topics",
+        with_old_format,
         "records of format 0 or 1 are converted to format 2, with the same offsets",
         "nothing, unless consumers are older than Kafka 0.11",
     );
-    let mut unused = BTreeMap::<_, Vec<_>>::new();
+    report_own_settings(survey, findings);
+    report_hanging_transactions(survey, findings);
+}
+
+/// Reports the settings of single topics that Klamm does not copy or apply.
+fn report_own_settings(survey: &Survey, findings: &mut Findings) {
+    let mut by_difference = BTreeMap::<_, Vec<_>>::new();
     for topic in &survey.topics {
-        for (name, value) in topic.settings.iter().flat_map(|all| {
-            all.values
+        for (name, value) in topic.settings.iter().flat_map(|settings| {
+            settings
+                .values
                 .iter()
-                .filter(|(name, _)| all.own.contains(*name))
+                .filter(|(name, _)| settings.own.contains(*name))
         }) {
-            unused
+            by_difference
                 .entry(difference(name, value))
                 .or_default()
                 .push(topic.name.as_str());
         }
     }
-    for ((finding, remedy), names) in unused
+    for ((finding, remedy), names) in by_difference
         .into_iter()
         .filter_map(|(difference, names)| Some((difference?, names)))
     {
-        all.about(place, names.into_iter(), &finding, remedy);
+        findings.add_for_names(Differs, "topics", names.into_iter(), &finding, remedy);
     }
-    let hanging = topics(survey, |topic| {
+}
+
+fn report_hanging_transactions(survey: &Survey, findings: &mut Findings) {
+    let hanging = topics_where(survey, |topic| {
         topic
             .hanging
             .as_ref()
             .is_ok_and(|partitions| !partitions.is_empty())
     });
-    all.about(
-        (Blocks, "topics"),
+    findings.add_for_names(
+        Blocks,
+        "topics",
         hanging,
         "a transaction has been open for over 15 minutes, and prevents promotion",
         "abort it with kafka-transactions.sh",
     );
-    failures(
+    report_failures(
         survey,
-        all,
-        (Unknown, "topics"),
-        (
-            "open transactions",
-            "`klamm mirror promote --dry-run` names them",
-        ),
+        findings,
+        Unknown,
+        "topics",
+        "open transactions",
+        "`klamm mirror promote --dry-run` names them",
         |topic| &topic.hanging,
     );
 }
 
-/// What happens to a topic's own setting, and the remedy.
+/// Describes how Klamm treats a topic's own setting differently, and the remedy; `None` if there is nothing to report.
 fn difference(name: &str, value: &str) -> Option<(String, &'static str)> {
     const REPORTED_ABOVE: [&str; 3] = [
         "unclean.leader.election.enable",
@@ -248,19 +275,23 @@ fn difference(name: &str, value: &str) -> Option<(String, &'static str)> {
     })
 }
 
-pub(super) fn capacity(survey: &Survey, all: &mut Findings) {
-    failures(
+pub(super) fn capacity(survey: &Survey, findings: &mut Findings) {
+    report_failures(
         survey,
-        all,
-        (Unknown, "capacity"),
-        ("sizes", "allow Describe on the cluster"),
+        findings,
+        Unknown,
+        "capacity",
+        "sizes",
+        "allow Describe on the cluster",
         |topic| &topic.bytes,
     );
-    failures(
+    report_failures(
         survey,
-        all,
-        (Unknown, "capacity"),
-        ("rates", "allow Describe on the topics"),
+        findings,
+        Unknown,
+        "capacity",
+        "rates",
+        "allow Describe on the topics",
         |topic| &topic.rate,
     );
     let sizes = survey
@@ -278,39 +309,46 @@ pub(super) fn capacity(survey: &Survey, all: &mut Findings) {
         .iter()
         .filter_map(|topic| topic.rate.as_ref().ok())
         .sum();
-    let time = Duration::from_secs(bytes.div_ceil(COPY_BYTES_PER_SECOND).max(1));
+    let copy_time = Duration::from_secs(bytes.div_ceil(COPY_BYTES_PER_SECOND).max(1));
     let finding = format!(
         "each replica needs {:.1} GiB, about {:.0} records arrive in a second, and three \
-            brokers copy the backlog in at least {time:?}",
+            brokers copy the backlog in at least {copy_time:?}",
         bytes as f64 / f64::from(1 << 30),
         rate.max(0.0),
     );
-    all.add(
+    findings.add(
         Verdict::Ok,
         "capacity",
         finding,
         "choose machines with docs/sizing.md",
     );
+    report_short_retention(survey, copy_time, findings);
+}
+
+/// Reports the topics whose records or tombstones could expire during the first copy.
+fn report_short_retention(survey: &Survey, copy_time: Duration, findings: &mut Findings) {
     let is_shorter = move |topic: &TopicSurvey, name| {
         setting(topic, name)
             .and_then(|ms| ms.parse().ok())
-            .is_some_and(|ms| Duration::from_millis(ms) < time)
+            .is_some_and(|ms| Duration::from_millis(ms) < copy_time)
     };
     let remedy = "raise it during the move, or raise klamm.mirror.bytes.per.second";
-    let overtaken = topics(survey, move |topic| {
+    let overtaken = topics_where(survey, move |topic| {
         !is_compacted(topic) && is_shorter(topic, "retention.ms")
     });
-    all.about(
-        (Differs, "capacity"),
+    findings.add_for_names(
+        Differs,
+        "capacity",
         overtaken,
         "retention.ms would delete records before they are copied",
         remedy,
     );
-    let overdue = topics(survey, move |topic| {
+    let overdue = topics_where(survey, move |topic| {
         is_compacted(topic) && is_shorter(topic, "delete.retention.ms")
     });
-    all.about(
-        (Blocks, "capacity"),
+    findings.add_for_names(
+        Blocks,
+        "capacity",
         overdue,
         "the copy takes longer than delete.retention.ms",
         remedy,

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::error::printable;
 use crate::login::Login;
-use crate::metadata::metadata_request;
+use crate::metadata::{Operations, metadata_request};
 use crate::socket::{Socket, on_socket_thread};
 use crate::{Address, Environment, SourceError};
 
@@ -33,7 +33,9 @@ const RESPONSE_TIME: Duration = Duration::from_secs(30);
 
 /// Opens connections.
 pub(crate) struct Dialer {
-    tls: Option<(ClientTls, OnceCell<Arc<ClientConfig>>)>,
+    tls: Option<ClientTls>,
+    /// Built from `tls` for the first connection.
+    tls_config: OnceCell<Arc<ClientConfig>>,
     login: Option<Login>,
     cluster_id: Option<String>,
     count: Cell<u64>,
@@ -63,7 +65,8 @@ impl Dialer {
             accepts_any_host: access.accepts_any_host,
         };
         Ok(Self {
-            tls: access.tls.then(|| (tls, OnceCell::new())),
+            tls: access.tls.then_some(tls),
+            tls_config: OnceCell::new(),
             login: Login::of(access, secrets, environment)?,
             cluster_id,
             count: Cell::new(0),
@@ -121,21 +124,28 @@ impl Dialer {
                 .await?
                 .map(|lifetime| begun + lifetime.mul_f64(0.8));
         }
+        self.check_cluster_id(&mut connection).await?;
+        Ok(connection)
+    }
+
+    /// Refuses a broker of another cluster, which may have taken over the address.
+    async fn check_cluster_id(&self, connection: &mut Connection) -> Result<(), SourceError> {
         let metadata = connection
-            .call(|version| metadata_request(Some(&[]), version, false))
+            .call(|version| metadata_request(Some(&[]), version, Operations::Omit))
             .await?;
         let found = metadata.cluster_id.as_deref().unwrap_or_default();
         match &self.cluster_id {
-            Some(expected) if *expected != printable(found) => {
-                Err(SourceError::OtherCluster(address.clone(), printable(found)))
-            }
-            _ => Ok(connection),
+            Some(expected) if *expected != printable(found) => Err(SourceError::OtherCluster(
+                connection.address.clone(),
+                printable(found),
+            )),
+            _ => Ok(()),
         }
     }
 
     /// Reading the system's certificates takes long, so it happens once, and on the sockets' thread.
     async fn tls_config(&self) -> io::Result<Option<Arc<ClientConfig>>> {
-        let Some((tls, config)) = &self.tls else {
+        let Some(tls) = &self.tls else {
             return Ok(None);
         };
         let build = || {
@@ -152,7 +162,7 @@ impl Dialer {
                     .map_err(|error| io::Error::other(error.to_string()))
             })
         };
-        Ok(Some(config.get_or_try_init(build).await?.clone()))
+        Ok(Some(self.tls_config.get_or_try_init(build).await?.clone()))
     }
 }
 

@@ -24,7 +24,7 @@ const SESSIONS_FROM: i16 = 7;
 #[derive(Clone, Debug, Default)]
 pub struct FetchSpec {
     /// Each partition with its offset, and the epoch of its leader.
-    pub partitions: Vec<(PartitionKey, Offset, LeaderEpoch)>,
+    pub partitions: Vec<FetchPosition>,
     /// The limit for one partition. The first batch of the response may exceed it.
     pub partition_bytes: i32,
     /// The limit for all.
@@ -33,6 +33,17 @@ pub struct FetchSpec {
     pub wait_ms: i32,
     /// Whether to stop at open transactions, and to list the aborted ones.
     pub is_committed: bool,
+}
+
+/// One partition of a [`FetchSpec`].
+#[derive(Clone, Debug)]
+pub struct FetchPosition {
+    /// The partition.
+    pub key: PartitionKey,
+    /// The offset to read from.
+    pub offset: Offset,
+    /// The epoch of the partition's leader at the source.
+    pub leader_epoch: LeaderEpoch,
 }
 
 /// The records of one partition.
@@ -98,20 +109,16 @@ impl Connection {
 
 impl FetchSpec {
     /// The request for some of the partitions.
-    fn request<'a>(
-        &self,
-        partitions: impl IntoIterator<Item = &'a (PartitionKey, Offset, LeaderEpoch)>,
-    ) -> FetchRequest {
-        let partitions = partitions
-            .into_iter()
-            .map(|((topic, index), offset, epoch)| {
-                let partition = FetchPartition::default()
-                    .with_partition(*index)
-                    .with_fetch_offset(offset.get())
-                    .with_current_leader_epoch(epoch.0)
-                    .with_partition_max_bytes(self.partition_bytes);
-                (topic.as_str(), partition)
-            });
+    fn request<'a>(&self, partitions: impl IntoIterator<Item = &'a FetchPosition>) -> FetchRequest {
+        let partitions = partitions.into_iter().map(|position| {
+            let (topic, index) = &position.key;
+            let partition = FetchPartition::default()
+                .with_partition(*index)
+                .with_fetch_offset(position.offset.get())
+                .with_current_leader_epoch(position.leader_epoch.0)
+                .with_partition_max_bytes(self.partition_bytes);
+            (topic.as_str(), partition)
+        });
         let topics = by_topic(partitions).into_iter().map(|(name, partitions)| {
             FetchTopic::default()
                 .with_topic(name)

@@ -12,6 +12,7 @@ use klamm_model::{ByteReader, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
+use klamm_protocol::messages::describe_groups_response::DescribedGroup;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::offset_commit_request::{
@@ -110,70 +111,58 @@ impl Source {
             None => self.coordinator(id).await?,
         };
         let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text_of(id))]);
-        let described = self
-            .call(&coordinator, |_| request)
-            .await?
-            .groups
-            .pop()
-            .ok_or_else(SourceError::incomplete)?;
-        let is_unknown = described.error_code == ErrorCode::GroupIdNotFound.code()
-            || described.group_state.as_str() == "Dead";
-        SourceError::check(if is_unknown { 0 } else { described.error_code }, None)?;
-        let mut has_members =
-            !described.members.is_empty() || described.group_state.as_str() != "Empty";
-        let mut assigned = BTreeSet::new();
-        if is_unknown {
-            // Only classic groups are described. The list has the state of all types.
+        let mut response = self.call(&coordinator, |_| request).await?;
+        let described = response.groups.pop().ok_or_else(SourceError::incomplete)?;
+        let mut group = classic_members(&described);
+        let is_classic = described.error_code != ErrorCode::GroupIdNotFound.code()
+            && described.group_state.as_str() != "Dead";
+        if is_classic {
+            SourceError::check(described.error_code, None)?;
+        } else {
+            // DescribeGroups only knows classic groups. ListGroups has the state of all types.
             let listed = match listed {
                 Some(listed) => Some(listed.clone()),
-                None => self
-                    .groups_of(&coordinator)
-                    .await?
-                    .into_iter()
-                    .find(|group| group.id == id),
+                None => self.find_listed(&coordinator, id).await?,
             };
-            if let Some(listed) = listed.as_ref().filter(|listed| listed.kind == "share") {
-                return self.share_group(listed).await;
+            group.has_members = listed.as_ref().is_some_and(|listed| listed.has_members);
+            match listed {
+                Some(listed) if listed.kind == "share" => return self.share_group(&listed).await,
+                Some(listed) if listed.kind == "consumer" && listed.has_members => {
+                    group
+                        .assigned
+                        .extend(self.topics_of_consumer_group(&listed).await?);
+                }
+                _ => {}
             }
-            if let Some(listed) = listed
-                .as_ref()
-                .filter(|listed| listed.kind == "consumer" && listed.has_members)
-            {
-                assigned = self.topics_of_consumer_group(listed).await?;
-            }
-            has_members = listed.is_some_and(|listed| listed.has_members);
         }
-        let offsets = match self.committed(&coordinator, id, !has_members).await {
+        self.with_offsets(&coordinator, id, group).await
+    }
+
+    async fn find_listed(
+        &self,
+        coordinator: &Address,
+        id: &str,
+    ) -> Result<Option<ListedGroup>, SourceError> {
+        let groups = self.groups_of(coordinator).await?;
+        Ok(groups.into_iter().find(|group| group.id == id))
+    }
+
+    /// Adds the committed offsets to a group whose members have been read.
+    async fn with_offsets(
+        &self,
+        coordinator: &Address,
+        id: &str,
+        mut group: GroupSide,
+    ) -> Result<GroupSide, SourceError> {
+        group.offsets = match self.fetch_offsets(coordinator, id, &group).await {
             // A client without membership has offsets in an open transaction, so the group is in use.
             Err(SourceError::Refused(ErrorCode::UnstableOffsetCommit, _)) => {
-                has_members = true;
-                self.committed(&coordinator, id, false).await?
+                group.has_members = true;
+                self.fetch_offsets(coordinator, id, &group).await?
             }
             offsets => offsets?,
         };
-        let members = described.members.iter();
-        let of_consumers = members
-            .clone()
-            .filter(|_| described.protocol_type.as_str() == "consumer");
-        Ok(GroupSide {
-            clients: members
-                .map(|one| {
-                    printable(&format!(
-                        "{} at {}",
-                        one.client_id,
-                        one.client_host.trim_start_matches('/')
-                    ))
-                })
-                .collect(),
-            has_members,
-            assigned: of_consumers
-                .filter_map(|one| assigned_topics(one.member_assignment.clone()))
-                .flatten()
-                .chain(assigned)
-                .collect(),
-            offsets,
-            ..GroupSide::default()
-        })
+        Ok(group)
     }
 
     /// The topics that are assigned to the members of a group of KIP-848. In quiet ones, it may have no offsets.
@@ -192,18 +181,18 @@ impl Source {
             .collect())
     }
 
-    async fn committed(
+    async fn fetch_offsets(
         &self,
         coordinator: &Address,
         id: &str,
-        are_final: bool,
+        group: &GroupSide,
     ) -> Result<Offsets, SourceError> {
         let request = OffsetFetchRequest::default()
             .with_group_id(GroupId(text_of(id)))
             .with_topics(None);
         let response = self
             .call(coordinator, |version| {
-                request.with_require_stable(are_final && version >= 7)
+                request.with_require_stable(!group.has_members && version >= 7)
             })
             .await?;
         SourceError::check(response.error_code, None)?;
@@ -265,6 +254,25 @@ impl Source {
             )
         })
     }
+}
+
+/// A group with the members and assignments in a response to DescribeGroups, and without offsets.
+fn classic_members(described: &DescribedGroup) -> GroupSide {
+    let mut group = GroupSide {
+        has_members: !described.members.is_empty() || described.group_state.as_str() != "Empty",
+        ..GroupSide::default()
+    };
+    for member in &described.members {
+        let host = member.client_host.trim_start_matches('/');
+        group
+            .clients
+            .insert(printable(&format!("{} at {host}", member.client_id)));
+        if described.protocol_type.as_str() == "consumer" {
+            let topics = assigned_topics(member.member_assignment.clone());
+            group.assigned.extend(topics.unwrap_or_default());
+        }
+    }
+    group
 }
 
 /// The topics in an assignment of Kafka's consumer protocol; `None` if it has another form.

@@ -32,7 +32,7 @@ use self::connection::Dialer;
 pub use self::connection::{CLIENT_ID, Connection};
 pub use self::error::SourceError;
 pub use self::fences::SizeLimits;
-pub use self::fetch::{FetchReply, FetchSession, FetchSpec, FetchedPartition};
+pub use self::fetch::{FetchPosition, FetchReply, FetchSession, FetchSpec, FetchedPartition};
 pub use self::groups::{GroupList, ListedGroup};
 pub use self::login::{TokenIssuer, TokenRequest};
 pub use self::metadata::{PartitionKey, Route, SourceMetadata, SourceTopic};
@@ -61,9 +61,15 @@ pub struct Source {
     bootstrap: Vec<Address>,
     /// The brokers to ask for metadata, in order.
     brokers: RefCell<Vec<Address>>,
-    /// With the time of their last use, oldest first.
-    idle: RefCell<Vec<(Instant, Connection)>>,
+    /// The connections that can be reused, oldest first.
+    idle: RefCell<Vec<IdleConnection>>,
+    /// The cached leaders of each topic. A failed request removes its topic.
     topics: RefCell<BTreeMap<String, Rc<SourceTopic>>>,
+}
+
+struct IdleConnection {
+    connection: Connection,
+    last_used: Instant,
 }
 
 impl Source {
@@ -111,21 +117,26 @@ impl Source {
         let mut idle = self.idle.borrow_mut();
         if idle
             .iter()
-            .filter(|(_, one)| one.address() == address)
+            .filter(|entry| entry.connection.address() == address)
             .count()
             < IDLE_MAX
         {
-            idle.push((Instant::now(), connection));
+            idle.push(IdleConnection {
+                connection,
+                last_used: Instant::now(),
+            });
         }
         Ok(result)
     }
 
     fn take_idle(&self, address: &Address) -> Option<Connection> {
         let mut idle = self.idle.borrow_mut();
-        idle.retain(|(used, _)| used.elapsed() < IDLE_TIME);
+        idle.retain(|entry| entry.last_used.elapsed() < IDLE_TIME);
         loop {
-            let newest = idle.iter().rposition(|(_, one)| one.address() == address)?;
-            let (_, mut connection) = idle.remove(newest);
+            let newest = idle
+                .iter()
+                .rposition(|entry| entry.connection.address() == address)?;
+            let mut connection = idle.remove(newest).connection;
             if connection.is_usable() {
                 return Some(connection);
             }

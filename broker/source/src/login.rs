@@ -12,6 +12,7 @@ use klamm_identity::scram::ScramClient;
 use klamm_identity::secret::Secret;
 use klamm_model::ScramMechanism;
 use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
+use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::messages::text_of;
 use tokio::time::Instant;
@@ -50,14 +51,30 @@ pub enum TokenRequest {
 pub type TokenIssuer =
     fn(TokenRequest) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
 
+/// A SASL mechanism with its credentials.
 pub(crate) enum Login {
-    Plain(String, Secret),
-    Scram(ScramMechanism, (String, bool), Secret),
-    Bearer(
-        TokenRequest,
-        TokenIssuer,
-        RefCell<Option<(Instant, Secret)>>,
-    ),
+    Plain { user: String, password: Secret },
+    Scram(ScramLogin),
+    Bearer(BearerLogin),
+}
+
+pub(crate) struct ScramLogin {
+    mechanism: ScramMechanism,
+    user: String,
+    password: Secret,
+    is_delegation_token: bool,
+}
+
+pub(crate) struct BearerLogin {
+    request: TokenRequest,
+    issuer: TokenIssuer,
+    last_token: RefCell<Option<IssuedToken>>,
+}
+
+#[derive(Clone)]
+struct IssuedToken {
+    token: Secret,
+    issued_at: Instant,
 }
 
 impl Login {
@@ -78,14 +95,25 @@ impl Login {
                 .clone()
                 .ok_or_else(|| format!("the login with {mechanism} needs {what}"))
         };
-        let bearer = |request| Self::Bearer(request, environment.issuer, RefCell::default());
+        let bearer = |request| {
+            Self::Bearer(BearerLogin {
+                request,
+                issuer: environment.issuer,
+                last_token: RefCell::default(),
+            })
+        };
         Ok(Some(
             match (mechanism, ScramMechanism::from_name(mechanism)) {
                 ("PLAIN", _) => needed("a user and a password")
-                    .map(|(user, password)| Self::Plain(user, password))?,
+                    .map(|(user, password)| Self::Plain { user, password })?,
                 (_, Some(scram)) => {
                     let (user, password) = needed("a user and a password")?;
-                    Self::Scram(scram, (user, access.is_delegation_token), password)
+                    Self::Scram(ScramLogin {
+                        mechanism: scram,
+                        user,
+                        password,
+                        is_delegation_token: access.is_delegation_token,
+                    })
                 }
                 ("OAUTHBEARER", _) => bearer(TokenRequest::OAuth {
                     url: access.token_url.clone().ok_or(
@@ -114,104 +142,145 @@ impl Login {
         ))
     }
 
-    /// Logs in. Returns for how long that is valid, if the broker says so.
+    /// Logs in. Returns the lifetime of the session, if the broker limits it.
     pub(crate) async fn perform(
         &self,
         connection: &mut Connection,
     ) -> Result<Option<Duration>, SourceError> {
-        let address = connection.address().clone();
-        let failed = |reason: &str| SourceError::Login(address.clone(), printable(reason));
-        let mechanism = match self {
-            Self::Plain(..) => "PLAIN",
-            Self::Scram(mechanism, ..) => mechanism.name(),
-            Self::Bearer(TokenRequest::Msk { keys: None, .. }, ..)
-                if !address.host.ends_with(".amazonaws.com") =>
-            {
-                return Err(failed(
-                    "the credentials of this machine are used only for hosts under amazonaws.com",
-                ));
+        let response = match self {
+            Self::Plain { user, password } => {
+                handshake(connection, "PLAIN").await?;
+                let message = format!("\0{user}\0{}", password.expose());
+                authenticate(connection, message.into_bytes()).await?
             }
-            Self::Bearer(..) => "OAUTHBEARER",
+            Self::Scram(login) => login.perform(connection).await?,
+            Self::Bearer(login) => login.perform(connection).await?,
         };
-        let shaken = connection
-            .call(|_| SaslHandshakeRequest::default().with_mechanism(text_of(mechanism)))
-            .await?;
-        if shaken.error_code != 0 {
-            let offered: Vec<_> = shaken.mechanisms.iter().map(|name| name.as_str()).collect();
-            return Err(failed(&format!(
-                "the listener does not offer {mechanism} mechanisms={}",
-                offered.join(",")
-            )));
-        }
-        let mut send = async |message: Vec<u8>| {
-            let response = connection
-                .call(|_| SaslAuthenticateRequest::default().with_auth_bytes(Bytes::from(message)))
-                .await?;
-            match response.error_code {
-                0 => Ok(response),
-                _ => Err(failed(
-                    response
-                        .error_message
-                        .as_deref()
-                        .unwrap_or("it was refused"),
-                )),
-            }
-        };
-        let last = match self {
-            Self::Plain(user, password) => {
-                send(format!("\0{user}\0{}", password.expose()).into_bytes()).await?
-            }
-            Self::Scram(mechanism, (user, is_token), password) => {
-                let mut client =
-                    ScramClient::new(*mechanism, user, *is_token, entropy::random_bytes());
-                let (challenge, password) =
-                    (send(client.first()).await?.auth_bytes, password.clone());
-                let proving = on_socket_thread(async move {
-                    let proof = client.proof(&challenge, password.expose());
-                    Ok((
-                        proof.ok_or(io::Error::other("its challenge is malformed"))?,
-                        client,
-                    ))
-                });
-                let (proof, client) = proving.await.map_err(|error| failed(&error.to_string()))?;
-                let last = send(proof).await?;
-                Some(last)
-                    .filter(|last| client.accepts(&last.auth_bytes))
-                    .ok_or_else(|| failed("the broker does not know the password"))?
-            }
-            Self::Bearer(request, issuer, cache) => {
-                let cached = cache
-                    .borrow()
-                    .clone()
-                    .filter(|(at, _)| at.elapsed() < TOKEN_REUSE);
-                let (at, token) = match cached {
-                    Some(cached) => cached,
-                    None => {
-                        let issuing = issuer(request.clone());
-                        let issued =
-                            on_socket_thread(async { issuing.await.map_err(io::Error::other) })
-                                .await;
-                        (
-                            Instant::now(),
-                            Secret::new(issued.map_err(|error| failed(&error.to_string()))?),
-                        )
-                    }
-                };
-                cache.replace(Some((at, token.clone())));
-                let last =
-                    send(format!("n,,\x01auth=Bearer {}\x01\x01", token.expose()).into_bytes())
-                        .await?;
-                // The broker explains a refusal in a challenge. MSK also answers a success, but not with a status.
-                let challenge = String::from_utf8_lossy(&last.auth_bytes);
-                if challenge.contains("\"status\"") {
-                    return Err(failed(&format!("the token was refused: {challenge}")));
-                }
-                last
-            }
-        };
-        let lifetime_ms = u64::try_from(last.session_lifetime_ms.min(LIFETIME_MS_MAX)).ok();
+        let lifetime_ms = u64::try_from(response.session_lifetime_ms.min(LIFETIME_MS_MAX)).ok();
         Ok(lifetime_ms.filter(|ms| *ms > 0).map(Duration::from_millis))
     }
+}
+
+impl ScramLogin {
+    async fn perform(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<SaslAuthenticateResponse, SourceError> {
+        handshake(connection, self.mechanism.name()).await?;
+        let mut client = ScramClient::new(
+            self.mechanism,
+            &self.user,
+            self.is_delegation_token,
+            entropy::random_bytes(),
+        );
+        let challenge = authenticate(connection, client.first()).await?.auth_bytes;
+        let password = self.password.clone();
+        // The proof takes thousands of hash rounds, which would stall the data plane.
+        let proving = on_socket_thread(async move {
+            let proof = client.proof(&challenge, password.expose());
+            let proof = proof.ok_or(io::Error::other("its challenge is malformed"))?;
+            Ok((proof, client))
+        });
+        let (proof, client) = proving
+            .await
+            .map_err(|error| login_error(connection, &error.to_string()))?;
+        let response = authenticate(connection, proof).await?;
+        if !client.accepts(&response.auth_bytes) {
+            return Err(login_error(
+                connection,
+                "the broker does not know the password",
+            ));
+        }
+        Ok(response)
+    }
+}
+
+impl BearerLogin {
+    async fn perform(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<SaslAuthenticateResponse, SourceError> {
+        let uses_own_role = matches!(self.request, TokenRequest::Msk { keys: None, .. });
+        if uses_own_role && !connection.address().host.ends_with(".amazonaws.com") {
+            return Err(login_error(
+                connection,
+                "the credentials of this machine are used only for hosts under amazonaws.com",
+            ));
+        }
+        handshake(connection, "OAUTHBEARER").await?;
+        let token = self
+            .token()
+            .await
+            .map_err(|error| login_error(connection, &error.to_string()))?;
+        let message = format!("n,,\x01auth=Bearer {}\x01\x01", token.expose());
+        let response = authenticate(connection, message.into_bytes()).await?;
+        // A broker explains a refusal in a challenge. MSK also sends one after a success, but without a status.
+        let challenge = String::from_utf8_lossy(&response.auth_bytes);
+        if challenge.contains("\"status\"") {
+            return Err(login_error(
+                connection,
+                &format!("the token was refused: {challenge}"),
+            ));
+        }
+        Ok(response)
+    }
+
+    async fn token(&self) -> io::Result<Secret> {
+        let last_token = self.last_token.borrow().clone();
+        if let Some(last) = last_token
+            && last.issued_at.elapsed() < TOKEN_REUSE
+        {
+            return Ok(last.token);
+        }
+        let issuing = (self.issuer)(self.request.clone());
+        let token =
+            Secret::new(on_socket_thread(async { issuing.await.map_err(io::Error::other) }).await?);
+        self.last_token.replace(Some(IssuedToken {
+            token: token.clone(),
+            issued_at: Instant::now(),
+        }));
+        Ok(token)
+    }
+}
+
+async fn handshake(connection: &mut Connection, mechanism: &str) -> Result<(), SourceError> {
+    let response = connection
+        .call(|_| SaslHandshakeRequest::default().with_mechanism(text_of(mechanism)))
+        .await?;
+    if response.error_code == 0 {
+        return Ok(());
+    }
+    let offered: Vec<_> = response
+        .mechanisms
+        .iter()
+        .map(|name| name.as_str())
+        .collect();
+    let reason = format!(
+        "the listener does not offer {mechanism} mechanisms={}",
+        offered.join(",")
+    );
+    Err(login_error(connection, &reason))
+}
+
+async fn authenticate(
+    connection: &mut Connection,
+    message: Vec<u8>,
+) -> Result<SaslAuthenticateResponse, SourceError> {
+    let response = connection
+        .call(|_| SaslAuthenticateRequest::default().with_auth_bytes(Bytes::from(message)))
+        .await?;
+    if response.error_code == 0 {
+        return Ok(response);
+    }
+    let reason = response
+        .error_message
+        .as_deref()
+        .unwrap_or("it was refused");
+    Err(login_error(connection, reason))
+}
+
+fn login_error(connection: &Connection, reason: &str) -> SourceError {
+    SourceError::Login(connection.address().clone(), printable(reason))
 }
 
 /// Whoever gets a token can use it for 15 minutes.

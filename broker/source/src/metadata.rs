@@ -53,16 +53,30 @@ pub struct Route {
     pub topic_id: TopicId,
 }
 
+/// One partition in a request to its leader.
+pub(crate) struct RoutedPartition {
+    /// The partition's index in the list that was given to [`Source::call_leaders`].
+    pub(crate) list_index: usize,
+    pub(crate) leader_epoch: LeaderEpoch,
+}
+
+/// Whether a Metadata request asks for the operations that the user may perform on each topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operations {
+    Include,
+    Omit,
+}
+
 pub(crate) fn metadata_request(
     topics: Option<&[String]>,
     version: i16,
-    with_operations: bool,
+    operations: Operations,
 ) -> MetadataRequest {
     let topic = |name: &String| MetadataRequestTopic::default().with_name(Some(name_of(name)));
     MetadataRequest::default()
         .with_topics(topics.map(|names| names.iter().map(topic).collect()))
         .with_allow_auto_topic_creation(false)
-        .with_include_topic_authorized_operations(with_operations && version >= 8)
+        .with_include_topic_authorized_operations(operations == Operations::Include && version >= 8)
 }
 
 pub(crate) fn name_of(topic: &str) -> messages::TopicName {
@@ -122,16 +136,16 @@ impl SourceTopic {
 impl Source {
     /// Asks for the metadata of some topics, or of all that the user may see.
     pub async fn metadata(&self, topics: Option<&[String]>) -> Result<SourceMetadata, SourceError> {
-        self.request_metadata(topics, false).await
+        self.request_metadata(topics, Operations::Omit).await
     }
 
     pub(crate) async fn request_metadata(
         &self,
         topics: Option<&[String]>,
-        with_operations: bool,
+        operations: Operations,
     ) -> Result<SourceMetadata, SourceError> {
         let response = self
-            .call_any(|version| metadata_request(topics, version, with_operations))
+            .call_any(|version| metadata_request(topics, version, operations))
             .await?;
         let brokers = response.brokers.iter();
         let brokers = BTreeMap::from_iter(
@@ -146,14 +160,7 @@ impl Source {
                 Some((name.to_string(), SourceTopic::of(topic, &brokers)))
             });
         let topics = BTreeMap::from_iter(topics);
-        let mut known = self.brokers.borrow_mut();
-        known.retain(|address| brokers.values().any(|one| one == address));
-        let new: Vec<_> = brokers
-            .values()
-            .filter(|address| !known.contains(address))
-            .cloned()
-            .collect();
-        known.extend(new);
+        self.update_known_brokers(&brokers);
         let mut cached = self.topics.borrow_mut();
         for (name, topic) in &topics {
             if let (Some(old), Ok(topic)) = (cached.get_mut(name), topic) {
@@ -167,8 +174,41 @@ impl Source {
         })
     }
 
+    /// Adds and removes brokers, and keeps the order in which the remaining ones are tried.
+    fn update_known_brokers(&self, brokers: &BTreeMap<i32, Address>) {
+        let mut known = self.brokers.borrow_mut();
+        known.retain(|address| brokers.values().any(|one| one == address));
+        let new: Vec<_> = brokers
+            .values()
+            .filter(|address| !known.contains(address))
+            .cloned()
+            .collect();
+        known.extend(new);
+    }
+
     /// The way to each partition. The source is asked only about topics that are not known.
     pub async fn routes(&self, partitions: &[PartitionKey]) -> Vec<Result<Route, SourceError>> {
+        let topics = self.cached_or_fetched_topics(partitions).await;
+        let route = |(name, index): &PartitionKey| {
+            let topic = topics[name].clone()?;
+            let route = match usize::try_from(*index)
+                .ok()
+                .and_then(|index| topic.leaders.get(index))
+            {
+                None => Err(ErrorCode::UnknownTopicOrPartition),
+                Some(leader) => leader.clone().ok_or(ErrorCode::LeaderNotAvailable),
+            };
+            route
+                .map_err(|code| SourceError::Refused(code, None))
+                .inspect_err(|_| self.invalidate_routes(name))
+        };
+        partitions.iter().map(route).collect()
+    }
+
+    async fn cached_or_fetched_topics(
+        &self,
+        partitions: &[PartitionKey],
+    ) -> BTreeMap<String, Result<Rc<SourceTopic>, SourceError>> {
         let mut topics = BTreeMap::new();
         let mut unknown = BTreeSet::new();
         for (name, _) in partitions {
@@ -195,20 +235,7 @@ impl Source {
                 topics.insert(name, found);
             }
         }
-        let route = |(name, index): &PartitionKey| {
-            let topic = topics[name].clone()?;
-            let route = match usize::try_from(*index)
-                .ok()
-                .and_then(|index| topic.leaders.get(index))
-            {
-                None => Err(ErrorCode::UnknownTopicOrPartition),
-                Some(leader) => leader.clone().ok_or(ErrorCode::LeaderNotAvailable),
-            };
-            route
-                .map_err(|code| SourceError::Refused(code, None))
-                .inspect_err(|_| self.invalidate_routes(name))
-        };
-        partitions.iter().map(route).collect()
+        topics
     }
 
     /// Makes the next request look for the leaders of a topic.
@@ -221,16 +248,19 @@ impl Source {
     pub(crate) async fn call_leaders<T>(
         &self,
         partitions: &[PartitionKey],
-        call: impl AsyncFn(&Address, &[(usize, LeaderEpoch)]) -> Result<ByPartition<T>, SourceError>,
+        call: impl AsyncFn(&Address, &[RoutedPartition]) -> Result<ByPartition<T>, SourceError>,
     ) -> Vec<Result<T, SourceError>> {
         let routes = self.routes(partitions).await;
         let mut led = BTreeMap::<_, Vec<_>>::new();
-        for (at, route) in routes.iter().enumerate() {
-            route.iter().for_each(|route| {
+        for (list_index, route) in routes.iter().enumerate() {
+            if let Ok(route) = route {
                 led.entry(route.address.clone())
                     .or_default()
-                    .push((at, route.epoch))
-            });
+                    .push(RoutedPartition {
+                        list_index,
+                        leader_epoch: route.epoch,
+                    });
+            }
         }
         let responses = join_all(
             led.iter()

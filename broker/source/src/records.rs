@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_mirror::following::OFFSET_MAX;
-use klamm_model::{LeaderEpoch, Offset, Timestamp};
+use klamm_mirror::following::{OFFSET_MAX, SourceBatches};
+use klamm_model::{Offset, Timestamp};
 use klamm_protocol::client::produce_request::{
     PartitionProduceData, ProduceRequest, TopicProduceData,
 };
@@ -13,10 +13,13 @@ use klamm_protocol::messages::BrokerId;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
 use tokio::time::Instant;
 
-use crate::metadata::{ByPartition, by_topic};
-use crate::{Connection, FetchSpec, FetchedPartition, PartitionKey, Source, SourceError};
+use crate::metadata::{ByPartition, RoutedPartition, by_topic};
+use crate::{
+    Connection, FetchPosition, FetchSpec, FetchedPartition, PartitionKey, Source, SourceError,
+};
 
 /// How long the source may wait for its replicas.
 const PRODUCE_MS: i32 = 10_000;
@@ -66,7 +69,11 @@ impl Source {
         is_committed: bool,
     ) -> Result<FetchedPartition, SourceError> {
         let read = self.call_leaders(std::slice::from_ref(key), async |address, led| {
-            let partitions = vec![(key.clone(), from, led[0].1)];
+            let partitions = vec![FetchPosition {
+                key: key.clone(),
+                offset: from,
+                leader_epoch: led[0].leader_epoch,
+            }];
             let mut order = FetchSpec {
                 partitions,
                 partition_bytes: bytes,
@@ -92,60 +99,30 @@ impl Source {
         read.await.remove(0)
     }
 
+    /// Reads the batch that contains `offset`, whether it is committed or not.
+    pub async fn read_batch(
+        &self,
+        key: &PartitionKey,
+        offset: Offset,
+    ) -> Result<SourceBatches, SourceError> {
+        // A broker sends the first batch even if it exceeds the limit.
+        let bytes = 1;
+        let is_committed = false;
+        Ok(self.read(key, offset, bytes, is_committed).await?.parsed)
+    }
+
     /// The offset of a landmark in each partition; `None` only for a time after the last record.
     pub async fn offsets(
         &self,
         partitions: &[PartitionKey],
         landmark: Landmark,
     ) -> Vec<Result<Option<Offset>, SourceError>> {
-        let (timestamp, replica) = match landmark {
-            Landmark::Start => (-2, -1),
-            Landmark::Time(time) => (time.millis().max(0), -1),
-            Landmark::StableEnd | Landmark::End => (-1, -1),
-            // Kafka's replica id for debugging.
-            Landmark::LogEnd => (-1, -2),
-        };
-        let request = |led: &[(usize, LeaderEpoch)], version: i16| {
-            let wanted = led.iter().map(|(at, epoch)| {
-                let ((topic, index), epoch) =
-                    (&partitions[*at], if version >= 4 { epoch.0 } else { -1 });
-                let partition = ListOffsetsPartition::default()
-                    .with_partition_index(*index)
-                    .with_timestamp(timestamp);
-                (topic.as_str(), partition.with_current_leader_epoch(epoch))
-            });
-            let topics = by_topic(wanted).into_iter().map(|(name, partitions)| {
-                ListOffsetsTopic::default()
-                    .with_name(name)
-                    .with_partitions(partitions)
-            });
-            let is_committed = landmark == Landmark::StableEnd && version >= 2;
-            ListOffsetsRequest::default()
-                .with_replica_id(BrokerId(replica))
-                .with_isolation_level(is_committed.into())
-                .with_topics(topics.collect())
-        };
-        let found = self.call_leaders(partitions, async |address, led| {
-            let response = self.call(address, |version| request(led, version)).await?;
-            let all = response
-                .topics
-                .iter()
-                .flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
-            let results = all.map(|(topic, one)| {
-                let offset = SourceError::check(one.error_code, None).and_then(|()| {
-                    match (offset_of(one.offset), landmark) {
-                        (offset @ Some(_), _) | (offset, Landmark::Time(_)) => Ok(offset),
-                        (None, _) => Err(SourceError::Malformed(format!(
-                            "a partition has the offset {}",
-                            one.offset
-                        ))),
-                    }
-                });
-                ((topic.name.to_string(), one.partition_index), offset)
-            });
-            Ok(results.collect())
-        });
-        found.await
+        self.call_leaders(partitions, async |address, led| {
+            let request = |version| list_offsets_request(partitions, led, landmark, version);
+            let response = self.call(address, request).await?;
+            Ok(listed_offsets(&response, landmark))
+        })
+        .await
     }
 
     /// Like [`offsets`](Self::offsets), for one partition, and not for a time.
@@ -168,9 +145,13 @@ impl Source {
         batches: &[Bytes],
     ) -> Vec<Result<AppendedBatch, SourceError>> {
         let produced = self.call_leaders(partitions, async |address, led| {
-            let request =
-                produce_request(led.iter().map(|(at, _)| (&partitions[*at], &batches[*at])));
-            self.call(address, |_| request).await.map(appended)
+            let request = produce_request(led.iter().map(|partition| {
+                (
+                    &partitions[partition.list_index],
+                    &batches[partition.list_index],
+                )
+            }));
+            self.call(address, |_| request).await.map(produce_results)
         });
         produced.await
     }
@@ -192,13 +173,81 @@ impl Source {
                 .collect();
             let call = async |connection: &mut Connection| {
                 connection
-                    .call_and_read(&earlier, |_| produce_request([(key, last)]), appended)
+                    .call_and_read(
+                        &earlier,
+                        |_| produce_request([(key, last)]),
+                        produce_results,
+                    )
                     .await
             };
             self.with_connection(address, call).await
         });
         produced.await.remove(0)
     }
+}
+
+fn list_offsets_request(
+    partitions: &[PartitionKey],
+    led: &[RoutedPartition],
+    landmark: Landmark,
+    version: i16,
+) -> ListOffsetsRequest {
+    const EARLIEST_TIMESTAMP: i64 = -2;
+    const LATEST_TIMESTAMP: i64 = -1;
+    const CONSUMER_REPLICA_ID: i32 = -1;
+    /// With this id, Kafka answers with the log end offset instead of the high watermark.
+    const DEBUGGING_REPLICA_ID: i32 = -2;
+
+    let (timestamp, replica) = match landmark {
+        Landmark::Start => (EARLIEST_TIMESTAMP, CONSUMER_REPLICA_ID),
+        Landmark::Time(time) => (time.millis().max(0), CONSUMER_REPLICA_ID),
+        Landmark::StableEnd | Landmark::End => (LATEST_TIMESTAMP, CONSUMER_REPLICA_ID),
+        Landmark::LogEnd => (LATEST_TIMESTAMP, DEBUGGING_REPLICA_ID),
+    };
+    let wanted = led.iter().map(|partition| {
+        let (topic, index) = &partitions[partition.list_index];
+        let epoch = if version >= 4 {
+            partition.leader_epoch.0
+        } else {
+            -1
+        };
+        let lookup = ListOffsetsPartition::default()
+            .with_partition_index(*index)
+            .with_timestamp(timestamp)
+            .with_current_leader_epoch(epoch);
+        (topic.as_str(), lookup)
+    });
+    let topics = by_topic(wanted).into_iter().map(|(name, partitions)| {
+        ListOffsetsTopic::default()
+            .with_name(name)
+            .with_partitions(partitions)
+    });
+    let is_committed = landmark == Landmark::StableEnd && version >= 2;
+    ListOffsetsRequest::default()
+        .with_replica_id(BrokerId(replica))
+        .with_isolation_level(is_committed.into())
+        .with_topics(topics.collect())
+}
+
+fn listed_offsets(
+    response: &ListOffsetsResponse,
+    landmark: Landmark,
+) -> ByPartition<Option<Offset>> {
+    let parse = |number: i64| match offset_of(number) {
+        None if !matches!(landmark, Landmark::Time(_)) => Err(SourceError::Malformed(format!(
+            "a partition has the offset {number}"
+        ))),
+        offset => Ok(offset),
+    };
+    let mut offsets = ByPartition::new();
+    for topic in &response.topics {
+        for partition in &topic.partitions {
+            let offset = SourceError::check(partition.error_code, None)
+                .and_then(|()| parse(partition.offset));
+            offsets.insert((topic.name.to_string(), partition.partition_index), offset);
+        }
+    }
+    offsets
 }
 
 fn produce_request<'a>(
@@ -223,7 +272,7 @@ fn produce_request<'a>(
         .with_topic_data(topics.collect())
 }
 
-fn appended(response: ProduceResponse) -> ByPartition<AppendedBatch> {
+fn produce_results(response: ProduceResponse) -> ByPartition<AppendedBatch> {
     let all = response.responses.iter().flat_map(|topic| {
         topic
             .partition_responses

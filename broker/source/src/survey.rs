@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 use crate::connection::CLIENT_ID;
 use crate::error::printable;
-use crate::metadata::by_topic;
+use crate::metadata::{Operations, by_topic};
 use crate::{
     Address, Environment, Landmark, PartitionKey, Source, SourceError, SourceMetadata, TokenIssuer,
 };
@@ -54,7 +54,7 @@ pub fn check(request: CheckRequest, issuer: TokenIssuer) -> Result<Answer<Vec<Fi
 fn check_cluster(
     request: SurveyRequest,
     issuer: TokenIssuer,
-) -> Result<Result<Vec<Finding>, String>, String> {
+) -> Result<Answer<Vec<Finding>>, String> {
     let source = Source::new(
         &request.source,
         &request.secrets,
@@ -74,7 +74,7 @@ fn check_cluster(
         .enable_time()
         .build();
     Ok(runtime.map_err(|error| error.to_string())?.block_on(async {
-        let mut metadata = told(source.request_metadata(None, true).await)?;
+        let mut metadata = told(source.request_metadata(None, Operations::Include).await)?;
         let names = metadata.topics.keys();
         let unselected_topics = names
             .filter(|name| !selector.has_topic(name))
@@ -243,11 +243,26 @@ impl Source {
         if start >= end {
             return Ok(PartitionSample::default());
         }
-        let found = self.read(key, start, 1, false).await?.parsed;
+        let found = self.read_batch(key, start).await?;
         Ok(PartitionSample {
             has_old_format: found.converted > 0,
             contents: found.batches.iter().flat_map(Content::recognize).collect(),
         })
+    }
+
+    /// Samples the first batch of each partition, and groups the results by topic.
+    async fn sample_partitions(
+        &self,
+        keys: &[PartitionKey],
+        ends: &[Result<Option<Offset>, SourceError>],
+    ) -> BTreeMap<String, Answer<Vec<PartitionSample>>> {
+        let starts = self.offsets(keys, Landmark::Start).await;
+        let bounds = starts.into_iter().zip(ends.iter().cloned());
+        let reads = keys.iter().zip(bounds).map(async |(key, (start, end))| {
+            self.sample(key, start?.unwrap_or_default(), end?.unwrap_or_default())
+                .await
+        });
+        per_topic(keys, stream::iter(reads).buffered(AT_ONCE).collect().await)
     }
 
     async fn survey_topics(&self, metadata: &SourceMetadata) -> Vec<TopicSurvey> {
@@ -261,37 +276,19 @@ impl Source {
                 .zip(&topic.leaders)
                 .map(|(index, _)| ((*name).clone(), index))
         });
-        let (keys, begun) = (Vec::from_iter(keys), Instant::now());
+        let keys = Vec::from_iter(keys);
+        let begun = Instant::now();
         let ends_before = self.offsets(&keys, Landmark::End).await;
-        let starts = self.offsets(&keys, Landmark::Start).await;
-        let bounds = starts.into_iter().zip(ends_before.clone());
-        let firsts = keys.iter().zip(bounds).map(async |(key, (start, end))| {
-            self.sample(key, start?.unwrap_or_default(), end?.unwrap_or_default())
-                .await
-        });
+        let samples = self.sample_partitions(&keys, &ends_before).await;
         let ends_before = per_topic(&keys, ends_before);
-        let samples = per_topic(
-            &keys,
-            stream::iter(firsts).buffered(AT_ONCE).collect().await,
-        );
         let hanging = per_topic(&keys, self.have_hanging_transactions(&keys).await);
         let settings = self
             .settings(None, &Vec::from_iter(metadata.topics.keys().cloned()))
             .await;
         let sizes = told(self.sizes(metadata).await);
         tokio::time::sleep_until(begun + RATE_TIME).await;
-        let (seconds, ends) = (
-            begun.elapsed().as_secs_f64(),
-            per_topic(&keys, self.offsets(&keys, Landmark::End).await),
-        );
-        let sum = |ends: &Answer<Vec<Option<Offset>>>| {
-            ends.clone().map(|ends| {
-                ends.iter()
-                    .flatten()
-                    .map(|end| end.get() as f64)
-                    .sum::<f64>()
-            })
-        };
+        let seconds = begun.elapsed().as_secs_f64();
+        let ends = per_topic(&keys, self.offsets(&keys, Landmark::End).await);
         let surveyed = topics.into_iter().map(|(name, topic)| TopicSurvey {
             name: name.clone(),
             replicas: topic.replicas,
@@ -311,15 +308,12 @@ impl Source {
                 .flat_map(|sample| &sample.contents)
                 .copied()
                 .collect(),
-            bytes: sizes.as_ref().map_err(Clone::clone).map(|sizes| {
-                sizes
-                    .get(name)
-                    .iter()
-                    .flat_map(|each| each.values())
-                    .fold(0, |sum: u64, one| sum.saturating_add(*one))
-            }),
-            rate: sum(&ends_before[name])
-                .and_then(|before| Ok((sum(&ends[name])? - before) / seconds)),
+            bytes: sizes
+                .as_ref()
+                .map_err(Clone::clone)
+                .map(|sizes| sizes.get(name).map_or(0, total_bytes)),
+            rate: sum_of_offsets(&ends_before[name])
+                .and_then(|before| Ok((sum_of_offsets(&ends[name])? - before) / seconds)),
             hanging: hanging[name].clone().map(|each| {
                 (0..)
                     .zip(each)
@@ -374,10 +368,10 @@ impl Source {
     ) -> Vec<Result<bool, SourceError>> {
         let oldest = Clock::start().wall().millis() - HANGING_MS;
         let found = self.call_leaders(keys, async |address, led| {
-            let topics = by_topic(
-                led.iter()
-                    .map(|(at, _)| (keys[*at].0.as_str(), keys[*at].1)),
-            );
+            let topics = by_topic(led.iter().map(|partition| {
+                let (topic, index) = &keys[partition.list_index];
+                (topic.as_str(), *index)
+            }));
             let topics = topics.into_iter().map(|(name, indexes)| {
                 TopicRequest::default()
                     .with_name(name)
@@ -450,4 +444,20 @@ impl Source {
         SourceError::check(response.error_code, response.error_message.as_deref())?;
         Ok(response.results.len())
     }
+}
+
+fn total_bytes(partition_sizes: &BTreeMap<i32, u64>) -> u64 {
+    partition_sizes
+        .values()
+        .copied()
+        .fold(0, u64::saturating_add)
+}
+
+fn sum_of_offsets(offsets: &Answer<Vec<Option<Offset>>>) -> Answer<f64> {
+    let offsets = offsets.as_ref().map_err(Clone::clone)?;
+    Ok(offsets
+        .iter()
+        .flatten()
+        .map(|offset| offset.get() as f64)
+        .sum())
 }

@@ -34,10 +34,11 @@ impl FetchSession {
         if self.epoch == 0 {
             self.partitions.clear();
         }
-        let changed = order.partitions.iter().filter(|(key, offset, epoch)| {
-            let known = self.partitions.entry(key.clone()).or_default();
+        let changed = order.partitions.iter().filter(|wanted| {
+            let known = self.partitions.entry(wanted.key.clone()).or_default();
             known.wanted_in = self.epoch;
-            known.position.replace((*offset, *epoch)) != known.position
+            let previous = known.position.replace((wanted.offset, wanted.leader_epoch));
+            previous != known.position
         });
         let request = order.request(changed);
         let mut forgotten = Vec::new();
@@ -102,15 +103,14 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::FetchPosition;
 
     /// Orders partitions of one topic at these offsets. Returns the epoch, those that are named, and the forgotten.
     fn request(session: &mut FetchSession, offsets: &[i64]) -> (i32, Vec<i32>, Vec<i32>) {
-        let partitions = (0..).zip(offsets).map(|(index, offset)| {
-            (
-                ("a".to_owned(), index),
-                Offset::new(*offset),
-                LeaderEpoch(3),
-            )
+        let partitions = (0..).zip(offsets).map(|(index, offset)| FetchPosition {
+            key: ("a".to_owned(), index),
+            offset: Offset::new(*offset),
+            leader_epoch: LeaderEpoch(3),
         });
         let request = session.request(&FetchSpec {
             partitions: partitions.collect(),

@@ -214,7 +214,7 @@ impl Round<'_> {
         if start == Offset::ZERO || start >= end {
             return Ok(start);
         }
-        let found = self.source.read(key, start, 1, false).await?.parsed;
+        let found = self.source.read_batch(key, start).await?;
         match found.batches.first() {
             Some(first) => Ok(first.base_offset().min(start)),
             // The fetcher reports the damage.

@@ -7,7 +7,8 @@ use klamm_mirror::following::Tail;
 use klamm_model::Instant;
 use klamm_protocol::ErrorCode;
 use klamm_source::{
-    Connection, FetchReply, FetchSession, FetchSpec, SLOW_READ_MS, Source, SourceError,
+    Connection, FetchPosition, FetchReply, FetchSession, FetchSpec, SLOW_READ_MS, Source,
+    SourceError,
 };
 
 use super::partition::FollowedPartition;
@@ -224,11 +225,11 @@ impl Fetcher {
             };
             followed.led.state.borrow_mut().stall = match &tail {
                 Some(tail) => {
-                    order.partitions.push((
-                        followed.led.key.clone(),
-                        tail.fetch_offset(),
-                        followed.route.epoch,
-                    ));
+                    order.partitions.push(FetchPosition {
+                        key: followed.led.key.clone(),
+                        offset: tail.fetch_offset(),
+                        leader_epoch: followed.route.epoch,
+                    });
                     StallCause::NoRecords(tail.fetch_offset())
                 }
                 None => StallCause::Replicas,

@@ -29,14 +29,14 @@ use crate::{Address, Source, SourceError};
 /// The value in a filter of ACLs that matches everything.
 const ANY: i8 = 1;
 
-/// The topics of one request.
+/// The most topics in one request.
 const TOPICS_AT_ONCE: usize = 500;
 
 fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceError> {
     SourceError::check(result.error_code, result.error_message.as_deref())?;
     let values = result.configs.iter().filter_map(|entry| {
         let value = entry.value.as_ref()?;
-        // That list is written back, so it must not be cut short. It is never shown.
+        // The backup list is written back to the source, so it must not be shortened. It is never displayed.
         let value = if entry.name.as_str() == BACKUP_SETTING {
             value.to_string()
         } else {
@@ -47,10 +47,10 @@ fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceE
     let own = result
         .configs
         .iter()
-        .filter(|one| [SET_ON_TOPIC, SET_ON_GROUP].contains(&one.config_source));
+        .filter(|entry| [SET_ON_TOPIC, SET_ON_GROUP].contains(&entry.config_source));
     Ok(SourceSettings {
         values: values.collect(),
-        own: own.map(|one| printable(&one.name)).collect(),
+        own: own.map(|entry| printable(&entry.name)).collect(),
     })
 }
 
@@ -65,7 +65,7 @@ fn describe(kind: i8, names: &[String]) -> DescribeConfigsRequest {
 }
 
 impl Source {
-    /// The effective settings of each topic, as one broker or any knows them.
+    /// The effective settings of each topic, according to `broker`, or to any broker if that is `None`.
     pub async fn settings(
         &self,
         broker: Option<&Address>,
@@ -101,22 +101,23 @@ impl Source {
         broker: Option<&Address>,
         names: &[String],
     ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
-        let mut all = BTreeMap::from_iter(
+        let mut by_name = BTreeMap::from_iter(
             names
                 .iter()
                 .map(|name| (name.clone(), Err(SourceError::incomplete()))),
         );
-        for some in names.chunks(TOPICS_AT_ONCE) {
+        for chunk in names.chunks(TOPICS_AT_ONCE) {
             let response = match broker {
-                Some(address) => self.call(address, |_| describe(kind, some)).await?,
-                None => self.call_any(|_| describe(kind, some)).await?,
+                Some(address) => self.call(address, |_| describe(kind, chunk)).await?,
+                None => self.call_any(|_| describe(kind, chunk)).await?,
             };
             for result in &response.results {
-                all.entry(result.resource_name.to_string())
+                by_name
+                    .entry(result.resource_name.to_string())
                     .and_modify(|settings| *settings = settings_of(result));
             }
         }
-        Ok(all)
+        Ok(by_name)
     }
 
     pub(crate) async fn broker_settings(
@@ -141,7 +142,7 @@ impl Source {
         setting: &str,
         values: &[(String, Option<String>)],
     ) -> Result<(), SourceError> {
-        for some in values.chunks(TOPICS_AT_ONCE) {
+        for chunk in values.chunks(TOPICS_AT_ONCE) {
             let resource = |(topic, value): &(String, Option<String>)| {
                 let change = AlterableConfig::default()
                     .with_name(text_of(setting))
@@ -154,29 +155,30 @@ impl Source {
             };
             let request = |_| {
                 IncrementalAlterConfigsRequest::default()
-                    .with_resources(some.iter().map(resource).collect())
+                    .with_resources(chunk.iter().map(resource).collect())
             };
             let results = self.call_any(request).await?.responses;
             let mut existing = results
                 .iter()
-                .filter(|one| one.error_code != ErrorCode::UnknownTopicOrPartition.code());
-            existing.try_for_each(|one| {
-                SourceError::check(one.error_code, one.error_message.as_deref())
+                .filter(|result| result.error_code != ErrorCode::UnknownTopicOrPartition.code());
+            existing.try_for_each(|result| {
+                SourceError::check(result.error_code, result.error_message.as_deref())
             })?;
         }
         Ok(())
     }
 
-    /// All ACLs, as one broker or any knows them; `None` if the source has no authorizer.
+    /// All ACLs, according to `broker`, or to any broker. Returns `None` if the source has no authorizer.
     pub async fn acls(
         &self,
         broker: Option<&Address>,
     ) -> Result<Option<Vec<AclEntry>>, SourceError> {
         let request = |_| {
-            let all = DescribeAclsRequest::default()
+            let filter = DescribeAclsRequest::default()
                 .with_resource_type_filter(ANY)
                 .with_pattern_type_filter(ANY);
-            all.with_operation(ANY)
+            filter
+                .with_operation(ANY)
                 .with_permission_type(ANY)
                 .with_resource_name_filter(None)
                 .with_principal_filter(None)
@@ -230,10 +232,9 @@ impl Source {
                 CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect())
             })
             .await?;
-        response
-            .results
-            .iter()
-            .try_for_each(|one| SourceError::check(one.error_code, one.error_message.as_deref()))
+        response.results.iter().try_for_each(|result| {
+            SourceError::check(result.error_code, result.error_message.as_deref())
+        })
     }
 
     /// Deletes exactly these ACLs.
@@ -259,10 +260,9 @@ impl Source {
                 DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect())
             })
             .await?;
-        response
-            .filter_results
-            .iter()
-            .try_for_each(|one| SourceError::check(one.error_code, one.error_message.as_deref()))
+        response.filter_results.iter().try_for_each(|result| {
+            SourceError::check(result.error_code, result.error_message.as_deref())
+        })
     }
 
     /// All quotas.

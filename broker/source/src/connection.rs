@@ -24,12 +24,12 @@ use crate::metadata::{Operations, metadata_request};
 use crate::socket::{Socket, on_socket_thread};
 use crate::{Address, Environment, SourceError};
 
-/// The name of the requests in the source's logs and quotas.
+/// The client id of mirrors, which appears in the source's logs and quotas.
 pub const CLIENT_ID: &str = "klamm-mirror";
 /// How long connecting may take, with the login.
-const CONNECT_TIME: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a response may take. A broker that throttles keeps it back for a while.
-const RESPONSE_TIME: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Opens connections.
 pub(crate) struct Dialer {
@@ -38,7 +38,7 @@ pub(crate) struct Dialer {
     tls_config: OnceCell<Arc<ClientConfig>>,
     login: Option<Login>,
     cluster_id: Option<String>,
-    count: Cell<u64>,
+    opened_count: Cell<u64>,
 }
 
 impl Dialer {
@@ -69,20 +69,20 @@ impl Dialer {
             tls_config: OnceCell::new(),
             login: Login::of(access, secrets, environment)?,
             cluster_id,
-            count: Cell::new(0),
+            opened_count: Cell::new(0),
         })
     }
 
     pub(crate) async fn connect(&self, address: &Address) -> Result<Connection, SourceError> {
-        let silent = || {
+        let timed_out = || {
             SourceError::Unreachable(
                 address.clone(),
-                format!("no answer within {CONNECT_TIME:?}"),
+                format!("no answer within {CONNECT_TIMEOUT:?}"),
             )
         };
-        match timeout(CONNECT_TIME, self.open(address))
+        match timeout(CONNECT_TIMEOUT, self.open(address))
             .await
-            .map_err(|_| silent())?
+            .map_err(|_| timed_out())?
         {
             Err(SourceError::Interrupted(address, reason)) => {
                 let reason = format!(
@@ -99,30 +99,30 @@ impl Dialer {
         let socket = connecting
             .await
             .map_err(|error| SourceError::Unreachable(address.clone(), error.to_string()))?;
-        self.count.set(self.count.get() + 1);
+        self.opened_count.set(self.opened_count.get() + 1);
         let mut connection = Connection {
             socket: Some(socket),
             address: address.clone(),
-            number: self.count.get(),
+            number: self.opened_count.get(),
             versions: BTreeMap::from([(ApiVersionsRequest::API.code(), 0..=0)]),
             correlation_id: 0,
             expires: None,
         };
-        let served = connection.call(|_| ApiVersionsRequest::default()).await?;
-        SourceError::check(served.error_code, None)?;
+        let supported = connection.call(|_| ApiVersionsRequest::default()).await?;
+        SourceError::check(supported.error_code, None)?;
         connection.versions.extend(
-            served
+            supported
                 .api_keys
                 .iter()
                 .map(|api| (api.api_key, api.min_version..=api.max_version)),
         );
         if let Some(login) = &self.login {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             // A new connection replaces this one before the broker would close it.
             connection.expires = login
                 .perform(&mut connection)
                 .await?
-                .map(|lifetime| begun + lifetime.mul_f64(0.8));
+                .map(|lifetime| started_at + lifetime.mul_f64(0.8));
         }
         self.check_cluster_id(&mut connection).await?;
         Ok(connection)
@@ -196,9 +196,9 @@ impl Connection {
 
     /// The highest version that both sides have.
     pub(crate) fn version<R: ForeignRequest>(&self) -> Result<i16, SourceError> {
-        let served = self.versions.get(&R::API.code());
-        let common =
-            served.and_then(|served| R::SENT.rev().find(|version| served.contains(version)));
+        let supported = self.versions.get(&R::API.code());
+        let common = supported
+            .and_then(|supported| R::SENT.rev().find(|version| supported.contains(version)));
         common.ok_or(SourceError::Unsupported(R::API))
     }
 
@@ -225,7 +225,7 @@ impl Connection {
         let frames = unanswered
             .iter()
             .chain([&request])
-            .map(|one| one.frame(version, id, CLIENT_ID));
+            .map(|request| request.frame(version, id, CLIENT_ID));
         let mut frames = frames.collect::<Result<Vec<_>, _>>().map_err(|error| {
             SourceError::Malformed(format!("it cannot be repeated in a request: {error}"))
         })?;
@@ -235,6 +235,7 @@ impl Connection {
             frames.concat().into()
         };
         let interrupted = |reason: String| SourceError::Interrupted(self.address.clone(), reason);
+        // The socket is put back only after a complete response, so no later request can read this one's.
         let socket = self
             .socket
             .take()
@@ -242,7 +243,7 @@ impl Connection {
         let exchange = socket.exchange(frame, move |response| {
             R::checked_response(response, version, id).map(read)
         });
-        let exchanged = timeout(RESPONSE_TIME, exchange)
+        let exchanged = timeout(RESPONSE_TIMEOUT, exchange)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         let (socket, result) = exchanged.map_err(|error| interrupted(error.to_string()))?;

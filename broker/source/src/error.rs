@@ -1,4 +1,4 @@
-//! Why a source gives no answer.
+//! The errors of requests to a source.
 
 use klamm_model::Offset;
 use klamm_protocol::{ApiKey, ErrorCode};
@@ -14,7 +14,7 @@ pub enum SourceError {
     /// The request may have been carried out.
     #[error("{0} has not answered: {1}")]
     Interrupted(Address, String),
-    /// The broker has refused the login, or no token could be had.
+    /// The broker has refused the login, or no token could be obtained.
     #[error("the login at {0} has failed: {1}")]
     Login(Address, String),
     /// The address belongs to another cluster now.
@@ -35,11 +35,11 @@ pub enum SourceError {
     #[error("the source sends no records from offset {0} on: check its log and its tiered store")]
     NoRecords(Offset),
     /// The source has answered with an error, and perhaps a message.
-    #[error("the source answers {}{}", .0.name(), explained(*.0, .1.as_deref()))]
+    #[error("the source answers {}{}", .0.name(), explanation(*.0, .1.as_deref()))]
     Refused(ErrorCode, Option<String>),
 }
 
-fn explained(code: ErrorCode, message: Option<&str>) -> String {
+fn explanation(code: ErrorCode, message: Option<&str>) -> String {
     let remedy = match code {
         ErrorCode::UnknownTopicOrPartition => {
             Some("the topic is deleted there, or the mirror's user may not see it")

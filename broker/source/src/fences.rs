@@ -12,7 +12,8 @@ use crate::{Source, SourceError};
 pub type SizeLimits = BTreeMap<String, Option<String>>;
 
 impl Source {
-    /// Fences topics, after leaving a backup of their limits at the source.
+    /// Fences topics. Their limits are backed up at the source first, so that a fence can be lifted without this
+    /// cluster at any moment.
     pub async fn set_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
         let topics = self
             .existing_settings(&Vec::from_iter(limits.keys().cloned()))
@@ -24,9 +25,9 @@ impl Source {
         self.configure(SIZE_SETTING, &Vec::from_iter(fences)).await
     }
 
-    /// Gives topics their limits again, and then removes the backups.
+    /// Restores the topics' limits. The backups are removed afterwards, so that no fence is left without one.
     pub async fn lift_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
-        // Without looking first: the broker that answers may not know the fence yet.
+        // Do not check for the fence first: the broker that answers may not have applied it yet.
         let lifted = self
             .configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
             .await;

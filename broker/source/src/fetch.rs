@@ -20,14 +20,14 @@ const THROTTLE_MS_MAX: i32 = 60_000;
 /// The first version with sessions.
 const SESSIONS_FROM: i16 = 7;
 
-/// What to fetch from one broker.
+/// The partitions and limits of one Fetch request.
 #[derive(Clone, Debug, Default)]
 pub struct FetchSpec {
-    /// Each partition with its offset, and the epoch of its leader.
+    /// The partitions, in the order in which the broker fills its response.
     pub partitions: Vec<FetchPosition>,
     /// The limit for one partition. The first batch of the response may exceed it.
     pub partition_bytes: i32,
-    /// The limit for all.
+    /// The limit for the whole response.
     pub bytes: i32,
     /// How long the broker may wait for records.
     pub wait_ms: i32,
@@ -49,9 +49,9 @@ pub struct FetchPosition {
 /// The records of one partition.
 #[derive(Debug, Default)]
 pub struct FetchedPartition {
-    /// `None` while the leader does not know it.
+    /// The high watermark; `None` while the leader does not know it.
     pub high_watermark: Option<Offset>,
-    /// `None` if the source does not tell it.
+    /// The log start offset; `None` if the source does not report it.
     pub log_start: Option<Offset>,
     /// The batches.
     pub parsed: SourceBatches,
@@ -66,7 +66,7 @@ pub struct FetchedPartition {
 pub struct FetchReply {
     /// The result for each partition.
     pub partitions: ByPartition<FetchedPartition>,
-    /// For how long the broker asks to be left alone.
+    /// The throttle time: how long to wait before the next request.
     pub pause: Duration,
     /// Zero if the broker keeps no session.
     session_id: i32,
@@ -74,27 +74,28 @@ pub struct FetchReply {
 
 impl Connection {
     /// Fetches as a consumer. The broker fills its response in the order of the partitions.
-    pub async fn fetch(&mut self, order: &FetchSpec) -> Result<FetchReply, SourceError> {
-        self.send_fetch(order.request(&order.partitions)).await
+    pub async fn fetch(&mut self, spec: &FetchSpec) -> Result<FetchReply, SourceError> {
+        self.send_fetch(spec.request(&spec.partitions)).await
     }
 
-    /// The same, but only the partitions that have changed cross the network. The reply has all of them.
+    /// Like [`fetch`](Self::fetch), but only the partitions that have changed cross the network. The returned reply
+    /// has all partitions.
     pub async fn fetch_in_session(
         &mut self,
         session: &mut FetchSession,
-        order: &FetchSpec,
+        spec: &FetchSpec,
     ) -> Result<FetchReply, SourceError> {
         if self.version::<FetchRequest>()? < SESSIONS_FROM {
-            return self.fetch(order).await;
+            return self.fetch(spec).await;
         }
-        let mut reply = match self.send_fetch(session.request(order)).await {
-            // The broker has given the session's place to another client.
+        let mut reply = match self.send_fetch(session.request(spec)).await {
+            // The broker has evicted the session from its cache.
             Err(SourceError::Refused(
                 ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch,
                 _,
             )) => {
                 *session = FetchSession::default();
-                self.send_fetch(session.request(order)).await?
+                self.send_fetch(session.request(spec)).await?
             }
             reply => reply?,
         };
@@ -169,7 +170,7 @@ impl FetchedPartition {
             high_watermark: offset_of(partition.high_watermark),
             log_start: offset_of(partition.log_start_offset),
             aborted: aborted
-                .map(|one| (one.producer_id.0, one.first_offset))
+                .map(|transaction| (transaction.producer_id.0, transaction.first_offset))
                 .collect(),
             bytes: records.len(),
             parsed: SourceBatches::parse(records),

@@ -43,7 +43,7 @@ pub struct ListedGroup {
 pub struct GroupList {
     /// The groups.
     pub groups: Vec<ListedGroup>,
-    /// Why those of a coordinator are missing.
+    /// The error of a coordinator whose groups are missing.
     pub failure: Option<SourceError>,
 }
 
@@ -54,10 +54,10 @@ impl Source {
         list.failure.map_or(Ok(list.groups), Err)
     }
 
-    /// The same for those coordinators that answer within `limit`.
+    /// The groups of the coordinators that answer within `limit`.
     pub async fn reachable_groups(&self, limit: Duration) -> Result<GroupList, SourceError> {
         let brokers = self.metadata(Some(&[])).await?.brokers;
-        let asking = brokers.values().map(async |address| {
+        let requests = brokers.values().map(async |address| {
             let listed = tokio::time::timeout(limit, self.groups_of(address)).await;
             listed.unwrap_or_else(|_| {
                 Err(SourceError::Interrupted(
@@ -67,7 +67,7 @@ impl Source {
             })
         });
         let mut list = GroupList::default();
-        for listed in join_all(asking).await {
+        for listed in join_all(requests).await {
             match listed {
                 Ok(groups) => list.groups.extend(groups),
                 Err(error) => list.failure = Some(error),
@@ -99,8 +99,10 @@ impl Source {
         Address::new(&found.host, found.port).ok_or_else(SourceError::incomplete)
     }
 
-    /// The members of a group, and then its offsets: those are final if it has no members. `listed` saves
-    /// requests, if the list is new.
+    /// Reads the members of a group, and then its offsets. In this order, the offsets of an empty group include the
+    /// last commit of its last member.
+    ///
+    /// `listed` is the group's entry in a recent list, which saves requests.
     pub async fn group(
         &self,
         id: &str,
@@ -165,7 +167,8 @@ impl Source {
         Ok(group)
     }
 
-    /// The topics that are assigned to the members of a group of KIP-848. In quiet ones, it may have no offsets.
+    /// The topics that are assigned to the members of a KIP-848 group. It may have no offsets in topics without
+    /// traffic.
     async fn topics_of_consumer_group(
         &self,
         listed: &ListedGroup,
@@ -173,7 +176,8 @@ impl Source {
         let request = ConsumerGroupDescribeRequest::default()
             .with_group_ids(vec![GroupId(text_of(&listed.id))]);
         let response = self.call(&listed.coordinator, |_| request).await?;
-        // Kafka refuses the whole group if the user may not see one of its topics. Then only its offsets tell.
+        // Errors are ignored: Kafka refuses the whole group if the user may not see one of its topics. The group's
+        // offsets then have to show which topics it reads.
         let members = response.groups.iter().flat_map(|group| &group.members);
         let topics = members.flat_map(|member| &member.target_assignment.topic_partitions);
         Ok(topics
@@ -181,6 +185,7 @@ impl Source {
             .collect())
     }
 
+    /// Sends OffsetFetch. The offsets of a group without members count as final, so they have to be stable.
     async fn fetch_offsets(
         &self,
         coordinator: &Address,
@@ -246,10 +251,10 @@ impl Source {
             .with_topics(topics.collect());
         let response = self.call(&self.coordinator(id).await?, |_| request).await?;
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        partitions.try_for_each(|one| {
-            let has_members = one.error_code == ErrorCode::UnknownMemberId.code();
+        partitions.try_for_each(|partition| {
+            let has_members = partition.error_code == ErrorCode::UnknownMemberId.code();
             SourceError::check(
-                one.error_code,
+                partition.error_code,
                 has_members.then_some("the group has members there"),
             )
         })

@@ -43,10 +43,10 @@ pub use self::unfencing::unfence;
 
 /// How long unused connections are kept.
 const IDLE_TIME: Duration = Duration::from_secs(60);
-/// The unused connections to one broker.
-const IDLE_MAX: usize = 16;
+/// The most unused connections that are kept for one broker.
+const IDLE_CONNECTIONS_MAX: usize = 16;
 
-/// What the process that uses a [`Source`] provides and allows.
+/// The services and permissions that a [`Source`] gets from its process.
 #[derive(Clone, Copy, Debug)]
 pub struct Environment {
     /// Gets bearer tokens.
@@ -55,7 +55,7 @@ pub struct Environment {
     pub allows_aws_role: bool,
 }
 
-/// Another cluster.
+/// A client for another cluster, with a pool of connections and a cache of leaders.
 pub struct Source {
     dialer: Dialer,
     bootstrap: Vec<Address>,
@@ -119,7 +119,7 @@ impl Source {
             .iter()
             .filter(|entry| entry.connection.address() == address)
             .count()
-            < IDLE_MAX
+            < IDLE_CONNECTIONS_MAX
         {
             idle.push(IdleConnection {
                 connection,
@@ -162,11 +162,11 @@ impl Source {
         let unknown: Vec<_> = self
             .bootstrap
             .iter()
-            .filter(|one| !addresses.contains(one))
+            .filter(|address| !addresses.contains(address))
             .cloned()
             .collect();
         addresses.extend(unknown);
-        let mut first = None;
+        let mut first_error = None;
         for address in &addresses {
             let mut attempt = Attempt {
                 source: self,
@@ -174,20 +174,22 @@ impl Source {
                 has_answered: false,
             };
             match self.call(address, &build).await {
-                // A broker that lacks the request has answered, too. Going on would put it behind a silent one.
+                // A broker that does not support the request is still reachable, and must not move behind one that
+                // is not.
                 answer @ (Ok(_) | Err(SourceError::Unsupported(_))) => {
                     attempt.has_answered = true;
                     return answer;
                 }
-                Err(error) => drop(first.get_or_insert(error)),
+                Err(error) => drop(first_error.get_or_insert(error)),
             }
         }
-        Err(first.expect("there is a bootstrap address"))
+        Err(first_error.expect("there is a bootstrap address"))
     }
 }
 
-/// A request to any broker. When it ends, also by being cancelled, the broker becomes the first or the last to
-/// ask. Moving it earlier would send concurrent requests to a broker that is known to be silent.
+/// Reorders the known brokers when a request ends or is cancelled: a broker that has answered is tried first next
+/// time, and any other last. Reordering before the end would send concurrent requests to a broker that is known to
+/// be unresponsive.
 struct Attempt<'a> {
     source: &'a Source,
     address: &'a Address,
@@ -197,10 +199,10 @@ struct Attempt<'a> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         let mut brokers = self.source.brokers.borrow_mut();
-        if let Some(at) = brokers.iter().position(|broker| broker == self.address) {
+        if let Some(index) = brokers.iter().position(|broker| broker == self.address) {
             match self.has_answered {
-                true => brokers[..=at].rotate_right(1),
-                false => brokers[at..].rotate_left(1),
+                true => brokers[..=index].rotate_right(1),
+                false => brokers[index..].rotate_left(1),
             }
         }
     }

@@ -21,15 +21,15 @@ use crate::error::printable;
 use crate::socket::on_socket_thread;
 use crate::{Connection, Environment, SourceError};
 
-/// How long a token serves further connections.
+/// How long a token is reused for further connections.
 const TOKEN_REUSE: Duration = Duration::from_secs(1);
 /// The longest that a login is relied on.
 const LIFETIME_MS_MAX: i64 = 24 * 60 * 60 * 1_000;
 
-/// A bearer token that is needed.
+/// A request for a bearer token.
 #[derive(Clone, Debug)]
 pub enum TokenRequest {
-    /// One of an identity provider, for OAuth's client credentials.
+    /// A token from an identity provider, for OAuth's client credentials.
     OAuth {
         /// The provider's token endpoint.
         url: String,
@@ -38,7 +38,7 @@ pub enum TokenRequest {
         /// The scope to ask for.
         scope: Option<String>,
     },
-    /// One for Amazon MSK.
+    /// A token for Amazon MSK.
     Msk {
         /// The region of the cluster.
         region: String,
@@ -86,14 +86,14 @@ impl Login {
         let Some(mechanism) = access.mechanism.as_deref() else {
             return Ok(None);
         };
-        let given = access
+        let credentials = access
             .user
             .clone()
             .zip(secrets.password.clone().map(Secret::new));
-        let needed = |what| {
-            given
+        let require = |description| {
+            credentials
                 .clone()
-                .ok_or_else(|| format!("the login with {mechanism} needs {what}"))
+                .ok_or_else(|| format!("the login with {mechanism} needs {description}"))
         };
         let bearer = |request| {
             Self::Bearer(BearerLogin {
@@ -104,10 +104,10 @@ impl Login {
         };
         Ok(Some(
             match (mechanism, ScramMechanism::from_name(mechanism)) {
-                ("PLAIN", _) => needed("a user and a password")
+                ("PLAIN", _) => require("a user and a password")
                     .map(|(user, password)| Self::Plain { user, password })?,
                 (_, Some(scram)) => {
-                    let (user, password) = needed("a user and a password")?;
+                    let (user, password) = require("a user and a password")?;
                     Self::Scram(ScramLogin {
                         mechanism: scram,
                         user,
@@ -119,16 +119,16 @@ impl Login {
                     url: access.token_url.clone().ok_or(
                         "the login with OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url",
                     )?,
-                    client: needed("the id and the secret of a client")?,
+                    client: require("the id and the secret of a client")?,
                     scope: access.scope.clone(),
                 }),
                 ("AWS_MSK_IAM", _) => {
-                    if given.is_none() {
+                    if credentials.is_none() {
                         check_role(access, environment)?;
                     }
                     bearer(TokenRequest::Msk {
                         region: region(access)?,
-                        keys: given,
+                        keys: credentials,
                     })
                 }
                 _ => {
@@ -283,7 +283,8 @@ fn login_error(connection: &Connection, reason: &str) -> SourceError {
     SourceError::Login(connection.address().clone(), printable(reason))
 }
 
-/// Whoever gets a token can use it for 15 minutes.
+/// Checks that the process's own AWS role may be used. The recipient of a token can use it for 15 minutes, so the
+/// broker's identity has to be verified.
 fn check_role(access: &SourceAccess, environment: Environment) -> Result<(), String> {
     if !environment.allows_aws_role {
         return Err(

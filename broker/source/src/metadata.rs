@@ -1,4 +1,4 @@
-//! The brokers and topics of a source, and the way to each partition's leader.
+//! The brokers and topics of a source, and the routing of requests to the partitions' leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -33,7 +33,7 @@ pub struct SourceMetadata {
 /// A topic of a source.
 #[derive(Debug)]
 pub struct SourceTopic {
-    /// Zero if the source has no ids.
+    /// The id of the topic; zero if the source has no topic ids.
     pub id: TopicId,
     /// The leader of each partition, if it has one.
     pub leaders: Vec<Option<Route>>,
@@ -42,7 +42,7 @@ pub struct SourceTopic {
     pub(crate) operations: Option<i32>,
 }
 
-/// The way to a partition.
+/// The leader to which a partition's requests are sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
     /// The address of its leader.
@@ -109,7 +109,7 @@ impl SourceTopic {
         if topic.partitions.is_empty()
             || (0..)
                 .zip(&topic.partitions)
-                .any(|(index, one)| one.partition_index != index)
+                .any(|(index, partition)| partition.partition_index != index)
         {
             return Err(SourceError::Malformed(
                 "a topic's partitions are not numbered from 0".to_owned(),
@@ -148,9 +148,9 @@ impl Source {
             .call_any(|version| metadata_request(topics, version, operations))
             .await?;
         let brokers = response.brokers.iter();
-        let brokers = BTreeMap::from_iter(
-            brokers.filter_map(|one| Some((one.node_id.0, Address::new(&one.host, one.port)?))),
-        );
+        let brokers = BTreeMap::from_iter(brokers.filter_map(|broker| {
+            Some((broker.node_id.0, Address::new(&broker.host, broker.port)?))
+        }));
         let topics = response
             .topics
             .into_iter()
@@ -177,7 +177,7 @@ impl Source {
     /// Adds and removes brokers, and keeps the order in which the remaining ones are tried.
     fn update_known_brokers(&self, brokers: &BTreeMap<i32, Address>) {
         let mut known = self.brokers.borrow_mut();
-        known.retain(|address| brokers.values().any(|one| one == address));
+        known.retain(|address| brokers.values().any(|broker| broker == address));
         let new: Vec<_> = brokers
             .values()
             .filter(|address| !known.contains(address))
@@ -186,7 +186,7 @@ impl Source {
         known.extend(new);
     }
 
-    /// The way to each partition. The source is asked only about topics that are not known.
+    /// The route to each partition's leader. The source is asked only about topics that are not cached.
     pub async fn routes(&self, partitions: &[PartitionKey]) -> Vec<Result<Route, SourceError>> {
         let topics = self.cached_or_fetched_topics(partitions).await;
         let route = |(name, index): &PartitionKey| {
@@ -243,18 +243,19 @@ impl Source {
         self.topics.borrow_mut().remove(topic);
     }
 
-    /// Sends one request to each leader, and returns the result for each partition. `call` gets the positions
-    /// and epochs of the leader's partitions.
+    /// Calls `call` once for each leader, with that leader's partitions. Returns the results in the order of
+    /// `partitions`.
     pub(crate) async fn call_leaders<T>(
         &self,
         partitions: &[PartitionKey],
         call: impl AsyncFn(&Address, &[RoutedPartition]) -> Result<ByPartition<T>, SourceError>,
     ) -> Vec<Result<T, SourceError>> {
         let routes = self.routes(partitions).await;
-        let mut led = BTreeMap::<_, Vec<_>>::new();
+        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
         for (list_index, route) in routes.iter().enumerate() {
             if let Ok(route) = route {
-                led.entry(route.address.clone())
+                by_leader
+                    .entry(route.address.clone())
                     .or_default()
                     .push(RoutedPartition {
                         list_index,
@@ -263,11 +264,12 @@ impl Source {
             }
         }
         let responses = join_all(
-            led.iter()
+            by_leader
+                .iter()
                 .map(|(address, partitions)| call(address, partitions)),
         )
         .await;
-        let mut responses = BTreeMap::from_iter(led.keys().zip(responses));
+        let mut responses = BTreeMap::from_iter(by_leader.keys().zip(responses));
         let results = partitions.iter().zip(routes).map(|(key, route)| {
             let result = match responses
                 .get_mut(&route?.address)

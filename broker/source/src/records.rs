@@ -22,13 +22,13 @@ use crate::{
 };
 
 /// How long the source may wait for its replicas.
-const PRODUCE_MS: i32 = 10_000;
+const PRODUCE_TIMEOUT_MS: i32 = 10_000;
 /// How long the source may take for records that it is known to have. Before 3.8, Kafka cancels a read from its
 /// tiered store after this time, and answers without records.
 pub const SLOW_READ_MS: i32 = 20_000;
-/// How long a read is repeated, each time with half the size, because a quota leaves its responses empty. Kafka
+/// How long to retry a read whose responses a quota leaves empty. Each attempt asks for half as many bytes. Kafka
 /// remembers earlier traffic for 11 s.
-const THROTTLED_TIME: Duration = Duration::from_secs(30);
+const THROTTLED_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A place in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,23 +68,23 @@ impl Source {
         bytes: i32,
         is_committed: bool,
     ) -> Result<FetchedPartition, SourceError> {
-        let read = self.call_leaders(std::slice::from_ref(key), async |address, led| {
+        let read = self.call_leaders(std::slice::from_ref(key), async |address, routed| {
             let partitions = vec![FetchPosition {
                 key: key.clone(),
                 offset: from,
-                leader_epoch: led[0].leader_epoch,
+                leader_epoch: routed[0].leader_epoch,
             }];
-            let mut order = FetchSpec {
+            let mut spec = FetchSpec {
                 partitions,
                 partition_bytes: bytes,
                 bytes,
                 wait_ms: SLOW_READ_MS,
                 is_committed,
             };
-            let begun = Instant::now();
-            while begun.elapsed() < THROTTLED_TIME {
+            let started_at = Instant::now();
+            while started_at.elapsed() < THROTTLED_READ_TIMEOUT {
                 let reply = self
-                    .with_connection(address, async |connection| connection.fetch(&order).await)
+                    .with_connection(address, async |connection| connection.fetch(&spec).await)
                     .await?;
                 if !reply.pause.is_zero() {
                     tokio::time::sleep(reply.pause).await;
@@ -92,7 +92,7 @@ impl Source {
                 if !reply.is_throttled() {
                     return Ok(reply.partitions);
                 }
-                order.bytes = (order.bytes / 2).max(1);
+                spec.bytes = (spec.bytes / 2).max(1);
             }
             Err(SourceError::Throttled)
         });
@@ -117,8 +117,8 @@ impl Source {
         partitions: &[PartitionKey],
         landmark: Landmark,
     ) -> Vec<Result<Option<Offset>, SourceError>> {
-        self.call_leaders(partitions, async |address, led| {
-            let request = |version| list_offsets_request(partitions, led, landmark, version);
+        self.call_leaders(partitions, async |address, routed| {
+            let request = |version| list_offsets_request(partitions, routed, landmark, version);
             let response = self.call(address, request).await?;
             Ok(listed_offsets(&response, landmark))
         })
@@ -144,8 +144,8 @@ impl Source {
         partitions: &[PartitionKey],
         batches: &[Bytes],
     ) -> Vec<Result<AppendedBatch, SourceError>> {
-        let produced = self.call_leaders(partitions, async |address, led| {
-            let request = produce_request(led.iter().map(|partition| {
+        let produced = self.call_leaders(partitions, async |address, routed| {
+            let request = produce_request(routed.iter().map(|partition| {
                 (
                     &partitions[partition.list_index],
                     &batches[partition.list_index],
@@ -188,7 +188,7 @@ impl Source {
 
 fn list_offsets_request(
     partitions: &[PartitionKey],
-    led: &[RoutedPartition],
+    routed: &[RoutedPartition],
     landmark: Landmark,
     version: i16,
 ) -> ListOffsetsRequest {
@@ -204,7 +204,7 @@ fn list_offsets_request(
         Landmark::StableEnd | Landmark::End => (LATEST_TIMESTAMP, CONSUMER_REPLICA_ID),
         Landmark::LogEnd => (LATEST_TIMESTAMP, DEBUGGING_REPLICA_ID),
     };
-    let wanted = led.iter().map(|partition| {
+    let wanted = routed.iter().map(|partition| {
         let (topic, index) = &partitions[partition.list_index];
         let epoch = if version >= 4 {
             partition.leader_epoch.0
@@ -268,25 +268,26 @@ fn produce_request<'a>(
     });
     ProduceRequest::default()
         .with_acks(-1)
-        .with_timeout_ms(PRODUCE_MS)
+        .with_timeout_ms(PRODUCE_TIMEOUT_MS)
         .with_topic_data(topics.collect())
 }
 
 fn produce_results(response: ProduceResponse) -> ByPartition<AppendedBatch> {
-    let all = response.responses.iter().flat_map(|topic| {
+    let partitions = response.responses.iter().flat_map(|topic| {
         topic
             .partition_responses
             .iter()
-            .map(move |one| (topic, one))
+            .map(move |partition| (topic, partition))
     });
-    let results = all.map(|(topic, one)| {
+    let results = partitions.map(|(topic, partition)| {
         let appended = AppendedBatch {
-            base_offset: offset_of(one.base_offset),
-            log_append_time: Timestamp(one.log_append_time_ms),
+            base_offset: offset_of(partition.base_offset),
+            log_append_time: Timestamp(partition.log_append_time_ms),
         };
         (
-            (topic.name.to_string(), one.index),
-            SourceError::check(one.error_code, one.error_message.as_deref()).map(|()| appended),
+            (topic.name.to_string(), partition.index),
+            SourceError::check(partition.error_code, partition.error_message.as_deref())
+                .map(|()| appended),
         )
     });
     results.collect()

@@ -51,7 +51,7 @@ impl std::str::FromStr for Address {
         let address = address
             .rsplit_once(':')
             .and_then(|(host, port)| Self::new(host, port.parse().ok()?));
-        // The text may be a URL with a password.
+        // The error does not repeat the text, which may be a URL with a password.
         address.ok_or_else(|| {
             "the source's brokers must be given as HOST:PORT, separated by commas".to_owned()
         })
@@ -93,7 +93,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 /// A connection that carries one request at a time.
 pub(crate) enum Socket {
     Real(BufReader<Box<dyn Stream>>),
-    /// It stays on the simulation's thread.
+    /// A simulated connection, which stays on the simulation's thread.
     Simulated(Frames, Writer),
 }
 
@@ -117,8 +117,8 @@ impl Socket {
                 return Ok(Box::new(stream) as Box<dyn Stream>);
             };
             let name = ServerName::try_from(host).map_err(io::Error::other)?;
-            let shaken = TlsConnector::from(tls).connect(name, stream).await;
-            Ok(Box::new(shaken.map_err(|error| {
+            let handshake = TlsConnector::from(tls).connect(name, stream).await;
+            Ok(Box::new(handshake.map_err(|error| {
                 io::Error::other(format!("the TLS handshake has failed: {error}"))
             })?))
         });

@@ -33,9 +33,9 @@ use crate::{
 };
 
 /// The requests that run at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENT_REQUESTS_MAX: usize = 8;
 /// The time between the two readings of a rate, at least.
-const RATE_TIME: Duration = Duration::from_secs(1);
+const RATE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Kafka's `transaction.max.timeout.ms`. A transaction that is silent for longer has lost its coordinator.
 const HANGING_MS: i64 = 15 * 60 * 1_000;
 
@@ -74,7 +74,7 @@ fn check_cluster(
         .enable_time()
         .build();
     Ok(runtime.map_err(|error| error.to_string())?.block_on(async {
-        let mut metadata = told(source.request_metadata(None, Operations::Include).await)?;
+        let mut metadata = to_answer(source.request_metadata(None, Operations::Include).await)?;
         let names = metadata.topics.keys();
         let unselected_topics = names
             .filter(|name| !selector.has_topic(name))
@@ -106,18 +106,21 @@ struct PartitionSample {
     contents: BTreeSet<Content>,
 }
 
-fn told<T>(result: Result<T, SourceError>) -> Answer<T> {
+fn to_answer<T>(result: Result<T, SourceError>) -> Answer<T> {
     result.map_err(|error| error.to_string())
 }
 
-/// The answers for the partitions of each topic; an error if one of them is.
+/// Groups the partitions' answers by topic. A topic gets the first error of its partitions, if there is one.
 fn per_topic<T>(
     partitions: &[PartitionKey],
     answers: Vec<Result<T, SourceError>>,
 ) -> BTreeMap<String, Answer<Vec<T>>> {
     let mut topics = BTreeMap::<_, Vec<_>>::new();
     for ((topic, _), answer) in partitions.iter().zip(answers) {
-        topics.entry(topic.clone()).or_default().push(told(answer));
+        topics
+            .entry(topic.clone())
+            .or_default()
+            .push(to_answer(answer));
     }
     topics
         .into_iter()
@@ -146,11 +149,11 @@ impl Source {
             .zip(&connections)
             .find_map(|(broker, connection)| Some((broker, connection.as_ref().ok()?)));
         let broker_settings = match reached {
-            Some(((id, address), _)) => told(self.broker_settings(*id, address).await),
+            Some(((id, address), _)) => to_answer(self.broker_settings(*id, address).await),
             None => Err("no broker is reached".to_owned()),
         };
         let hidden_settings = match reached {
-            Some(((id, address), _)) => told(self.hidden_settings(*id, address).await),
+            Some(((id, address), _)) => to_answer(self.hidden_settings(*id, address).await),
             None => Err("no broker is reached".to_owned()),
         };
         // A refused probe appears in the source's authorizer log, so it is sent only if needed.
@@ -182,11 +185,11 @@ impl Source {
             }),
             broker_settings,
             topics: self.survey_topics(metadata).await,
-            groups: told(self.survey_groups().await),
-            transactional_ids: told(self.transactional_ids(metadata).await),
-            acls: told(self.acls(None).await),
-            users: told(self.count_users().await),
-            quotas: told(self.quotas().await),
+            groups: to_answer(self.survey_groups().await),
+            transactional_ids: to_answer(self.transactional_ids(metadata).await),
+            acls: to_answer(self.acls(None).await),
+            users: to_answer(self.count_users().await),
+            quotas: to_answer(self.quotas().await),
             metrics,
         }
     }
@@ -215,8 +218,8 @@ impl Source {
         Ok(hidden.map(|setting| printable(&setting.name)).collect())
     }
 
-    /// Kafka authorizes a request before it looks for the topic. Unlike Metadata, DescribeConfigs
-    /// cannot create a topic.
+    /// Whether the user is authorized for a topic that does not exist. Kafka authorizes a request before it looks
+    /// for the topic. Unlike Metadata, DescribeConfigs cannot create one.
     async fn is_probe_allowed(&self) -> Option<bool> {
         let answers = self
             .settings(None, &[check::PROBE_TOPIC.to_owned()])
@@ -262,7 +265,13 @@ impl Source {
             self.sample(key, start?.unwrap_or_default(), end?.unwrap_or_default())
                 .await
         });
-        per_topic(keys, stream::iter(reads).buffered(AT_ONCE).collect().await)
+        per_topic(
+            keys,
+            stream::iter(reads)
+                .buffered(CONCURRENT_REQUESTS_MAX)
+                .collect()
+                .await,
+        )
     }
 
     async fn survey_topics(&self, metadata: &SourceMetadata) -> Vec<TopicSurvey> {
@@ -277,7 +286,7 @@ impl Source {
                 .map(|(index, _)| ((*name).clone(), index))
         });
         let keys = Vec::from_iter(keys);
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let ends_before = self.offsets(&keys, Landmark::End).await;
         let samples = self.sample_partitions(&keys, &ends_before).await;
         let ends_before = per_topic(&keys, ends_before);
@@ -285,19 +294,19 @@ impl Source {
         let settings = self
             .settings(None, &Vec::from_iter(metadata.topics.keys().cloned()))
             .await;
-        let sizes = told(self.sizes(metadata).await);
-        tokio::time::sleep_until(begun + RATE_TIME).await;
-        let seconds = begun.elapsed().as_secs_f64();
+        let sizes = to_answer(self.sizes(metadata).await);
+        tokio::time::sleep_until(started_at + RATE_INTERVAL_MIN).await;
+        let seconds = started_at.elapsed().as_secs_f64();
         let ends = per_topic(&keys, self.offsets(&keys, Landmark::End).await);
         let surveyed = topics.into_iter().map(|(name, topic)| TopicSurvey {
             name: name.clone(),
             replicas: topic.replicas,
             operations: topic.operations,
-            settings: told(
+            settings: to_answer(
                 settings
                     .as_ref()
                     .map_err(Clone::clone)
-                    .and_then(|all| all[name].clone()),
+                    .and_then(|by_name| by_name[name].clone()),
             ),
             has_old_format: samples[name]
                 .clone()
@@ -314,9 +323,9 @@ impl Source {
                 .map(|sizes| sizes.get(name).map_or(0, total_bytes)),
             rate: sum_of_offsets(&ends_before[name])
                 .and_then(|before| Ok((sum_of_offsets(&ends[name])? - before) / seconds)),
-            hanging: hanging[name].clone().map(|each| {
+            hanging: hanging[name].clone().map(|partitions| {
                 (0..)
-                    .zip(each)
+                    .zip(partitions)
                     .filter_map(|(index, hangs)| hangs.then_some(index))
                     .collect()
             }),
@@ -367,8 +376,8 @@ impl Source {
         keys: &[PartitionKey],
     ) -> Vec<Result<bool, SourceError>> {
         let oldest = Clock::start().wall().millis() - HANGING_MS;
-        let found = self.call_leaders(keys, async |address, led| {
-            let topics = by_topic(led.iter().map(|partition| {
+        let found = self.call_leaders(keys, async |address, routed| {
+            let topics = by_topic(routed.iter().map(|partition| {
                 let (topic, index) = &keys[partition.list_index];
                 (topic.as_str(), *index)
             }));
@@ -382,17 +391,19 @@ impl Source {
                     DescribeProducersRequest::default().with_topics(topics.collect())
                 })
                 .await?;
-            let all = response
-                .topics
-                .iter()
-                .flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
-            let results = all.map(|(topic, one)| {
-                let hangs = one.active_producers.iter().any(|producer| {
+            let partitions = response.topics.iter().flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(move |partition| (topic, partition))
+            });
+            let results = partitions.map(|(topic, partition)| {
+                let hangs = partition.active_producers.iter().any(|producer| {
                     producer.current_txn_start_offset >= 0 && producer.last_timestamp < oldest
                 });
                 (
-                    (topic.name.to_string(), one.partition_index),
-                    SourceError::check(one.error_code, None).map(|()| hangs),
+                    (topic.name.to_string(), partition.partition_index),
+                    SourceError::check(partition.error_code, None).map(|()| hangs),
                 )
             });
             Ok(results.collect())
@@ -401,20 +412,23 @@ impl Source {
     }
 
     async fn survey_groups(&self) -> Result<Vec<GroupSurvey>, SourceError> {
-        let each = self
+        let surveys = self
             .groups()
             .await?
             .into_iter()
             .map(async |listed| GroupSurvey {
                 side: match listed.kind.as_str() {
                     "share" => Ok(Default::default()),
-                    _ => told(self.group(&listed.id, Some(&listed)).await),
+                    _ => to_answer(self.group(&listed.id, Some(&listed)).await),
                 },
                 id: printable(&listed.id),
                 kind: listed.kind,
                 protocol: listed.protocol,
             });
-        Ok(stream::iter(each).buffered(AT_ONCE).collect().await)
+        Ok(stream::iter(surveys)
+            .buffered(CONCURRENT_REQUESTS_MAX)
+            .collect()
+            .await)
     }
 
     async fn transactional_ids(
@@ -431,7 +445,7 @@ impl Source {
                 response
                     .transaction_states
                     .iter()
-                    .map(|one| printable(&one.transactional_id)),
+                    .map(|transaction| printable(&transaction.transactional_id)),
             );
         }
         Ok(ids)

@@ -31,8 +31,8 @@ pub fn unfence(
         .build();
     let runtime = runtime.map_err(|error| UnfenceError::Request(error.to_string()))?;
     runtime.block_on(async {
-        let all = source.metadata(None).await?.topics.into_keys();
-        let topics = Vec::from_iter(all.filter(|name| selector.has_topic(name)));
+        let names = source.metadata(None).await?.topics.into_keys();
+        let topics = Vec::from_iter(names.filter(|name| selector.has_topic(name)));
         if topics.is_empty() {
             return Err(UnfenceError::Request(format!(
                 "the source has no topic that matches {}, or its user may not see any",
@@ -69,7 +69,7 @@ struct Fences {
 impl Fences {
     async fn find(source: &Source, topics: &[String]) -> Result<Self, SourceError> {
         let acls = match source.acls(None).await {
-            // Whoever may create ACLs may also list them, so this user has set none.
+            // A user who may not list ACLs may not create them either, and so has set no ACL fence.
             Err(SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _)) => Vec::new(),
             listed => listed?.unwrap_or_default(),
         };

@@ -9,11 +9,12 @@ use super::{FetchReply, FetchSpec, FetchedPartition};
 use crate::PartitionKey;
 use crate::metadata::by_topic;
 
-/// What a broker remembers of the requests on one connection. After an error, both have to be replaced.
+/// A copy of the state that a broker keeps for a fetch session. After an error, the session and its connection have
+/// to be replaced.
 #[derive(Debug, Default)]
 pub struct FetchSession {
     id: i32,
-    /// That of the next request. Zero names all partitions, and asks for a new session.
+    /// The epoch of the next request. A request with epoch 0 lists all partitions, and asks for a new session.
     epoch: i32,
     partitions: BTreeMap<PartitionKey, SessionPartition>,
 }
@@ -29,18 +30,18 @@ struct SessionPartition {
 }
 
 impl FetchSession {
-    /// The request with the differences between this order and the last one.
-    pub(super) fn request(&mut self, order: &FetchSpec) -> FetchRequest {
+    /// Builds a request with only the differences between `spec` and the previous one.
+    pub(super) fn request(&mut self, spec: &FetchSpec) -> FetchRequest {
         if self.epoch == 0 {
             self.partitions.clear();
         }
-        let changed = order.partitions.iter().filter(|wanted| {
+        let changed = spec.partitions.iter().filter(|wanted| {
             let known = self.partitions.entry(wanted.key.clone()).or_default();
             known.wanted_in = self.epoch;
             let previous = known.position.replace((wanted.offset, wanted.leader_epoch));
             previous != known.position
         });
-        let request = order.request(changed);
+        let request = spec.request(changed);
         let mut forgotten = Vec::new();
         self.partitions.retain(|key, known| {
             let is_wanted = known.wanted_in == self.epoch;

@@ -56,6 +56,8 @@ impl Source {
         Ok(group)
     }
 
+    /// The start offsets to assume in partitions for which the source has none.
+    ///
     /// Kafka may store a start offset only with the first acknowledgement. Until then, a group that begins at the
     /// latest offset would begin there once more after a move, and skip the records in between.
     async fn waiting_positions(

@@ -27,6 +27,7 @@ mod fetching;
 pub(crate) mod forwarding;
 pub(crate) mod groups;
 mod leading;
+mod notes;
 mod phases;
 mod reading;
 pub(crate) mod reports;

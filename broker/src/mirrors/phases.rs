@@ -22,6 +22,7 @@ use klamm_source::Source;
 
 pub(super) use self::reverting::revert_group;
 pub(super) use self::yielding::adopt_topic;
+use super::notes::{PROMOTE, REVERT, has_fence_problem, set_fence_problem, set_fence_state};
 use super::{LinkedTopic, Mirror, MirrorError, fences, reports, topic_names, wait_for_wakeup};
 
 /// The pause between two attempts while producers wait, and while they do not.
@@ -33,9 +34,6 @@ const SOURCE_TIME: Duration = Duration::from_secs(10);
 
 /// The longest time for which a command may hold producers back.
 pub(super) const HOLD_MS_MAX: u64 = 60_000;
-
-/// The beginning of the note of a topic whose revert has not ended well.
-pub(super) const REVERT: &str = "revert";
 
 /// The operation and the number of the phase.
 type StepKey = (u64, u8);
@@ -199,7 +197,7 @@ impl Step<'_> {
         let is_over =
             matches!(delay, StepError::Abort(_)) || self.time_left() == Some(Duration::ZERO);
         let (command, before) = match self.link.phase {
-            MirrorPhase::Promoting if is_over => ("promote", MirrorPhase::Following),
+            MirrorPhase::Promoting if is_over => (PROMOTE, MirrorPhase::Following),
             MirrorPhase::CopyingBack | MirrorPhase::Reverting if is_over => {
                 (REVERT, MirrorPhase::Promoted)
             }
@@ -235,23 +233,17 @@ impl Step<'_> {
         }
     }
 
-    /// Tells the operator why the fence is not as it should be.
-    async fn note_fence_problem(&self, delay: &StepError, failures: u32) {
+    /// Tells the operator why the fence cannot be set or lifted.
+    async fn note_fence_problem(&self, error: &StepError, failures: u32) {
+        let reason = error.to_string();
         // The reason may name another broker each time, and must not fill the metadata's log.
-        let is_recent =
-            self.link.note.contains(FENCE_PROBLEM) && !failures.is_multiple_of(NOTED_FAILURES);
-        if is_recent
-            || self.link.note.ends_with(&delay.to_string())
-                && self.link.note.contains(FENCE_PROBLEM)
-        {
-            return;
+        let is_update_due =
+            failures.is_multiple_of(NOTED_FAILURES) && !self.link.note.ends_with(&reason);
+        if !has_fence_problem(self.link) || is_update_due {
+            self.update_links(|_, link| set_fence_problem(link, &reason))
+                .await
+                .ok();
         }
-        let noted = self.update_links(|_, link| {
-            set_fence_state(link, link.fence_state);
-            let separator = if link.note.is_empty() { "" } else { "; " };
-            link.note = format!("{}{separator}{FENCE_PROBLEM}{delay}", link.note);
-        });
-        noted.await.ok();
     }
 
     /// Closes the source to its producers.
@@ -299,11 +291,3 @@ impl Step<'_> {
 /// One of so many failures to change a fence renews its reason.
 const NOTED_FAILURES: u32 = 6;
 const NO_ANSWER: &str = "the source does not answer";
-const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
-
-pub(super) fn set_fence_state(link: &mut MirrorLink, state: FenceState) {
-    link.fence_state = state;
-    if let Some((earlier, _)) = link.note.split_once(FENCE_PROBLEM) {
-        link.note = earlier.trim_end_matches("; ").to_owned();
-    }
-}

@@ -11,7 +11,7 @@ use klamm_mirror::some_of;
 use klamm_source::{SizeLimits, Source, SourceError};
 
 use super::{CommandHandler, SOURCE_TIME};
-use crate::mirrors::phases::set_fence_state;
+use crate::mirrors::notes::{PROMOTE, set_fence_state};
 use crate::mirrors::{LinkedTopic, MirrorError, fences, with_timeout};
 
 impl CommandHandler<'_> {
@@ -32,7 +32,7 @@ impl CommandHandler<'_> {
         let cancelled = context.update_links(&pending, |_, link| {
             if link.phase == MirrorPhase::Promoting {
                 link.phase = MirrorPhase::Following;
-                link.note = "promote has failed: `unfence` has cancelled it".to_owned();
+                link.note = format!("{PROMOTE} has failed: `unfence` has cancelled it");
             } else {
                 drop_fence(link);
             }

@@ -10,7 +10,7 @@ use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_source::{Landmark, PartitionKey, Source};
 
 use super::{Round, SourceTopics};
-use crate::mirrors::phases::REVERT;
+use crate::mirrors::notes::has_failed_revert;
 use crate::mirrors::reading::first_record_at_source;
 use crate::mirrors::{LinkedTopic, MirrorError, reports};
 
@@ -51,7 +51,7 @@ impl Round<'_> {
             // After a switch or a failed revert, the source has records of this cluster.
             .filter(|one| {
                 one.link.phase == MirrorPhase::Promoted
-                    && !one.link.note.starts_with(REVERT)
+                    && !has_failed_revert(&one.link)
                     && one.link.fence != Fence::Switch
             })
             .flat_map(|linked| {

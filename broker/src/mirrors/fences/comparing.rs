@@ -4,6 +4,7 @@ use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_source::Source;
 
 use super::confirm_at_all_brokers;
+use crate::mirrors::notes::has_failed_promotion;
 use crate::mirrors::{LinkedTopic, Mirror, MirrorError, topic_names};
 
 /// How long after its deadline the request of a failed promotion may still reach the source.
@@ -20,7 +21,7 @@ pub(in crate::mirrors) async fn reconcile(
     let context = &mirror.context;
     let now = context.shard.clock.wall();
     let has_just_failed = |link: &MirrorLink| {
-        link.note.starts_with("promote") && now < link.deadline.plus_millis(LATE_FENCE_MS)
+        has_failed_promotion(link) && now < link.deadline.plus_millis(LATE_FENCE_MS)
     };
     let mut lifted = Vec::new();
     let mut late = Vec::new();

@@ -10,7 +10,8 @@ use klamm_mirror::promotion::{
 use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, Timestamp};
 
-use super::{REVERT, Step, set_fence_state};
+use super::Step;
+use crate::mirrors::notes::{has_failed_revert, set_fence_state};
 use crate::mirrors::{LinkedTopic, fences, rules, topic_names};
 
 /// How long a broker may take to append a batch that it has accepted before it knew the fence.
@@ -229,7 +230,7 @@ impl Step<'_> {
             recorded.log("the source is fenced");
             return Ok(());
         }
-        if self.link.note.starts_with(REVERT) && self.leave_open_if_used().await? {
+        if has_failed_revert(self.link) && self.leave_open_if_used().await? {
             return Ok(());
         }
         let mut recorded = self.record_fence(self.topics).await;

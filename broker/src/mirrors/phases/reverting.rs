@@ -19,6 +19,7 @@ use klamm_protocol::ErrorCode;
 use klamm_source::{Landmark, Source, SourceError};
 
 use super::{PAUSES, SOURCE_TIME, Step};
+use crate::mirrors::notes::OFFSETS_NOT_COPIED;
 use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports, topic_names};
 
 /// Producers are held back once so few offsets are left to copy.
@@ -105,7 +106,7 @@ impl Step<'_> {
             .await?;
         let mut note = match failed.first() {
             Some((_, reason)) => format!(
-                "the offsets of {} {NOT_COPIED}: {reason}",
+                "the offsets of {} {OFFSETS_NOT_COPIED}: {reason}",
                 some_of(failed.iter().map(|(group, _)| group))
             ),
             None => String::new(),
@@ -280,7 +281,6 @@ impl Step<'_> {
     }
 }
 
-const NOT_COPIED: &str = "were not copied to the source";
 const TRANSLATED: &str = "the records have other offsets at the source now: restart the clients there, and delete \
     or `resync` this topic";
 const TRANSLATED_AND: &str = "the records have other offsets at the source now, and ";
@@ -371,7 +371,7 @@ pub(in crate::mirrors) async fn revert_group(
                 "{group} reads {topic}, which does not follow the source: revert the topic first"
             ));
         }
-        if linked.link.note.contains(NOT_COPIED) {
+        if linked.link.note.contains(OFFSETS_NOT_COPIED) {
             return Err(format!(
                 "{group} reads {topic}; check its offsets at the source, because {}",
                 linked.link.note

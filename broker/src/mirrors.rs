@@ -52,6 +52,7 @@ use klamm_data_plane::throttle::Throttle;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::{MetadataImage, MirrorLink, TopicImage};
 use klamm_mirror::{Definition, Selector};
+use klamm_model::TopicId;
 use klamm_source::{Environment, PartitionKey, Source, TokenIssuer};
 use tokio::sync::{Mutex, Notify};
 
@@ -118,6 +119,11 @@ struct LinkedTopic {
 impl LinkedTopic {
     fn name(&self) -> String {
         self.topic.name.to_string()
+    }
+
+    /// Whether this topic was copied from the source's topic with this id. True if the link has no id to compare.
+    fn is_copy_of(&self, source_id: TopicId) -> bool {
+        self.link.source_id.is_zero() || self.link.source_id == source_id
     }
 
     /// The partitions that the source has, too.

@@ -1,8 +1,29 @@
 //! Takes topics from one phase to the next, on the controller.
 //!
-//! The topics that one command has named form a step, which has a task. A step begins with what the
-//! metadata says, and all that it does can be repeated, so a new controller simply starts it again.
+//! A [command](super::commands) records the first phase in the topics' links. The modules here do the rest:
+//!
+//! | module | phases | phase after a failure |
+//! |---|---|---|
+//! | [`promoting`] | Following → Promoting → Promoted | Following |
+//! | [`forcing`], a failover | Following → Forcing → Promoted | retries without limit |
+//! | [`reverting`] | Promoted → CopyingBack → Reverting → Following or Stopped | Promoted |
+//! | [`yielding`], the old primary in a switch | Promoted → Yielding → Yielded → Following | Promoted |
+//! | [`resyncing`] | Saving → deleted, and created again | retries without limit |
+//!
+//! [`fencing`] sets or lifts the fence of topics that have reached their final phase without the right one.
+//!
+//! A [`Step`] is the topics of one command that are in the same phase. Its task calls the phase's function again
+//! and again, each time with the current links. So `Ok` only means that the attempt has made progress: the step
+//! ends when the metadata has no more work for it.
+//!
+//! Three rules make this safe:
+//! - Every attempt can be repeated, so a new controller simply starts the step again.
+//! - Links are replaced only if they have not changed since the attempt began, so an attempt cannot undo a later
+//!   command.
+//! - A broker applies the current phase before it reports, so its report proves that it obeys the phase.
 
+mod fencing;
+mod forcing;
 mod promoting;
 mod reverting;
 mod yielding;
@@ -22,21 +43,37 @@ use klamm_source::Source;
 
 pub(super) use self::reverting::revert_group;
 pub(super) use self::yielding::adopt_topic;
-use super::notes::{PROMOTE, REVERT, has_fence_problem, set_fence_problem, set_fence_state};
-use super::{LinkedTopic, Mirror, MirrorError, fences, reports, topic_names, wait_for_wakeup};
+use super::notes::{PROMOTE, REVERT};
+use super::{LinkedTopic, Mirror, MirrorError, reports, topic_names, wait_for_wakeup};
 
-/// The pause between two attempts while producers wait, and while they do not.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
-/// The pause between attempts to change a fence, at the longest.
+/// The pause between two attempts.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The pause while producers are waiting, for the first [`SHORT_RETRIES_MAX`] attempts.
+const SHORT_RETRY_PAUSE: Duration = Duration::from_millis(10);
+const SHORT_RETRIES_MAX: u32 = 1_000;
+/// The longest pause between attempts to change a fence.
 const FENCE_PAUSE_MAX: Duration = Duration::from_secs(5);
-/// How long requests to the source may take, unless producers wait.
-const SOURCE_TIME: Duration = Duration::from_secs(10);
+/// How long requests to the source may take in phases without a deadline.
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest time for which a command may hold producers back.
 pub(super) const HOLD_MS_MAX: u64 = 60_000;
 
-/// The operation and the number of the phase.
-type StepKey = (u64, u8);
+/// Identifies a step across its attempts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct StepKey {
+    operation: u64,
+    phase_number: u8,
+}
+
+/// The state that a step keeps between attempts. It is not stored, so a new controller starts without it.
+#[derive(Default)]
+struct StepProgress {
+    /// Whether a promotion has seen its fence at all of the source's leaders, and has waited for their last appends.
+    is_source_closed: bool,
+    failures: u32,
+    last_error: Option<StepError>,
+}
 
 /// Starts a task for each step, until the mirror is deleted.
 pub(super) async fn run(mirror: Rc<Mirror>) {
@@ -44,13 +81,14 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
     while !mirror.is_deleted.get() {
         if mirror.shard().is_controller() {
             yielding::begin(&mirror).await;
-            for key in steps(&mirror)
-                .into_keys()
-                .filter(|key| running.borrow_mut().insert(*key))
-            {
-                let (mirror, running) = (mirror.clone(), running.clone());
+            for key in pending_steps(&mirror).into_keys() {
+                if !running.borrow_mut().insert(key) {
+                    continue;
+                }
+                let mirror = mirror.clone();
+                let running = running.clone();
                 tasks::spawn(async move {
-                    carry_out(&mirror, key).await;
+                    run_step(&mirror, key).await;
                     running.borrow_mut().remove(&key);
                     mirror.phase_changed.set();
                 });
@@ -61,70 +99,57 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
 }
 
 /// The topics that are between two phases, or whose source has the wrong fence.
-fn steps(mirror: &Mirror) -> BTreeMap<StepKey, Vec<LinkedTopic>> {
+fn pending_steps(mirror: &Mirror) -> BTreeMap<StepKey, Vec<LinkedTopic>> {
     let mut steps = BTreeMap::<_, Vec<_>>::new();
-    for one in mirror.topics(&mirror.shard().image()) {
-        let is_settled = match one.link.phase {
+    for linked in mirror.topics(&mirror.shard().image()) {
+        let is_settled = match linked.link.phase {
             MirrorPhase::Following | MirrorPhase::Stopped => {
-                one.link.fence_state == FenceState::Absent
+                linked.link.fence_state == FenceState::Absent
             }
             MirrorPhase::Promoted => {
-                one.link.fence == Fence::None || one.link.fence_state == FenceState::Set
+                linked.link.fence == Fence::None || linked.link.fence_state == FenceState::Set
             }
             _ => false,
         };
         if !is_settled {
             steps
-                .entry((one.link.operation, one.link.phase as u8))
+                .entry(StepKey {
+                    operation: linked.link.operation,
+                    phase_number: linked.link.phase as u8,
+                })
                 .or_default()
-                .push(one);
+                .push(linked);
         }
     }
     steps
 }
 
-async fn carry_out(mirror: &Rc<Mirror>, key: StepKey) {
-    let begun = mirror.shard().clock.now();
-    let mut is_fenced = false;
-    let mut failures = 0;
+/// Attempts a step until it has no topics left, or this broker is not the controller.
+async fn run_step(mirror: &Rc<Mirror>, key: StepKey) {
+    let started_at = mirror.shard().clock.now();
     let mut deadline = None;
-    let mut last_delay = None;
-    while let Some(topics) = steps(mirror)
-        .remove(&key)
-        .filter(|_| mirror.shard().is_controller())
+    let mut progress = StepProgress::default();
+    while let Some(topics) = pending_steps(mirror).remove(&key)
+        && mirror.shard().is_controller()
     {
+        let link = &topics[0].link;
         let step = Step {
             mirror,
-            link: &topics[0].link,
             topics: &topics,
-            begun,
-            deadline: *deadline.get_or_insert_with(|| deadline_of(mirror, &topics[0].link)),
+            link,
+            started_at,
+            deadline: *deadline.get_or_insert_with(|| deadline_of(mirror, link)),
         };
-        let attempted = match step.link.phase {
-            MirrorPhase::Following | MirrorPhase::Stopped => step.lift_fence().await,
-            MirrorPhase::Promoted => step.fence_later().await,
-            // The operator may have lifted the fence while this cluster was down, so it is not set again.
-            MirrorPhase::Promoting if step.time_left() == Some(Duration::ZERO) => {
-                Err(last_delay.take().unwrap_or_else(|| {
-                    StepError::Retry("producers may wait no longer (--hold)".to_owned())
-                }))
-            }
-            MirrorPhase::Promoting => step.promote(&mut is_fenced).await,
-            MirrorPhase::Forcing => step.force().await,
-            MirrorPhase::CopyingBack => step.copy_back().await,
-            MirrorPhase::Reverting => step.revert().await,
-            MirrorPhase::Yielding => step.close().await,
-            MirrorPhase::Yielded => step.await_successor().await,
-            MirrorPhase::Saving => step.replace().await,
-        };
-        let Err(delay) = attempted else { continue };
-        failures += 1;
-        last_delay = Some(delay.clone());
-        step.handle(delay, failures).await;
+        if let Err(error) = step.attempt(&mut progress).await {
+            progress.failures += 1;
+            step.handle_error(&error, progress.failures).await;
+            progress.last_error = Some(error);
+        }
     }
 }
 
-/// Another controller may have set the deadline, with another clock.
+/// Converts a link's deadline to this broker's monotonic clock. The result is capped, because another controller
+/// may have set the deadline with a different wall clock.
 fn deadline_of(mirror: &Mirror, link: &MirrorLink) -> Instant {
     let clock = mirror.shard().clock;
     let left_ms = (link.deadline.millis() - clock.wall().millis())
@@ -140,7 +165,7 @@ struct Step<'a> {
     /// The first topic's link. The command gives all topics the same deadline and options.
     link: &'a MirrorLink,
     /// When this controller has begun the step.
-    begun: Instant,
+    started_at: Instant,
     deadline: Instant,
 }
 
@@ -151,7 +176,30 @@ impl From<MirrorError> for StepError {
 }
 
 impl Step<'_> {
-    /// The time until the command is given up; `None` if it never is.
+    async fn attempt(&self, progress: &mut StepProgress) -> Result<(), StepError> {
+        match self.link.phase {
+            MirrorPhase::Following | MirrorPhase::Stopped => self.lift_fence().await,
+            MirrorPhase::Promoted => self.fence_after_promotion().await,
+            MirrorPhase::Promoting => self.promote(progress).await,
+            MirrorPhase::Forcing => self.force().await,
+            MirrorPhase::CopyingBack => self.copy_back().await,
+            MirrorPhase::Reverting => self.revert().await,
+            MirrorPhase::Yielding => self.close().await,
+            MirrorPhase::Yielded => self.await_successor().await,
+            MirrorPhase::Saving => self.replace().await,
+        }
+    }
+
+    /// The same step for some of its topics.
+    fn with_topics<'a>(&'a self, topics: &'a [LinkedTopic]) -> Step<'a> {
+        Step { topics, ..*self }
+    }
+
+    fn is_past_deadline(&self) -> bool {
+        self.time_left() == Some(Duration::ZERO)
+    }
+
+    /// The time until the command is cancelled; `None` in phases without a deadline.
     fn time_left(&self) -> Option<Duration> {
         let has_deadline = matches!(
             self.link.phase,
@@ -160,7 +208,7 @@ impl Step<'_> {
         has_deadline.then(|| self.deadline.since(self.mirror.shard().clock.now()))
     }
 
-    /// Runs requests to the source, as long as the step may take.
+    /// Sends requests to the source, with a timeout that follows from the step's deadline.
     async fn at_source<T>(
         &self,
         work: impl AsyncFnOnce(&Source) -> Result<T, StepError>,
@@ -168,7 +216,7 @@ impl Step<'_> {
         let source = self.mirror.source().map_err(StepError::Retry)?;
         let limit = self
             .time_left()
-            .map_or(SOURCE_TIME, |left| left.max(PAUSES.1));
+            .map_or(SOURCE_TIMEOUT, |left| left.max(RETRY_PAUSE));
         let done = tokio::time::timeout(limit, work(&source)).await;
         done.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))
     }
@@ -192,90 +240,51 @@ impl Step<'_> {
         );
     }
 
-    /// Gives up on the command, or waits before the next attempt.
-    async fn handle(&self, delay: StepError, failures: u32) {
-        let is_over =
-            matches!(delay, StepError::Abort(_)) || self.time_left() == Some(Duration::ZERO);
-        let (command, before) = match self.link.phase {
-            MirrorPhase::Promoting if is_over => (PROMOTE, MirrorPhase::Following),
-            MirrorPhase::CopyingBack | MirrorPhase::Reverting if is_over => {
-                (REVERT, MirrorPhase::Promoted)
+    /// Cancels the command, or waits before the next attempt.
+    async fn handle_error(&self, error: &StepError, failures: u32) {
+        let must_cancel = matches!(error, StepError::Abort(_)) || self.is_past_deadline();
+        match self.link.phase {
+            MirrorPhase::Promoting if must_cancel => {
+                self.cancel(PROMOTE, MirrorPhase::Following, error).await;
             }
-            MirrorPhase::Yielding if is_over => {
-                return drop(
-                    self.take_back(&format!("the switch has failed: {delay}"))
-                        .await,
-                );
+            MirrorPhase::CopyingBack | MirrorPhase::Reverting if must_cancel => {
+                self.cancel(REVERT, MirrorPhase::Promoted, error).await;
             }
+            MirrorPhase::Yielding if must_cancel => {
+                let note = format!("the switch has failed: {error}");
+                self.take_back(&note).await.ok();
+            }
+            // In these phases, only the fence is left to change. That is retried without limit.
             MirrorPhase::Following | MirrorPhase::Stopped | MirrorPhase::Promoted => {
-                self.note_fence_problem(&delay, failures).await;
-                return tokio::time::sleep(FENCE_PAUSE_MAX.min(PAUSES.1 * failures.min(100))).await;
+                self.note_fence_problem(error, failures).await;
+                tokio::time::sleep(FENCE_PAUSE_MAX.min(RETRY_PAUSE * failures.min(100))).await;
             }
-            phase => {
-                return tokio::time::sleep(if phase.holds_writes() && failures < 1_000 {
-                    PAUSES.0
-                } else {
-                    PAUSES.1
-                })
-                .await;
+            phase if phase.holds_writes() && failures < SHORT_RETRIES_MAX => {
+                tokio::time::sleep(SHORT_RETRY_PAUSE).await;
             }
-        };
-        tracing::warn!(mirror = self.mirror.name, topics = some_of(topic_names(self.topics)),
-            command, reason = %delay, "a command has failed");
-        if self
-            .update_links(|_, link| {
-                (link.phase, link.note) = (before, format!("{command} has failed: {delay}"))
-            })
-            .await
-            .is_err()
-        {
-            tokio::time::sleep(PAUSES.1).await;
+            _ => tokio::time::sleep(RETRY_PAUSE).await,
         }
     }
 
-    /// Tells the operator why the fence cannot be set or lifted.
-    async fn note_fence_problem(&self, error: &StepError, failures: u32) {
-        let reason = error.to_string();
-        // The reason may name another broker each time, and must not fill the metadata's log.
-        let is_update_due =
-            failures.is_multiple_of(NOTED_FAILURES) && !self.link.note.ends_with(&reason);
-        if !has_fence_problem(self.link) || is_update_due {
-            self.update_links(|_, link| set_fence_problem(link, &reason))
-                .await
-                .ok();
-        }
-    }
-
-    /// Closes the source to its producers.
-    async fn set_fence(&self) -> Result<(), StepError> {
-        // Only a fence that the metadata knows is lifted after a crash.
-        assert!(
-            self.topics
-                .iter()
-                .all(|linked| linked.link.fence == Fence::None
-                    || linked.link.fence_state != FenceState::Absent)
+    /// Returns the topics to the phase that they had before the command.
+    ///
+    /// This does not touch the source, which may be unreachable. If the fence does not fit the restored phase,
+    /// [`pending_steps`] finds that, and a new step corrects it.
+    async fn cancel(&self, command: &str, previous_phase: MirrorPhase, error: &StepError) {
+        tracing::warn!(
+            mirror = self.mirror.name,
+            topics = some_of(topic_names(self.topics)),
+            command,
+            reason = %error,
+            "a command has failed"
         );
-        self.at_source(async |source| {
-            let _changing = fences::lock(self.mirror, self.topics).await?;
-            fences::set(source, &self.mirror.shard().cluster_id(), self.topics).await
-        })
-        .await
-    }
-
-    /// Opens the source again.
-    async fn lift_fence(&self) -> Result<(), StepError> {
-        let source = self
-            .mirror
-            .source_even_if_paused()
-            .map_err(StepError::Retry)?;
-        let lifting = async {
-            let _changing = fences::lock(self.mirror, self.topics).await?;
-            fences::lift(&source, &self.mirror.shard().cluster_id(), self.topics).await
-        };
-        let lifted = tokio::time::timeout(SOURCE_TIME, lifting).await;
-        lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
-        self.update_links(|_, link| set_fence_state(link, FenceState::Absent))
-            .await
+        let restored = self.update_links(|_, link| {
+            link.phase = previous_phase;
+            link.note = format!("{command} has failed: {error}");
+        });
+        if restored.await.is_err() {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// The topics whose links meet a condition.
@@ -288,6 +297,4 @@ impl Step<'_> {
     }
 }
 
-/// One of so many failures to change a fence renews its reason.
-const NOTED_FAILURES: u32 = 6;
 const NO_ANSWER: &str = "the source does not answer";

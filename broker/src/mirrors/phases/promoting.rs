@@ -1,244 +1,136 @@
-//! The steps of a promotion.
+//! A planned promotion: makes mirror topics writable without losing a record of the source.
+//!
+//! The command `promote` has checked that the topics are ready, and has recorded the phase `Promoting`. In that
+//! phase, leaders keep fetching, but new writes wait instead of being forwarded. The source is closed before this
+//! cluster opens, so the two never take writes at the same time. Only with [`Fence::None`] does the source stay
+//! open, and its later records stay behind.
+//!
+//! If the deadline passes or a check aborts, the topics return to `Following`, and their fence is lifted.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::promotion::{
     StepError, check_no_forwarded_writes, check_no_tiny_batches, end_offsets_if_caught_up,
-    end_offsets_if_no_open_transactions, leader_reports,
 };
 use klamm_mirror::report::ReportKind;
-use klamm_model::{Offset, Timestamp};
+use klamm_model::Offset;
 
-use super::Step;
-use crate::mirrors::notes::{has_failed_revert, set_fence_state};
-use crate::mirrors::{LinkedTopic, fences, rules, topic_names};
+use super::{Step, StepProgress};
+use crate::mirrors::{fences, rules};
 
 /// How long a broker may take to append a batch that it has accepted before it knew the fence.
 const APPEND_TIME: Duration = Duration::from_millis(100);
 
-fn promote(link: &mut MirrorLink, ends: &[Offset]) {
-    link.phase = MirrorPhase::Promoted;
-    link.partitions
-        .iter_mut()
-        .zip(ends)
-        .for_each(|(partition, end)| partition.end = Some(*end));
-}
-
 impl Step<'_> {
-    /// `is_fenced` says whether this controller has seen the fence at all of the source's leaders.
-    pub(super) async fn promote(&self, is_fenced: &mut bool) -> Result<(), StepError> {
-        let fence = self.link.fence;
-        let shard = self.mirror.shard();
-        // 1. Record the fence before it is set, so that any later controller can lift it.
-        if fence != Fence::None && self.link.fence_state == FenceState::Absent {
-            return self.record_fence(self.topics).await;
+    pub(super) async fn promote(&self, progress: &mut StepProgress) -> Result<(), StepError> {
+        assert_eq!(self.link.phase, MirrorPhase::Promoting);
+        // An expired promotion must not set its fence again: an operator may have lifted it while this cluster was
+        // down.
+        if self.is_past_deadline() {
+            let expired = || StepError::Retry("producers may wait no longer (--hold)".to_owned());
+            return Err(progress.last_error.take().unwrap_or_else(expired));
         }
-        if !*is_fenced {
-            // 2. Forwarded writes would be refused by the fence. Wait for them, then set it.
-            let reports = self.reports(ReportKind::Current).await;
-            for linked in self.topics {
-                check_no_forwarded_writes(&linked.topic, &reports)?;
-            }
-            self.set_fence().await?;
-            self.at_source(async |source| {
-                fences::confirm_at_leaders(
-                    source,
-                    &shard.cluster_id(),
-                    self.topics,
-                    FenceState::Set,
-                )
-                .await
-            })
-            .await?;
-            // 3. A broker may still append a batch that it has accepted before the fence.
-            tokio::time::sleep(APPEND_TIME).await;
-            if fence == Fence::Switch {
-                // The source will copy this cluster's ACLs, and with them any that it has revoked meanwhile.
-                rules::copy_now(self.mirror)
-                    .await
-                    .map_err(StepError::Retry)?;
-            }
-            *is_fenced = true;
-            if self.time_left() == Some(Duration::ZERO) {
+
+        // 1. Record the fence before setting it, so that any later controller knows to lift it. This changes the
+        //    links, so the next attempt continues with step 2.
+        if self.link.fence != Fence::None && self.link.fence_state == FenceState::Absent {
+            return self.record_fence().await;
+        }
+
+        // Steps 2 to 5 are slow, and are not repeated while step 6 waits for the copy.
+        if !progress.is_source_closed {
+            self.close_source().await?;
+            progress.is_source_closed = true;
+            if self.is_past_deadline() {
                 return Err(StepError::Retry(
                     "the fence has taken longer than producers may wait".to_owned(),
                 ));
             }
         }
-        // 4. Each log has to reach the source's end, on the disks of a majority.
-        let reports = self.reports(ReportKind::FinalEnds).await;
-        let mut ends = Vec::new();
-        for linked in self.topics {
-            if fence == Fence::Size {
-                check_no_tiny_batches(
-                    &linked.topic,
-                    shard.clock.now().since(self.begun),
-                    &reports,
-                )?;
-            }
-            ends.push(end_offsets_if_caught_up(&linked.topic, fence, &reports)?);
-        }
-        // 5. Meanwhile, somebody may have added a partition or lifted the fence.
-        let confirmed = self.at_source(async |source| {
-            fences::confirm_at_leaders(source, &shard.cluster_id(), self.topics, FenceState::Set)
-                .await
-        });
-        confirmed.await?;
-        let mut ends = ends.iter();
-        let now = shard.clock.wall();
-        self.update_links(|_, link| {
-            promote(link, ends.next().expect("each topic has its ends"));
+
+        // 6. The source's logs cannot grow any more. Wait until each copy has reached the source's log end, which
+        //    includes records written with `acks=1`, and until a majority has synced it. After the promotion,
+        //    nothing would fetch a lost record again.
+        let end_offsets = self.final_end_offsets().await?;
+
+        // 7. Those ends are final only if nobody has lifted the fence or added a partition in the meantime.
+        self.confirm_fence().await?;
+
+        // 8. Promote all topics in one change of the metadata. The waiting producers then append here.
+        let now = self.mirror.shard().clock.wall();
+        let fence_state = match self.link.fence {
+            Fence::None => FenceState::Absent,
+            Fence::Size | Fence::Acl | Fence::Switch => FenceState::Set,
+        };
+        self.update_links(|linked, link| {
+            mark_promoted(link, &end_offsets[&linked.name()]);
             link.complete_at = now;
-            link.fence_state = if fence == Fence::None {
-                FenceState::Absent
-            } else {
-                FenceState::Set
-            };
+            link.fence_state = fence_state;
         })
         .await?;
         self.log("topics are promoted");
         Ok(())
     }
 
-    /// Records that the source may have the fence from now on, and how it is lifted.
-    async fn record_fence(&self, topics: &[LinkedTopic]) -> Result<(), StepError> {
-        // The topics of one revert may have been promoted with different fences.
-        let fence = topics[0].link.fence;
-        let topics = &Vec::from_iter(
-            topics
-                .iter()
-                .filter(|linked| linked.link.fence == fence)
-                .cloned(),
-        );
-        let mut sizes = self
-            .at_source(async |source| fences::prepare(source, fence, topics).await)
-            .await?;
-        let recorded = self.mirror.context.update_links(topics, |one, link| {
-            link.fence_state = FenceState::Unknown;
-            link.size_before = sizes.remove(&one.name()).flatten();
-        });
-        Ok(recorded.await?)
-    }
-
-    /// Promotes those topics that are ready. One without a leader must not hold up the others.
-    pub(super) async fn force(&self) -> Result<(), StepError> {
-        let reports = self.reports(ReportKind::FinalEnds).await;
-        let ready: Vec<_> = self
-            .topics
-            .iter()
-            .filter(|one| end_offsets_if_no_open_transactions(&one.topic, &reports).is_ok())
-            .cloned()
-            .collect();
-        let promoted = self.mirror.context.update_links(&ready, |one, link| {
-            promote(
-                link,
-                &end_offsets_if_no_open_transactions(&one.topic, &reports).unwrap_or_default(),
-            );
-            let known = leader_reports(&one.topic, &reports)
-                .unwrap_or_default()
-                .into_iter()
-                .map(|report| report.complete_at)
-                .min()
-                .flatten();
-            link.complete_at = known.map_or(link.complete_at, Timestamp);
-        });
-        promoted.await?;
-        if !ready.is_empty() {
-            Step {
-                topics: &ready,
-                ..*self
-            }
-            .log("topics are promoted by force");
-        }
-        self.topics
-            .iter()
-            .try_for_each(|one| end_offsets_if_no_open_transactions(&one.topic, &reports).map(drop))
-    }
-
-    /// Fences a source that could not be asked at the promotion.
-    pub(super) async fn fence_later(&self) -> Result<(), StepError> {
-        let names = topic_names(self.topics);
-        let (mut settings, mut metadata) = self
-            .at_source(async |source| {
-                let both = async {
-                    Ok((
-                        source.settings(None, &names).await?,
-                        source.metadata(Some(&names)).await?,
-                    ))
-                };
-                both.await.map_err(|error| fences::step_error(&error))
-            })
-            .await?;
-        let cluster_id = self.mirror.shard().cluster_id();
-        let mut present = Vec::new();
-        let mut others = Vec::new();
-        let mut problem = StepError::Retry("the source does not list the topic".to_owned());
+    /// Stops all writes to the topics at the source.
+    async fn close_source(&self) -> Result<(), StepError> {
+        // 2. Wait for the writes that are still being forwarded, because the fence would refuse them. No new ones
+        //    follow: a leader that has reported knows the phase.
+        let reports = self.reports(ReportKind::Current).await;
         for linked in self.topics {
-            let known_id = linked.link.source_id;
-            match settings
-                .remove(&linked.name())
-                .zip(metadata.topics.remove(&linked.name()))
-            {
-                // A topic of the same name may be another one by now.
-                Some((Ok(settings), Ok(topic)))
-                    if settings.follows(&cluster_id)
-                        || !known_id.is_zero() && topic.id != known_id =>
-                {
-                    others.push(linked.clone())
-                }
-                Some((Ok(_), Ok(_))) => present.push(linked.clone()),
-                // One deleted topic must not keep the others open. It is tried again once they are fenced.
-                Some((Err(error), _) | (_, Err(error))) => problem = fences::step_error(&error),
-                None => {}
-            }
+            check_no_forwarded_writes(&linked.topic, &reports)?;
         }
-        if !others.is_empty() {
-            let forgotten = self.mirror.context.update_links(&others, |_, link| {
-                link.fence = Fence::None;
-                set_fence_state(link, FenceState::Absent);
-            });
-            return Ok(forgotten.await?);
+
+        // 3. Set the fence. The source's brokers apply it some time after the response, so each leader has to show it.
+        self.set_fence().await?;
+        self.confirm_fence().await?;
+
+        // 4. A leader may still append a batch that it accepted before the fence, so wait before reading the log
+        //    ends. The wait is not a proof: `copying::watching` reports records that arrive even later.
+        tokio::time::sleep(APPEND_TIME).await;
+
+        // 5. After a switch, the source copies this cluster's ACLs. Copy the source's latest revocations first, or
+        //    it would get those permissions back.
+        if self.link.fence == Fence::Switch {
+            rules::copy_now(self.mirror)
+                .await
+                .map_err(StepError::Retry)?;
         }
-        if present.is_empty() {
-            return Err(problem);
-        }
-        Step {
-            topics: &present,
-            ..*self
-        }
-        .fence_present()
+        Ok(())
+    }
+
+    /// Checks that both sides have the same partitions, and that all their leaders at the source show the fence.
+    async fn confirm_fence(&self) -> Result<(), StepError> {
+        let cluster_id = self.mirror.shard().cluster_id();
+        self.at_source(async |source| {
+            fences::confirm_at_leaders(source, &cluster_id, self.topics, FenceState::Set).await
+        })
         .await
     }
 
-    async fn fence_present(&self) -> Result<(), StepError> {
-        let cluster_id = self.mirror.shard().cluster_id();
-        // Recorded fences first, because the source may refuse one of the others for good.
-        let topics = &self.topics_where(|link| link.fence_state == FenceState::Unknown);
-        if !topics.is_empty() {
-            let recorded = Step { topics, ..*self };
-            recorded.set_fence().await?;
-            recorded
-                .at_source(async |source| {
-                    fences::confirm_at_all_brokers(source, &cluster_id, topics, FenceState::Set)
-                        .await
-                })
-                .await?;
-            recorded
-                .update_links(|_, link| set_fence_state(link, FenceState::Set))
-                .await?;
-            recorded.log("the source is fenced");
-            return Ok(());
-        }
-        if has_failed_revert(self.link) && self.leave_open_if_used().await? {
-            return Ok(());
-        }
-        let mut recorded = self.record_fence(self.topics).await;
-        if matches!(recorded, Err(StepError::Abort(_))) && self.topics.len() > 1 {
-            for alone in self.topics.chunks(1) {
-                recorded = recorded.or(self.record_fence(alone).await);
+    /// The partitions' end offsets by topic, once every copy is complete and synced.
+    async fn final_end_offsets(&self) -> Result<BTreeMap<String, Vec<Offset>>, StepError> {
+        let reports = self.reports(ReportKind::FinalEnds).await;
+        let mut end_offsets = BTreeMap::new();
+        for linked in self.topics {
+            if self.link.fence == Fence::Size {
+                let elapsed = self.mirror.shard().clock.now().since(self.started_at);
+                check_no_tiny_batches(&linked.topic, elapsed, &reports)?;
             }
+            let ends = end_offsets_if_caught_up(&linked.topic, self.link.fence, &reports)?;
+            end_offsets.insert(linked.name(), ends);
         }
-        recorded
+        Ok(end_offsets)
+    }
+}
+
+/// Makes a topic writable, and records where the source's records end. A revert starts at those offsets, and the
+/// copied offsets of groups must not exceed them.
+pub(super) fn mark_promoted(link: &mut MirrorLink, end_offsets: &[Offset]) {
+    link.phase = MirrorPhase::Promoted;
+    for (partition, end) in link.partitions.iter_mut().zip(end_offsets) {
+        partition.end = Some(*end);
     }
 }

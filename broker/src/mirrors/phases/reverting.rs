@@ -18,7 +18,7 @@ use klamm_model::{PartitionIndex, Timestamp};
 use klamm_protocol::ErrorCode;
 use klamm_source::{Landmark, Source, SourceError};
 
-use super::{PAUSES, SOURCE_TIME, Step};
+use super::{RETRY_PAUSE, SOURCE_TIMEOUT, Step};
 use crate::mirrors::notes::OFFSETS_NOT_COPIED;
 use crate::mirrors::{LinkedTopic, Mirror, fences, groups, reports, topic_names};
 
@@ -44,13 +44,13 @@ impl Step<'_> {
         }
         let topics = &self.topics_where(|link| link.fence_state == FenceState::Unknown);
         if !topics.is_empty() {
-            return Step { topics, ..*self }.lift_fence().await;
+            return self.with_topics(topics).lift_fence().await;
         }
         let reports = self.reports(ReportKind::Current).await;
         let mut left: Vec<_> = self
             .topics
             .iter()
-            .map(|one| offsets_left_to_export(&one.topic, &reports))
+            .map(|linked| offsets_left_to_export(&linked.topic, &reports))
             .collect();
         left.sort_by_key(|left| !matches!(left, Err(StepError::Abort(_))));
         let left = left.into_iter().sum::<Result<i64, _>>()?;
@@ -84,19 +84,20 @@ impl Step<'_> {
         let reports = self.reports(ReportKind::FinalEnds).await;
         self.topics
             .iter()
-            .try_for_each(|one| check_fully_exported(&one.topic, &reports))?;
+            .try_for_each(|linked| check_fully_exported(&linked.topic, &reports))?;
         let mut groups = groups_of(self.mirror, &topic_names(self.topics))
             .await
             .map_err(StepError::Retry)?;
         // Those that have never moved have their newest offsets at the source.
         let image = self.mirror.shard().image();
-        groups
-            .retain(|one| image.home_of(&self.mirror.name, &one.group) != Some(GroupHome::Source));
+        groups.retain(|linked| {
+            image.home_of(&self.mirror.name, &linked.group) != Some(GroupHome::Source)
+        });
         // A group that the mirror leaves out may have only its name in common with one at the source.
         groups.retain(|offsets| self.mirror.compiled().selector.has_group(&offsets.group));
         if self.link.translates {
-            for one in self.topics {
-                self.translate(one, &mut groups)
+            for linked in self.topics {
+                self.translate(linked, &mut groups)
                     .await
                     .map_err(StepError::Retry)?;
             }
@@ -187,24 +188,24 @@ impl Step<'_> {
     /// Replaces the groups' offsets in a topic by those that the records have at the source.
     async fn translate(
         &self,
-        one: &LinkedTopic,
+        linked: &LinkedTopic,
         groups: &mut [GroupOffsets],
     ) -> Result<(), String> {
         let mut by_partition = BTreeMap::<i32, Vec<&mut i64>>::new();
         for (index, (offset, _)) in groups
             .iter_mut()
-            .filter_map(|group| group.offsets.get_mut(one.topic.name.as_str()))
+            .filter_map(|group| group.offsets.get_mut(linked.topic.name.as_str()))
             .flatten()
         {
             by_partition.entry(*index).or_default().push(offset);
         }
         for (index, offsets) in by_partition {
             let leader = self.mirror.shard().peers.leader(Group {
-                topic_id: one.topic.id,
+                topic_id: linked.topic.id,
                 partition: PartitionIndex(index),
             });
             let subject = Question::Translate(
-                one.name(),
+                linked.name(),
                 index,
                 offsets.iter().map(|offset| **offset).collect(),
             );
@@ -212,7 +213,7 @@ impl Step<'_> {
                 self.mirror,
                 leader.ok_or("a partition has no leader")?.broker,
                 subject,
-                SOURCE_TIME,
+                SOURCE_TIMEOUT,
             )
             .await?;
             offsets
@@ -229,7 +230,7 @@ impl Step<'_> {
         let saved: Vec<_> = self
             .topics
             .iter()
-            .filter(|one| check_fully_exported(&one.topic, &reports).is_ok())
+            .filter(|linked| check_fully_exported(&linked.topic, &reports).is_ok())
             .cloned()
             .collect();
         if saved.is_empty() {
@@ -239,14 +240,14 @@ impl Step<'_> {
             let image = decider.image;
             decider
                 .replace_links(&Vec::from_iter(
-                    saved.iter().map(|one| one.link_change(|_| ())),
+                    saved.iter().map(|linked| linked.link_change(|_| ())),
                 ))
                 .map(drop)?;
             let topics: Vec<_> = saved
                 .iter()
-                .map(|one| TopicRef {
+                .map(|linked| TopicRef {
                     name: None,
-                    id: one.topic.id,
+                    id: linked.topic.id,
                 })
                 .collect();
             let deletion = decider.delete_topics(&topics, |_| DeletionRights::ALL);
@@ -272,11 +273,8 @@ impl Step<'_> {
             Ok(decision)
         });
         deleted.await?;
-        Step {
-            topics: &saved,
-            ..*self
-        }
-        .log("topics are deleted, to be copied again");
+        self.with_topics(&saved)
+            .log("topics are deleted, to be copied again");
         Ok(())
     }
 }
@@ -305,10 +303,10 @@ async fn groups_of(mirror: &Rc<Mirror>, topics: &[String]) -> Result<Vec<GroupOf
 
 /// Returns the groups that the source has refused, with the reasons.
 async fn commit_all(source: &Source, groups: &[GroupOffsets]) -> Vec<(String, String)> {
-    let each = groups.iter().map(async |one| {
+    let each = groups.iter().map(async |linked| {
         Some((
-            one.group.clone(),
-            commit(source, one).await.err()?.to_string(),
+            linked.group.clone(),
+            commit(source, linked).await.err()?.to_string(),
         ))
     });
     let refused: Vec<_> = stream::iter(each).buffered(groups::AT_ONCE).collect().await;
@@ -326,7 +324,7 @@ async fn commit(source: &Source, offsets: &GroupOffsets) -> Result<(), SourceErr
                 if matches!(fences::step_error(&error), StepError::Retry(_))
                     && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
             {
-                tokio::time::sleep(PAUSES.1).await
+                tokio::time::sleep(RETRY_PAUSE).await
             }
             committed => return committed,
         }
@@ -351,7 +349,7 @@ pub(in crate::mirrors) async fn revert_group(
     .await?;
     let mut found = all
         .into_iter()
-        .find(|one| one.group == group)
+        .find(|linked| linked.group == group)
         .ok_or_else(|| format!("{group} has no offsets in the topics of this mirror"))?;
     if found.has_members {
         return Err(format!("{group} has members here: stop them first"));
@@ -380,6 +378,6 @@ pub(in crate::mirrors) async fn revert_group(
         // The revert has committed the translated offsets. Those here would skip records there.
         found.offsets.remove(&topic);
     }
-    crate::mirrors::with_timeout(SOURCE_TIME / 2, commit(&*mirror.source()?, &found)).await?;
+    crate::mirrors::with_timeout(SOURCE_TIMEOUT / 2, commit(&*mirror.source()?, &found)).await?;
     reports::record_home(mirror, group, Some(GroupHome::Source)).await
 }

@@ -87,7 +87,7 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
         entropy::seed(),
         Timestamp(mirror.shard().clock.wall().millis() + YIELD_MS),
     );
-    let begun = mirror.context.change(|decider| {
+    let started_at = mirror.context.change(|decider| {
         let yielding = |link: &mut MirrorLink| {
             (link.phase, link.operation, link.deadline) =
                 (MirrorPhase::Yielding, operation, deadline)
@@ -111,7 +111,7 @@ pub(super) async fn begin(mirror: &Rc<Mirror>) {
         );
         Ok(decision)
     });
-    if let Err(error) = begun.await {
+    if let Err(error) = started_at.await {
         tracing::warn!(mirror = mirror.name, %error, "a switch cannot begin at the moment");
     }
 }
@@ -121,7 +121,7 @@ impl Step<'_> {
         let cluster_id = &self.mirror.compiled().definition.cluster_id;
         self.topics
             .iter()
-            .filter(|one| !is_asked(image, one.topic.name.as_str(), cluster_id))
+            .filter(|linked| !is_asked(image, linked.topic.name.as_str(), cluster_id))
             .cloned()
             .collect()
     }
@@ -139,11 +139,11 @@ impl Step<'_> {
                 self.topics.to_vec()
             };
             let Decision { mut records, reply } = decider.replace_links(&Vec::from_iter(
-                topics.iter().map(|one| one.link_change(&edit)),
+                topics.iter().map(|linked| linked.link_change(&edit)),
             ))?;
-            records.extend(topics.iter().filter(|_| !is_withdrawn).map(|one| {
+            records.extend(topics.iter().filter(|_| !is_withdrawn).map(|linked| {
                 MetadataRecord::Config {
-                    resource: ConfigResource::new(ResourceKind::Topic, one.topic.name.as_str()),
+                    resource: ConfigResource::new(ResourceKind::Topic, linked.topic.name.as_str()),
                     key: SUCCESSOR_SETTING.to_owned(),
                     value: None,
                 }
@@ -176,7 +176,7 @@ impl Step<'_> {
         let reports = self.reports(ReportKind::FinalEnds).await;
         self.topics
             .iter()
-            .try_for_each(|one| check_ready_to_yield(&one.topic, &reports))?;
+            .try_for_each(|linked| check_ready_to_yield(&linked.topic, &reports))?;
         // This notes which ACLs the successor has, so that it can revoke them as soon as it has taken over.
         rules::copy_now(self.mirror)
             .await
@@ -194,7 +194,7 @@ impl Step<'_> {
             .await?;
         if settings
             .values()
-            .any(|one| one.follows(&self.mirror.shard().cluster_id()))
+            .any(|linked| linked.follows(&self.mirror.shard().cluster_id()))
         {
             return Err(StepError::Retry(
                 "the other cluster has not promoted its topics yet".to_owned(),

@@ -24,7 +24,9 @@
 
 mod fencing;
 mod forcing;
+mod group_offsets;
 mod promoting;
+mod resyncing;
 mod reverting;
 mod yielding;
 
@@ -41,7 +43,7 @@ use klamm_mirror::some_of;
 use klamm_model::Instant;
 use klamm_source::Source;
 
-pub(super) use self::reverting::revert_group;
+pub(super) use self::group_offsets::revert_group;
 pub(super) use self::yielding::adopt_topic;
 use super::notes::{PROMOTE, REVERT};
 use super::{LinkedTopic, Mirror, MirrorError, reports, topic_names, wait_for_wakeup};
@@ -183,10 +185,10 @@ impl Step<'_> {
             MirrorPhase::Promoting => self.promote(progress).await,
             MirrorPhase::Forcing => self.force().await,
             MirrorPhase::CopyingBack => self.copy_back().await,
-            MirrorPhase::Reverting => self.revert().await,
+            MirrorPhase::Reverting => self.finish_revert().await,
             MirrorPhase::Yielding => self.close().await,
             MirrorPhase::Yielded => self.await_successor().await,
-            MirrorPhase::Saving => self.replace().await,
+            MirrorPhase::Saving => self.delete_saved_topics().await,
         }
     }
 

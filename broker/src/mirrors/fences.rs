@@ -1,4 +1,6 @@
 //! Closes the source's topics to producers, and opens them again.
+//!
+//! These are the requests to the source. `phases::fencing` decides when they are sent, and records their results.
 
 mod comparing;
 
@@ -16,7 +18,7 @@ use tokio::sync::MutexGuard;
 pub(super) use self::comparing::reconcile;
 use super::{LinkedTopic, Mirror, topic_names};
 
-/// A refusal of the source is final, unless clients would retry it.
+/// Classifies an error of the source. A refusal aborts the command, unless Kafka's clients would retry it.
 pub(super) fn step_error(error: &SourceError) -> StepError {
     match error {
         SourceError::Refused(code, _) if !code.is_retriable() => {
@@ -29,17 +31,18 @@ pub(super) fn step_error(error: &SourceError) -> StepError {
     }
 }
 
-/// The settings of all topics, as one broker or any knows them.
+/// The settings of all topics, according to `broker`, or to any broker if that is `None`.
 pub(super) async fn settings(
     source: &Source,
     broker: Option<&Address>,
     topics: &[LinkedTopic],
 ) -> Result<BTreeMap<String, SourceSettings>, StepError> {
-    let all = source
+    let by_topic = source
         .settings(broker, &topic_names(topics))
         .await
         .map_err(|error| step_error(&error))?;
-    all.into_iter()
+    by_topic
+        .into_iter()
         .map(|(name, settings)| Ok((name, settings.map_err(|error| step_error(&error))?)))
         .collect()
 }
@@ -88,8 +91,9 @@ async fn check_acls(source: &Source, topics: &[LinkedTopic]) -> Result<(), StepE
     Ok(())
 }
 
-/// The value of [`SUCCESSOR_SETTING`]. Each attempt has its own, so that an old answer cannot confirm it.
-fn successor(cluster_id: &str, link: &MirrorLink) -> String {
+/// The value of [`SUCCESSOR_SETTING`]. Each command has its own, so that a stale answer about an earlier switch
+/// cannot confirm this one.
+fn successor_request(cluster_id: &str, link: &MirrorLink) -> String {
     format!("{cluster_id} {}", link.operation)
 }
 
@@ -130,14 +134,18 @@ fn fence_acls(topics: &[LinkedTopic]) -> Vec<AclEntry> {
         .collect()
 }
 
-/// Sets the fence of each topic. That can be repeated. The caller holds the [`lock`].
+/// Sets the fence of each topic. This is idempotent. The caller holds the [`lock`].
 pub(super) async fn set(
     source: &Source,
     cluster_id: &str,
     topics: &[LinkedTopic],
 ) -> Result<(), StepError> {
-    let successors = with_fence(topics, Fence::Switch)
-        .map(|linked| (linked.name(), Some(successor(cluster_id, &linked.link))));
+    let successors = with_fence(topics, Fence::Switch).map(|linked| {
+        (
+            linked.name(),
+            Some(successor_request(cluster_id, &linked.link)),
+        )
+    });
     let setting = async {
         source.set_size_fences(&size_limits(topics)).await?;
         source
@@ -148,7 +156,7 @@ pub(super) async fn set(
     setting.await.map_err(|error| step_error(&error))
 }
 
-/// Lifts the fence of each topic. That can be repeated. The caller holds the [`lock`].
+/// Lifts the fence of each topic. This is idempotent. The caller holds the [`lock`].
 pub(super) async fn lift(
     source: &Source,
     cluster_id: &str,
@@ -163,7 +171,8 @@ pub(super) async fn lift(
         source.remove_acls(&fence_acls(topics)).await
     };
     match lifting.await.map_err(|error| step_error(&error)) {
-        // A user who may not lift a fence was usually not allowed to set it either.
+        // A user who may not lift a fence was usually not allowed to set it either. So the refusal is ignored if no
+        // broker shows the fence.
         Err(refusal @ StepError::Abort(_)) => {
             confirm_at_all_brokers(source, cluster_id, topics, FenceState::Absent)
                 .await
@@ -173,7 +182,8 @@ pub(super) async fn lift(
     }
 }
 
-/// Checks that the source has no partitions that the mirror lacks. Returns their leaders.
+/// Checks that both sides have the same number of partitions, and that each has a leader at the source. Returns
+/// those leaders.
 pub(super) async fn check_partitions(
     source: &Source,
     topics: &[LinkedTopic],
@@ -183,18 +193,18 @@ pub(super) async fn check_partitions(
         .await
         .map_err(|error| step_error(&error))?;
     let mut leaders = BTreeSet::new();
-    for one in topics {
-        let name = one.name();
+    for linked in topics {
+        let name = linked.name();
         let found = metadata
             .topics
             .remove(&name)
             .ok_or_else(|| StepError::Abort(format!("the source has no topic {name}")))?;
         let found = found.map_err(|error| step_error(&error))?;
-        if found.leaders.len() != one.topic.partitions.len() {
+        if found.leaders.len() != linked.topic.partitions.len() {
             return Err(StepError::Abort(format!(
                 "{name} has {} partitions at the source, and {} here, but both sides need the same number",
                 found.leaders.len(),
-                one.topic.partitions.len()
+                linked.topic.partitions.len()
             )));
         }
         for route in &found.leaders {
@@ -207,7 +217,8 @@ pub(super) async fn check_partitions(
     Ok(leaders)
 }
 
-/// Checks that all leaders at the source know the fence, or that none does.
+/// Checks the topics' [partitions](check_partitions), and that each leader at the source shows the `expected` state
+/// of the fence.
 pub(super) async fn confirm_at_leaders(
     source: &Source,
     cluster_id: &str,
@@ -224,7 +235,8 @@ pub(super) async fn confirm_at_leaders(
     .await
 }
 
-/// The same for all live brokers, and for topics whose partitions may differ or have no leader.
+/// Checks that every live broker of the source shows the `expected` state of the fence. This also works for topics
+/// whose partitions differ, or have no leader.
 pub(super) async fn confirm_at_all_brokers(
     source: &Source,
     cluster_id: &str,
@@ -252,45 +264,51 @@ async fn confirm_at(
     topics: &[LinkedTopic],
     expected: FenceState,
 ) -> Result<(), StepError> {
-    let is_set = expected == FenceState::Set;
-    let each = brokers.iter().map(async |broker| {
-        let settings = settings(source, Some(broker), topics).await?;
-        let acls = match topics.iter().any(|one| one.link.fence == Fence::Acl) {
-            true => source
-                .acls(Some(broker))
-                .await
-                .map_err(|error| step_error(&error))?
-                .unwrap_or_default(),
-            false => Vec::new(),
-        };
-        for one in topics {
-            let (name, settings) = (one.name(), &settings[one.topic.name.as_str()]);
-            let has_fence = match one.link.fence {
-                Fence::None => is_set,
-                Fence::Size => settings.has_size_fence(),
-                Fence::Acl => acls.contains(&AclEntry::fence(&name)),
-                Fence::Switch => {
-                    settings.follows(cluster_id)
-                        && settings.get(SUCCESSOR_SETTING)
-                            == Some(&successor(cluster_id, &one.link))
-                }
-            };
-            match one.link.fence {
-                _ if has_fence == is_set => {}
-                Fence::Switch => {
-                    return Err(StepError::Retry(format!(
-                        "the source has not yielded {name}; it needs a mirror of this cluster, \
-                    and all its brokers"
-                    )));
-                }
-                _ => {
-                    return Err(StepError::Retry(format!(
-                        "{broker} has not applied the change of {name}"
-                    )));
-                }
+    let confirmations = brokers
+        .iter()
+        .map(|broker| confirm_at_broker(source, broker, cluster_id, topics, expected));
+    try_join_all(confirmations).await.map(drop)
+}
+
+async fn confirm_at_broker(
+    source: &Source,
+    broker: &Address,
+    cluster_id: &str,
+    topics: &[LinkedTopic],
+    expected: FenceState,
+) -> Result<(), StepError> {
+    assert_ne!(expected, FenceState::Unknown);
+    let settings = settings(source, Some(broker), topics).await?;
+    let mut acls = Vec::new();
+    if topics.iter().any(|linked| linked.link.fence == Fence::Acl) {
+        let listed = source.acls(Some(broker)).await;
+        acls = listed
+            .map_err(|error| step_error(&error))?
+            .unwrap_or_default();
+    }
+    for linked in topics {
+        let name = linked.name();
+        let settings = &settings[&name];
+        let has_fence = match linked.link.fence {
+            Fence::None => continue,
+            Fence::Size => settings.has_size_fence(),
+            Fence::Acl => acls.contains(&AclEntry::fence(&name)),
+            // The request alone stops no writes. The source shows that it has yielded by naming this cluster as its
+            // origin.
+            Fence::Switch => {
+                let request = successor_request(cluster_id, &linked.link);
+                settings.follows(cluster_id) && settings.get(SUCCESSOR_SETTING) == Some(&request)
             }
+        };
+        if has_fence != (expected == FenceState::Set) {
+            return Err(StepError::Retry(match linked.link.fence {
+                Fence::Switch => format!(
+                    "the source has not yielded {name}; it needs a mirror of this cluster, \
+                     and all its brokers"
+                ),
+                _ => format!("{broker} has not applied the change of {name}"),
+            }));
         }
-        Ok(())
-    });
-    try_join_all(each).await.map(drop)
+    }
+    Ok(())
 }

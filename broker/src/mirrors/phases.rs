@@ -82,7 +82,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
     let running = Rc::new(RefCell::new(BTreeSet::<StepKey>::new()));
     while !mirror.is_deleted.get() {
         if mirror.shard().is_controller() {
-            yielding::begin(&mirror).await;
+            yielding::begin_requested_switches(&mirror).await;
             for key in pending_steps(&mirror).into_keys() {
                 if !running.borrow_mut().insert(key) {
                     continue;
@@ -186,7 +186,7 @@ impl Step<'_> {
             MirrorPhase::Forcing => self.force().await,
             MirrorPhase::CopyingBack => self.copy_back().await,
             MirrorPhase::Reverting => self.finish_revert().await,
-            MirrorPhase::Yielding => self.close().await,
+            MirrorPhase::Yielding => self.yield_topics().await,
             MirrorPhase::Yielded => self.await_successor().await,
             MirrorPhase::Saving => self.delete_saved_topics().await,
         }
@@ -254,7 +254,7 @@ impl Step<'_> {
             }
             MirrorPhase::Yielding if must_cancel => {
                 let note = format!("the switch has failed: {error}");
-                self.take_back(&note).await.ok();
+                self.cancel_switch(&note).await.ok();
             }
             // In these phases, only the fence is left to change. That is retried without limit.
             MirrorPhase::Following | MirrorPhase::Stopped | MirrorPhase::Promoted => {

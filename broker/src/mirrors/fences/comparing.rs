@@ -1,4 +1,4 @@
-//! Notices fences that are not as the metadata says.
+//! Finds the fences whose state at the source differs from the metadata.
 
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_source::Source;
@@ -10,7 +10,11 @@ use crate::mirrors::{LinkedTopic, Mirror, MirrorError, topic_names};
 /// How long after its deadline the request of a failed promotion may still reach the source.
 const LATE_FENCE_MS: i64 = 2 * 60 * 1_000;
 
-/// `is_fenced` says whether the source has just shown a topic's fence of this kind.
+/// Corrects the links in two cases:
+/// - The fence of a failed promotion has reached the source late, after it was lifted. It is lifted again.
+/// - Somebody else has lifted a promoted topic's fence. It is forgotten, and not set again.
+///
+/// `is_fenced` says whether the source has just shown a fence of this kind for a topic.
 pub(in crate::mirrors) async fn reconcile(
     mirror: &Mirror,
     source: &Source,
@@ -39,7 +43,7 @@ pub(in crate::mirrors) async fn reconcile(
             _ => {}
         }
     }
-    // What the source has shown may be older than the links, so its brokers are asked again.
+    // `is_fenced` may be older than the links, so all brokers of the source are asked again.
     let cluster_id = context.shard.cluster_id();
     let is_confirmed = async |topics: &[LinkedTopic], state| {
         !topics.is_empty()
@@ -48,7 +52,7 @@ pub(in crate::mirrors) async fn reconcile(
                 .is_ok()
     };
     if is_confirmed(&late, FenceState::Set).await {
-        // This starts the step that lifts it.
+        // For a topic that follows, this state makes `phases` lift the fence.
         context
             .update_links(&late, |_, link| link.fence_state = FenceState::Unknown)
             .await?;

@@ -1,6 +1,7 @@
 //! Operators' commands about the topics and groups of a mirror, on the controller. A command only records a
 //! phase; [`phases`](super::phases) does the rest.
 
+mod forcing;
 mod promoting;
 mod reverting;
 mod unfencing;
@@ -17,7 +18,10 @@ use super::{LinkedTopic, Mirror, MirrorError, Mirrors, groups, topic_names};
 use crate::controller::internal_topics::ensure_offsets_topic;
 
 /// How long a check at the source may take.
-const SOURCE_TIME: Duration = Duration::from_secs(2);
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The most reasons that one refusal lists.
+const LINES_MAX: usize = 50;
 
 impl Mirrors {
     /// Carries out `POST /mirrors/NAME/ACTION`; `None` if there is no such action.
@@ -31,59 +35,68 @@ impl Mirrors {
             Ok(mirror) => mirror,
             Err(error) => return Some(Err(error)),
         };
-        let mut order = CommandHandler {
+        let mut handler = CommandHandler {
             mirror: &mirror,
             command,
-            change: MirrorChange {
+            reply: MirrorChange {
                 name: name.to_owned(),
                 ..MirrorChange::default()
             },
         };
-        let done = match action {
+        let result = match action {
             "pause" => mirror.edit(|definition| definition.is_paused = true).await,
-            "resume" => order.resume().await,
-            "take" => order.take().await,
-            "promote" => order.promote().await,
-            "revert" => order.revert().await,
-            "resync" => order.resync().await,
-            "unfence" => order.unfence().await,
+            "resume" => handler.resume().await,
+            "take" => handler.take().await,
+            "promote" => handler.promote().await,
+            "revert" => handler.revert().await,
+            "resync" => handler.resync().await,
+            "unfence" => handler.unfence().await,
             _ => return None,
         };
-        Some(done.map(|()| order.change))
+        Some(result.map(|()| handler.reply))
     }
 }
 
+/// Carries out one command, and collects its reply.
 struct CommandHandler<'a> {
     mirror: &'a Rc<Mirror>,
     command: &'a MirrorCommand,
-    change: MirrorChange,
+    reply: MirrorChange,
 }
 
-fn conflict(one: &LinkedTopic, reason: &str) -> MirrorError {
-    MirrorError::Conflict(format!("{}: {reason}", one.topic.name))
+fn conflict(linked: &LinkedTopic, reason: &str) -> MirrorError {
+    MirrorError::Conflict(format!("{}: {reason}", linked.topic.name))
+}
+
+fn busy_error(linked: &LinkedTopic) -> MirrorError {
+    conflict(
+        linked,
+        "another command is at work: see `klamm mirror status`",
+    )
 }
 
 impl CommandHandler<'_> {
     /// The topics that the command names, or all.
     fn topics(&self) -> Result<Vec<LinkedTopic>, MirrorError> {
-        let mut all = self.mirror.topics(&self.mirror.shard().image());
+        let mut topics = self.mirror.topics(&self.mirror.shard().image());
         let named =
             std::collections::BTreeSet::from_iter(self.command.topics.iter().map(String::as_str));
-        all.retain(|one| named.is_empty() || named.contains(one.topic.name.as_str()));
-        all.sort_by_key(LinkedTopic::name);
+        topics.retain(|linked| named.is_empty() || named.contains(linked.topic.name.as_str()));
+        topics.sort_by_key(LinkedTopic::name);
         match named.iter().find(|name| {
-            all.binary_search_by(|one| one.topic.name.as_str().cmp(name))
+            topics
+                .binary_search_by(|linked| linked.topic.name.as_str().cmp(name))
                 .is_err()
         }) {
             Some(unknown) => Err(MirrorError::Request(format!(
                 "the mirror {} has no topic {unknown}",
                 self.mirror.name
             ))),
-            None => Ok(all),
+            None => Ok(topics),
         }
     }
 
-    /// Those of them whose links meet a condition at the moment.
+    /// The command's topics whose current links meet a condition.
     fn topics_where(
         &self,
         condition: impl Fn(&MirrorLink) -> bool,
@@ -93,34 +106,38 @@ impl CommandHandler<'_> {
         Ok(topics)
     }
 
-    /// Starts an operation for the topics, unless this is a dry run.
-    async fn begin(
+    /// Edits the topics' links, unless this is a dry run. They get a new, common operation id, which makes them
+    /// change their phases together.
+    async fn start_operation(
         &mut self,
         topics: &[LinkedTopic],
         edit: impl Fn(&mut MirrorLink),
     ) -> Result<(), MirrorError> {
-        self.begin_each(topics, |_, link| edit(link)).await
+        self.start_operation_per_topic(topics, |_, link| edit(link))
+            .await
     }
 
-    /// The same with a change that depends on the topic.
-    async fn begin_each(
+    /// Like [`start_operation`](Self::start_operation), with an edit that depends on the topic.
+    async fn start_operation_per_topic(
         &mut self,
         topics: &[LinkedTopic],
         edit: impl Fn(&LinkedTopic, &mut MirrorLink),
     ) -> Result<(), MirrorError> {
         let operation = entropy::seed();
-        let begun = self.mirror.context.update_links(
-            if self.command.dry_run { &[] } else { topics },
-            |linked, link| {
+        if self.command.dry_run {
+            return Ok(());
+        }
+        self.mirror
+            .context
+            .update_links(topics, |linked, link| {
                 link.operation = operation;
                 link.note.clear();
                 edit(linked, link);
-            },
-        );
-        begun.await
+            })
+            .await
     }
 
-    fn in_ms(&self, millis: u64) -> Timestamp {
+    fn time_after_ms(&self, millis: u64) -> Timestamp {
         Timestamp(
             self.mirror
                 .shard()
@@ -131,21 +148,24 @@ impl CommandHandler<'_> {
         )
     }
 
-    /// A new operation makes stopped partitions try again.
+    /// Ends a pause. The new operation id also makes stopped partitions try again.
     async fn resume(&mut self) -> Result<(), MirrorError> {
-        let mut topics = self.topics()?;
-        topics.retain(|one| one.link.phase == MirrorPhase::Following);
-        let (accepts_gap, now) = (self.command.accept_gap, self.in_ms(0));
-        self.begin(&topics, |link| {
-            (link.accepts_gap, link.deadline) = (link.accepts_gap || accepts_gap, now)
+        let topics = self.topics_where(|link| link.phase == MirrorPhase::Following)?;
+        let accepts_gap = self.command.accept_gap;
+        let now = self.mirror.shard().clock.wall();
+        self.start_operation(&topics, |link| {
+            link.accepts_gap |= accepts_gap;
+            // Gaps are accepted until the topic has all records from before this time.
+            link.deadline = now;
         })
         .await?;
-        self.change.topics = topic_names(&topics);
+        self.reply.topics = topic_names(&topics);
         self.mirror
             .edit(|definition| definition.is_paused = false)
             .await
     }
 
+    /// Moves groups here, even if they have members at the source.
     async fn take(&mut self) -> Result<(), MirrorError> {
         let (shard, name) = (self.mirror.shard(), &self.mirror.name);
         if self.command.groups.is_empty() {

@@ -14,7 +14,7 @@ use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
 use klamm_model::{Offset, Term};
 
-use super::{CommandHandler, SOURCE_TIME, conflict};
+use super::{CommandHandler, SOURCE_TIMEOUT, conflict};
 use crate::mirrors::phases::{adopt_topic, revert_group};
 use crate::mirrors::{Mirror, MirrorError, fences, reports, topic_names, with_timeout};
 
@@ -41,30 +41,30 @@ impl CommandHandler<'_> {
         }
         let mut topics = self.topics()?;
         let mirrors: Vec<_> = topics
-            .extract_if(.., |one| {
+            .extract_if(.., |linked| {
                 matches!(
-                    one.link.phase,
+                    linked.link.phase,
                     MirrorPhase::Following | MirrorPhase::Stopped
                 )
             })
             .collect();
         if !mirrors.is_empty() {
-            self.change.notes.push(format!(
+            self.reply.notes.push(format!(
                 "there is nothing to revert in topics that are not promoted: {}",
                 some_of(topic_names(&mirrors))
             ));
         }
-        self.change.topics = topic_names(&topics);
-        if let Some(busy) = topics.iter().find(|one| {
-            one.link.phase.holds_writes() && one.link.phase != MirrorPhase::Reverting
-                || one.link.phase == MirrorPhase::Saving
+        self.reply.topics = topic_names(&topics);
+        if let Some(busy) = topics.iter().find(|linked| {
+            linked.link.phase.holds_writes() && linked.link.phase != MirrorPhase::Reverting
+                || linked.link.phase == MirrorPhase::Saving
         }) {
             return Err(conflict(
                 busy,
                 "another command is at work: see `klamm mirror status`",
             ));
         }
-        topics.retain(|one| one.link.phase == MirrorPhase::Promoted);
+        topics.retain(|linked| linked.link.phase == MirrorPhase::Promoted);
         if topics.is_empty() {
             return Ok(());
         }
@@ -74,30 +74,31 @@ impl CommandHandler<'_> {
                 .await
                 .and(fences::settings(&source, None, &topics).await)
         };
-        let settings = with_timeout(SOURCE_TIME * 2, checking)
+        let settings = with_timeout(SOURCE_TIMEOUT * 2, checking)
             .await
             .map_err(MirrorError::Source)?;
         if let Some(switched) = topics
             .iter()
-            .find(|one| settings[&one.name()].follows(&self.mirror.shard().cluster_id()))
+            .find(|linked| settings[&linked.name()].follows(&self.mirror.shard().cluster_id()))
         {
             return Err(conflict(
                 switched,
                 "the source follows this cluster: promote the topic there, with --fence switch",
             ));
         }
-        if let Some(stranger) = topics.iter().find(|one| {
-            one.link
+        if let Some(stranger) = topics.iter().find(|linked| {
+            linked
+                .link
                 .partitions
                 .iter()
                 .any(|partition| partition.end.is_none())
         }) {
             return Err(conflict(stranger, "the topic was not promoted here"));
         }
-        let reports = reports::gather(self.mirror, &self.change.topics, ReportKind::Current).await;
-        for one in &topics {
-            check_all_replicas_answer(&one.topic, &reports)
-                .map_err(|delay| MirrorError::Conflict(delay.to_string()))?;
+        let reports = reports::gather(self.mirror, &self.reply.topics, ReportKind::Current).await;
+        for linked in &topics {
+            check_all_replicas_answer(&linked.topic, &reports)
+                .map_err(|error| MirrorError::Conflict(error.to_string()))?;
         }
         let translates = self.command.translate;
         // All records of a partition that was added after the promotion go back.
@@ -106,7 +107,7 @@ impl CommandHandler<'_> {
             term: Term::ZERO,
             end: Some(Offset::ZERO),
         };
-        self.begin_each(&topics, |linked, link| {
+        self.start_operation_per_topic(&topics, |linked, link| {
             link.phase = MirrorPhase::CopyingBack;
             link.translates = translates;
             link.partitions.resize(linked.topic.partitions.len(), added);
@@ -123,7 +124,7 @@ impl CommandHandler<'_> {
             mirror.shard().image(),
             mirror.source().map_err(MirrorError::Conflict)?,
         );
-        let settings = with_timeout(SOURCE_TIME * 2, source.settings(None, names))
+        let settings = with_timeout(SOURCE_TIMEOUT * 2, source.settings(None, names))
             .await
             .map_err(MirrorError::Source)?;
         let (operation, mut changes) = (entropy::seed(), Vec::new());
@@ -185,7 +186,7 @@ impl CommandHandler<'_> {
                 }
             }
         }
-        self.change.topics.clone_from(names);
+        self.reply.topics.clone_from(names);
         if self.command.dry_run {
             return Ok(());
         }

@@ -10,7 +10,7 @@ use klamm_mirror::promotion::StepError;
 use klamm_mirror::some_of;
 use klamm_source::{SizeLimits, Source, SourceError};
 
-use super::{CommandHandler, SOURCE_TIME};
+use super::{CommandHandler, SOURCE_TIMEOUT};
 use crate::mirrors::notes::{PROMOTE, set_fence_state};
 use crate::mirrors::{LinkedTopic, MirrorError, fences, with_timeout};
 
@@ -19,9 +19,9 @@ impl CommandHandler<'_> {
         let topics = self.topics()?;
         self.describe_unfencing(&topics);
         let unlinked = self.fences_without_link();
-        self.change.topics.extend(unlinked.keys().cloned());
-        self.change.topics.sort();
-        self.change.topics.dedup();
+        self.reply.topics.extend(unlinked.keys().cloned());
+        self.reply.topics.sort();
+        self.reply.topics.dedup();
         if self.command.dry_run {
             return Ok(());
         }
@@ -54,7 +54,7 @@ impl CommandHandler<'_> {
                 .map_err(|error| fences::step_error(&error))?;
             Ok::<_, StepError>(changing)
         };
-        let _changing = with_timeout(SOURCE_TIME * 3, lifting)
+        let _changing = with_timeout(SOURCE_TIMEOUT * 3, lifting)
             .await
             .map_err(|reason| {
                 MirrorError::Source(format!(
@@ -99,17 +99,17 @@ impl CommandHandler<'_> {
                     .map(LinkedTopic::name),
             )
         };
-        self.change.topics = names(|link| !is_switched(link));
+        self.reply.topics = names(|link| !is_switched(link));
         let switched = names(is_switched);
         if !switched.is_empty() {
-            self.change.notes.push(format!(
+            self.reply.notes.push(format!(
                 "the source follows this cluster, until `promote --fence switch` there: {}",
                 some_of(switched)
             ));
         }
         let promoted = names(|link| link.phase == MirrorPhase::Promoted && !is_switched(link));
         if !promoted.is_empty() {
-            self.change.notes.push(format!(
+            self.reply.notes.push(format!(
                 "both sides take writes, and nothing is copied, until `revert` or `resync`: {}",
                 some_of(promoted)
             ));

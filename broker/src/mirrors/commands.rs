@@ -3,6 +3,7 @@
 
 mod forcing;
 mod promoting;
+mod resyncing;
 mod reverting;
 mod unfencing;
 

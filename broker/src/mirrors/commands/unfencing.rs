@@ -9,6 +9,7 @@ use klamm_mirror::fence::RecordedFence;
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::some_of;
 use klamm_source::{SizeLimits, Source, SourceError};
+use tokio::sync::MutexGuard;
 
 use super::{CommandHandler, SOURCE_TIMEOUT};
 use crate::mirrors::notes::{PROMOTE, set_fence_state};
@@ -25,45 +26,19 @@ impl CommandHandler<'_> {
         if self.command.dry_run {
             return Ok(());
         }
-        let context = &self.mirror.context;
-        // 1. Without the source: give up promotions, and cancel the fences that wait for it to answer.
-        let pending =
-            self.topics_where(|link| link.phase == MirrorPhase::Promoting || is_pending(link))?;
-        let cancelled = context.update_links(&pending, |_, link| {
-            if link.phase == MirrorPhase::Promoting {
-                link.phase = MirrorPhase::Following;
-                link.note = format!("{PROMOTE} has failed: `unfence` has cancelled it");
-            } else {
-                drop_fence(link);
-            }
-        });
-        cancelled.await?;
-        // 2. The lock is held until the metadata says so, because a promoted topic would be fenced again.
-        let source = self
-            .mirror
-            .source_even_if_paused()
-            .map_err(MirrorError::Conflict)?;
-        let lifting = async {
-            let changing = fences::lock(self.mirror, &[]).await?;
-            let fenced = self.topics_where(|link| {
-                link.fence_state != FenceState::Absent && !is_switched(link)
-            })?;
-            fences::lift(&source, &context.shard.cluster_id(), &fenced).await?;
-            lift_unlinked(&source, &unlinked)
-                .await
-                .map_err(|error| fences::step_error(&error))?;
-            Ok::<_, StepError>(changing)
-        };
-        let _changing = with_timeout(SOURCE_TIMEOUT * 3, lifting)
-            .await
-            .map_err(|reason| {
-                MirrorError::Source(format!(
-                    "the source may still be fenced, so run the command again: {reason}"
-                ))
-            })?;
-        // 3. The links of topics that follow are left to the step that lifts a failed promotion's fence.
+
+        // 1. Cancel everything that would set a fence later. This works even if the source is unreachable.
+        self.cancel_pending_fences().await?;
+
+        // 2. Lift the fences. The lock is held until step 3 is done. Before that, the step of a promoted topic
+        //    would set its fence again.
+        let _fence_lock = self.lock_and_lift(&unlinked).await?;
+
+        // 3. Forget the fences only after they are lifted, so that the command can be repeated after a failure.
+        //    Topics that follow are left to `phases`, which cleans up after their failed promotion.
         let lifted = self.topics_where(wants_fence)?;
-        context
+        self.mirror
+            .context
             .update_links(&lifted, |_, link| drop_fence(link))
             .await?;
         self.mirror
@@ -73,6 +48,52 @@ impl CommandHandler<'_> {
                     .retain(|topic, _| !unlinked.contains_key(topic))
             })
             .await
+    }
+
+    /// Cancels running promotions, and the fences that are waiting for the source to answer.
+    async fn cancel_pending_fences(&self) -> Result<(), MirrorError> {
+        let pending =
+            self.topics_where(|link| link.phase == MirrorPhase::Promoting || is_pending(link))?;
+        self.mirror
+            .context
+            .update_links(&pending, |_, link| {
+                if link.phase == MirrorPhase::Promoting {
+                    link.phase = MirrorPhase::Following;
+                    link.note = format!("{PROMOTE} has failed: `unfence` has cancelled it");
+                } else {
+                    drop_fence(link);
+                }
+            })
+            .await
+    }
+
+    /// Lifts the fences at the source, and returns the guard of [`fences::lock`].
+    async fn lock_and_lift(
+        &self,
+        unlinked: &BTreeMap<String, RecordedFence>,
+    ) -> Result<MutexGuard<'_, ()>, MirrorError> {
+        let source = self
+            .mirror
+            .source_even_if_paused()
+            .map_err(MirrorError::Conflict)?;
+        let lifting = async {
+            let fence_lock = fences::lock(self.mirror, &[]).await?;
+            let fenced = self.topics_where(|link| {
+                link.fence_state != FenceState::Absent && !is_switched(link)
+            })?;
+            fences::lift(&source, &self.mirror.shard().cluster_id(), &fenced).await?;
+            lift_unlinked(&source, unlinked)
+                .await
+                .map_err(|error| fences::step_error(&error))?;
+            Ok::<_, StepError>(fence_lock)
+        };
+        with_timeout(SOURCE_TIMEOUT * 3, lifting)
+            .await
+            .map_err(|reason| {
+                MirrorError::Source(format!(
+                    "the source may still be fenced, so run the command again: {reason}"
+                ))
+            })
     }
 
     /// The fences of topics that were deleted here since, or that another mirror has taken over.
@@ -129,7 +150,8 @@ async fn lift_unlinked(
     for (topic, fence) in fences {
         match fence {
             RecordedFence::Acl => acls.push(AclEntry::fence(topic)),
-            // Nothing has watched this fence, and the topic may have another limit by now.
+            // Without a link, nothing notices if somebody else lifts the fence. A limit that was set since must not
+            // be overwritten.
             RecordedFence::Size(limit)
                 if settings
                     .get(topic)
@@ -149,7 +171,7 @@ fn is_switched(link: &MirrorLink) -> bool {
     link.fence == Fence::Switch && !link.phase.is_mirror()
 }
 
-/// Whether the source is fenced once the topic is promoted, or its revert has failed.
+/// Whether the link asks for a fence at the source: at present, after its failover, or if its revert fails.
 fn wants_fence(link: &MirrorLink) -> bool {
     matches!(link.fence, Fence::Size | Fence::Acl)
         && (!link.phase.is_mirror() || link.phase == MirrorPhase::Forcing)

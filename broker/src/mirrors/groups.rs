@@ -1,5 +1,21 @@
-//! Copies the offsets of the groups that this broker coordinates, and admits their members once they have
-//! stopped at the source.
+//! Copies the offsets of the groups that this broker coordinates, and moves the groups here.
+//!
+//! While a group's *home* is the source, [`run`] copies its offsets in rounds. The group moves when a client first
+//! wants to join or commit here:
+//!
+//! 1. The request waits in [`Mirrors::admission`], before the coordinator sees it. A member that joined at once
+//!    would start at old offsets, and read the same records as the members at the source.
+//! 2. The source is asked for the group's members, and then for its offsets. If there are members, the client has
+//!    to wait. If there are none, the offsets are final.
+//! 3. The partitions' leaders confirm that the copy has reached those offsets. Otherwise a failover could give them
+//!    to other records, which the group would skip.
+//! 4. The offsets are committed here.
+//! 5. The controller records this cluster as the home, which ends the copying. After a crash before this step, the
+//!    home is still the source, and all steps are repeated.
+//! 6. The request goes on to the coordinator.
+//!
+//! The command `take` and a failover do not wait in steps 2 and 3. They move the offsets into the copy instead.
+//! [`klamm_mirror::handover`] has the rules, and [`deciding`] carries out steps 3 to 5.
 
 mod deciding;
 mod local;
@@ -14,14 +30,14 @@ use futures_util::{StreamExt, stream};
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Fence, GroupHome};
-use klamm_mirror::handover::{GroupSide, History, PartitionSet, Trigger};
+use klamm_mirror::handover::{GroupSide, Handover, History, PartitionSet, Trigger};
 use klamm_mirror::report::{GroupReport, Question};
 use klamm_model::{BrokerId, Instant};
-use klamm_source::{GroupList, ListedGroup, SourceError};
+use klamm_source::{GroupList, ListedGroup, Source, SourceError};
 use klamm_storage::GroupId;
 use tokio::sync::Mutex;
 
-use self::deciding::{SourceAnswer, decide};
+use self::deciding::{SourceAnswer, decide_and_apply};
 pub(super) use self::local::offsets_in;
 use super::rounds::Rounds;
 use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
@@ -31,20 +47,21 @@ use crate::coordinator::place_of;
 /// How often offsets are copied.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long the source may take to describe a group, or to list all.
-const SOURCE_TIME: Duration = Duration::from_secs(3);
-/// How long a member waits for the group to become empty before it has to ask again, and how often the
-/// source is asked meanwhile.
-const JOIN_TIME: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(200));
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a request waits for its group to move. Then the client gets a retriable error.
+const JOIN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How often the source is asked during that time.
+const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long one coordinator of the source may take to list its groups. Those of the others are copied anyway.
-pub(super) const LIST_TIME: Duration = Duration::from_millis(1_500);
+pub(super) const LIST_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a report waits for a round.
-const REFRESH_TIME: Duration = Duration::from_millis(3_500);
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// How long a coordinator may take to move a group.
-const TAKE_TIME: Duration = Duration::from_secs(6);
-/// The groups that are asked about at the same time.
-pub(super) const AT_ONCE: usize = 16;
-/// The most groups that are remembered as unknown to the source.
-const STRANGERS_MAX: usize = 10_000;
+const TAKE_TIMEOUT: Duration = Duration::from_secs(6);
+/// The most groups for which requests to the source run at the same time.
+pub(super) const CONCURRENT_GROUPS_MAX: usize = 16;
+/// The most entries of [`Groups::unmirrored`].
+const UNMIRRORED_MAX: usize = 10_000;
 
 #[derive(Default)]
 pub(super) struct Groups {
@@ -52,12 +69,13 @@ pub(super) struct Groups {
     /// Whether any round has ended.
     has_copied: Cell<bool>,
     known: RefCell<BTreeMap<String, KnownGroup>>,
-    /// Groups that the source did not have since the last round.
-    strangers: RefCell<BTreeSet<String>>,
+    /// The groups that clients have used since the last round, and that were not found to read a mirror topic at
+    /// the source. Their next requests need not wait for the source.
+    unmirrored: RefCell<BTreeSet<String>>,
     /// Why the last round has failed.
     pub(super) problem: RefCell<Option<String>>,
     /// Held from a decision until it is carried out, so that old offsets cannot overwrite the final ones.
-    deciding: Mutex<()>,
+    decision_lock: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -79,7 +97,7 @@ impl Mirrors {
         let running = self.running.borrow();
         let concerned: Vec<_> = running
             .values()
-            .filter(|mirror| is_concerned(mirror, group, purpose))
+            .filter(|mirror| needs_decision(mirror, group, purpose))
             .cloned()
             .collect();
         (!concerned.is_empty()).then(|| {
@@ -94,7 +112,7 @@ impl Mirrors {
     }
 }
 
-/// What a client wants of a group.
+/// The kind of request that a client has sent for a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Join,
@@ -102,7 +120,23 @@ pub(crate) enum Purpose {
     Read,
 }
 
-fn is_concerned(mirror: &Mirror, group: &str, purpose: Purpose) -> bool {
+/// Whether clients may use a group in this cluster.
+enum Admission {
+    Granted,
+    Postponed { reason: String },
+}
+
+impl From<Handover> for Admission {
+    fn from(handover: Handover) -> Self {
+        match handover.waits_for {
+            Some(reason) => Self::Postponed { reason },
+            None => Self::Granted,
+        }
+    }
+}
+
+/// Whether a request has to wait for a decision of this mirror about its group.
+fn needs_decision(mirror: &Mirror, group: &str, purpose: Purpose) -> bool {
     let image = mirror.shard().image();
     let has_mirror_topic = || {
         image
@@ -122,7 +156,7 @@ fn is_concerned(mirror: &Mirror, group: &str, purpose: Purpose) -> bool {
         None => {
             is_empty()
                 && mirror.compiled().selector.has_group(group)
-                && !mirror.groups.strangers.borrow().contains(group)
+                && !mirror.groups.unmirrored.borrow().contains(group)
                 && has_mirror_topic()
         }
     }
@@ -149,9 +183,10 @@ fn lacks_offsets(mirror: &Mirror, group: &str) -> bool {
         })
 }
 
+/// Repeats the decision until the client is admitted, or has to retry its request.
 async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(), GroupError> {
     let clock = mirror.shard().clock;
-    let deadline = clock.now() + JOIN_TIME.0;
+    let deadline = clock.now() + JOIN_WAIT_MAX;
     let trigger = if purpose == Purpose::Read {
         Trigger::Routine
     } else {
@@ -165,19 +200,22 @@ async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(),
         .clone()
         .filter(|_| purpose == Purpose::Read);
     loop {
-        let asking = async {
-            problem
-                .clone()
-                .map_or(Ok(()), Err)
-                .map(|()| at_source(mirror, group, None))?
-                .await
-        };
-        match hand_over(mirror, group, trigger, None, asking).await {
-            Ok(None) => return Ok(()),
-            Ok(Some(_)) if purpose != Purpose::Commit && clock.now() < deadline => {
-                tokio::time::sleep(JOIN_TIME.1).await
+        let read_source = async {
+            match &problem {
+                Some(problem) => Err(problem.clone()),
+                None => read_at_source(mirror, group, None).await,
             }
-            Ok(Some(_)) | Err(_) => return Err(GroupError::CoordinatorLoadInProgress),
+        };
+        match hand_over(mirror, group, trigger, None, read_source).await {
+            Ok(Admission::Granted) => return Ok(()),
+            Ok(Admission::Postponed { .. })
+                if purpose != Purpose::Commit && clock.now() < deadline =>
+            {
+                tokio::time::sleep(JOIN_POLL_INTERVAL).await
+            }
+            Ok(Admission::Postponed { .. }) | Err(_) => {
+                return Err(GroupError::CoordinatorLoadInProgress);
+            }
         }
     }
 }
@@ -201,86 +239,95 @@ pub(super) async fn take_all(
     mirror: &Rc<Mirror>,
     groups: impl Iterator<Item = &str>,
 ) -> Result<(), String> {
-    let each = groups.map(async |group| {
+    let requests = groups.map(async |group| {
         let coordinator = coordinator(mirror.shard(), group)
             .ok_or_else(|| format!("{group} has no coordinator at the moment"))?;
         let taken = reports::ask::<()>(
             mirror,
             coordinator,
             Question::Take(group.to_owned()),
-            TAKE_TIME,
+            TAKE_TIMEOUT,
         );
         taken
             .await
             .map_err(|reason| format!("{group} cannot move yet: {reason}"))
     });
-    try_join_all(each).await.map(drop)
+    try_join_all(requests).await.map(drop)
 }
 
-/// Moves a group here, whatever runs at the source.
+/// Moves a group here, even if it has members at the source.
 pub(super) async fn take(mirror: &Rc<Mirror>, group: &str) -> Result<(), String> {
-    let waits_for = hand_over(
-        mirror,
-        group,
-        Trigger::Take,
-        None,
-        at_source(mirror, group, None),
-    )
-    .await?;
-    waits_for.map_or(Ok(()), Err)
+    let read_source = read_at_source(mirror, group, None);
+    match hand_over(mirror, group, Trigger::Take, None, read_source).await? {
+        Admission::Granted => Ok(()),
+        Admission::Postponed { reason } => Err(reason),
+    }
 }
 
-async fn at_source(
+async fn read_at_source(
     mirror: &Mirror,
-    group: &str,
+    id: &str,
     listed: Option<&ListedGroup>,
 ) -> Result<GroupSide, String> {
     let source = mirror.source()?;
-    let asking = async {
-        let mut found = source.group(group, listed).await?;
-        // After a switch, a group may go on reading the source's copy. If that was promoted by force since, its
-        // offsets belong to other records. Asking after the offsets leaves no moment in which that goes unseen.
-        let image = mirror.shard().image();
-        let is_switched = |topic: &&String| {
-            image
-                .link_of(topic)
-                .is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
-        };
-        if image.home_of(&mirror.name, group) != Some(GroupHome::Here) {
-            let switched = Vec::from_iter(found.offsets.keys().filter(is_switched).cloned());
-            let settings = source.existing_settings(&switched).await?;
-            for topic in switched {
-                if !settings
-                    .get(&topic)
-                    .is_some_and(|settings| settings.follows(&mirror.shard().cluster_id()))
-                {
-                    found.offsets.remove(&topic);
-                    found.assigned.insert(topic);
-                }
-            }
+    with_timeout(SOURCE_TIMEOUT, async {
+        let mut group = source.group(id, listed).await?;
+        if mirror.shard().image().home_of(&mirror.name, id) != Some(GroupHome::Here) {
+            drop_diverged_offsets(mirror, &source, &mut group).await?;
         }
-        Ok::<_, SourceError>(found)
-    };
-    with_timeout(SOURCE_TIME, asking).await
+        Ok::<_, SourceError>(group)
+    })
+    .await
 }
 
-/// Decides about a group, and carries that out. Returns why its clients have to wait. A round over all groups
-/// asks only once which partitions are `failing`.
+/// Drops a group's offsets in the switched topics that the source has stopped following.
+///
+/// After a switch, a group may go on reading the source's copy. If that copy is promoted by force, its offsets
+/// refer to other records. The settings are read after the offsets, so a promotion in between cannot go unnoticed.
+async fn drop_diverged_offsets(
+    mirror: &Mirror,
+    source: &Source,
+    group: &mut GroupSide,
+) -> Result<(), SourceError> {
+    let image = mirror.shard().image();
+    let is_switched = |topic: &&String| {
+        image
+            .link_of(topic)
+            .is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
+    };
+    let switched = Vec::from_iter(group.offsets.keys().filter(is_switched).cloned());
+    let settings = source.existing_settings(&switched).await?;
+    for topic in switched {
+        let still_follows = settings
+            .get(&topic)
+            .is_some_and(|settings| settings.follows(&mirror.shard().cluster_id()));
+        if !still_follows {
+            group.offsets.remove(&topic);
+            group.assigned.insert(topic);
+        }
+    }
+    Ok(())
+}
+
+/// Decides about a group, and carries the decision out.
+///
+/// `read_source` is awaited only if the decision needs the source. A round over all groups passes the `failing`
+/// partitions, so that the leaders are asked for them only once.
 async fn hand_over(
     mirror: &Rc<Mirror>,
     id: &str,
     trigger: Trigger,
     failing: Option<&PartitionSet>,
-    asking: impl Future<Output = Result<GroupSide, String>>,
-) -> Result<Option<String>, String> {
-    // After a forced promotion, nobody waits for a source that is probably lost.
-    if let Some(alone) = decide(mirror, id, trigger, None).await?
-        && (alone.home == Some(GroupHome::Here) || trigger != Trigger::Routine)
+    read_source: impl Future<Output = Result<GroupSide, String>>,
+) -> Result<Admission, String> {
+    // Try without the source first: after a failover, clients must not wait for a source that is probably lost.
+    if let Some(handover) = decide_and_apply(mirror, id, trigger, None).await?
+        && (handover.home == Some(GroupHome::Here) || trigger != Trigger::Routine)
     {
-        return Ok(alone.waits_for);
+        return Ok(handover.into());
     }
     let asked_at = mirror.shard().clock.now();
-    let group = asking.await;
+    let group = read_source.await;
     let failing = match (failing, &group) {
         (Some(failing), _) => failing,
         (None, Ok(group)) if !group.offsets.is_empty() => {
@@ -293,17 +340,17 @@ async fn hand_over(
         asked_at,
         failing,
     };
-    let Some(handover) = decide(mirror, id, trigger, Some(&answer)).await? else {
-        return Ok(None);
+    let Some(handover) = decide_and_apply(mirror, id, trigger, Some(&answer)).await? else {
+        return Ok(Admission::Granted);
     };
-    let mut strangers = mirror.groups.strangers.borrow_mut();
+    let mut unmirrored = mirror.groups.unmirrored.borrow_mut();
     if handover.home.is_none()
         && trigger == Trigger::JoinOrCommit
-        && strangers.len() < STRANGERS_MAX
+        && unmirrored.len() < UNMIRRORED_MAX
     {
-        strangers.insert(id.to_owned());
+        unmirrored.insert(id.to_owned());
     }
-    Ok(handover.waits_for)
+    Ok(handover.into())
 }
 
 /// Copies offsets until the mirror is deleted.
@@ -320,10 +367,10 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
     }
 }
 
-/// Waits for a new round. With many groups or a distant source, that takes too long for a command, and the last
-/// one has to do. Returns why groups may be unknown.
+/// Waits for a new round, but only for a limited time: with many groups or a distant source, a command has to use
+/// the previous round. Returns a problem if there has been none.
 pub(super) async fn refresh(mirror: &Mirror) -> Option<String> {
-    mirror.groups.rounds.request(REFRESH_TIME).await;
+    mirror.groups.rounds.request(REFRESH_TIMEOUT).await;
     (!mirror.groups.has_copied.get())
         .then(|| "they are still being read for the first time".to_owned())
 }
@@ -331,22 +378,33 @@ pub(super) async fn refresh(mirror: &Mirror) -> Option<String> {
 /// Decides about all groups that the source or the metadata knows.
 async fn copy_all(mirror: &Rc<Mirror>) {
     let (context, compiled, image) = (&mirror.context, mirror.compiled(), mirror.shard().image());
-    let is_here = |id: &str| context.coordinators.read(id, |_| ()).is_ok();
+    let is_coordinated_here = |id: &str| context.coordinators.read(id, |_| ()).is_ok();
     let mut ids = BTreeSet::from_iter(image.mirrored_groups(&mirror.name).map(|(id, _)| id));
-    for id in ids.iter().filter(|id| is_here(id)) {
-        // A failure is found again below.
-        decide(mirror, id, Trigger::Routine, None).await.ok();
+    for id in ids.iter().filter(|id| is_coordinated_here(id)) {
+        // Decisions that need no source come first, because the round ends early if the source is lost. Errors are
+        // ignored here, since each group is decided again below.
+        decide_and_apply(mirror, id, Trigger::Routine, None)
+            .await
+            .ok();
     }
-    let listed =
-        async { with_timeout(SOURCE_TIME, mirror.source()?.reachable_groups(LIST_TIME)).await }
-            .await;
-    mirror.groups.strangers.take();
+    let listed = async {
+        with_timeout(
+            SOURCE_TIMEOUT,
+            mirror.source()?.reachable_groups(LIST_TIMEOUT),
+        )
+        .await
+    }
+    .await;
+    mirror.groups.unmirrored.take();
     let GroupList {
         groups: mut listed,
         failure,
     } = match listed {
         Ok(listed) => listed,
-        Err(problem) => return drop(mirror.groups.problem.replace(Some(problem))),
+        Err(problem) => {
+            mirror.groups.problem.replace(Some(problem));
+            return;
+        }
     };
     listed.retain(|group| compiled.selector.has_group(&group.id));
     if !listed.is_empty() && image.topic(OFFSETS_TOPIC).is_none() {
@@ -354,30 +412,46 @@ async fn copy_all(mirror: &Rc<Mirror>) {
     }
     let listed = BTreeMap::from_iter(listed.iter().map(|group| (group.id.as_str(), group)));
     ids.extend(listed.keys());
-    ids.retain(|id| is_here(id));
-    let failing = match ids.is_empty() {
-        true => PartitionSet::new(),
-        false => reports::failing_partitions(mirror).await,
-    };
-    let problem = RefCell::new(failure.map(|error| error.to_string()));
-    let copying = stream::iter(ids).for_each_concurrent(AT_ONCE, async |id| {
-        let asking = async {
-            let found = at_source(mirror, id, listed.get(id).copied()).await;
-            found.inspect_err(|reason| drop(problem.replace(Some(format!("group {id}: {reason}")))))
+    ids.retain(|id| is_coordinated_here(id));
+    let copy_problem = copy_groups(mirror, ids, &listed).await;
+    let list_problem = failure.map(|error| error.to_string());
+    mirror.groups.problem.replace(copy_problem.or(list_problem));
+}
+
+/// Decides about each group. A failure does not hold up the others; the last one is returned.
+async fn copy_groups(
+    mirror: &Rc<Mirror>,
+    ids: BTreeSet<&str>,
+    listed: &BTreeMap<&str, &ListedGroup>,
+) -> Option<String> {
+    if ids.is_empty() {
+        return None;
+    }
+    let failing = reports::failing_partitions(mirror).await;
+    let problem = RefCell::new(None);
+    let copying = stream::iter(ids).for_each_concurrent(CONCURRENT_GROUPS_MAX, async |id| {
+        let read_source = async {
+            let group = read_at_source(mirror, id, listed.get(id).copied()).await;
+            if let Err(reason) = &group {
+                problem.replace(Some(format!("group {id}: {reason}")));
+            }
+            group
         };
-        if let Err(reason) = hand_over(mirror, id, Trigger::Routine, Some(&failing), asking).await {
+        if let Err(reason) =
+            hand_over(mirror, id, Trigger::Routine, Some(&failing), read_source).await
+        {
             problem.replace(Some(reason));
         }
     });
     copying.await;
-    mirror.groups.problem.replace(problem.take());
+    problem.take()
 }
 
-/// The groups of the mirror that this broker coordinates.
+/// Reports on the mirror's groups that this broker coordinates, and forgets the others.
 pub(super) fn reports(mirror: &Mirror) -> Vec<GroupReport> {
     let mut known = mirror.groups.known.borrow_mut();
     let mut reports = Vec::new();
-    known.retain(|id, one| {
+    known.retain(|id, group| {
         let has_members = mirror
             .context
             .coordinators
@@ -385,7 +459,7 @@ pub(super) fn reports(mirror: &Mirror) -> Vec<GroupReport> {
         reports.extend(has_members.map(|is_active_here| GroupReport {
             group: id.clone(),
             is_active_here,
-            ..one.report.clone()
+            ..group.report.clone()
         }));
         has_members.is_ok()
     });

@@ -1,9 +1,10 @@
 //! Makes one decision about a group, and carries it out.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use klamm_coordinator::GroupError;
-use klamm_metadata::GroupHome;
+use klamm_metadata::{GroupHome, MetadataImage};
 use klamm_mirror::handover::{
     GroupSide, Handover, LastChange, MirroredGroup, PartitionSet, Trigger,
 };
@@ -13,69 +14,107 @@ use klamm_model::Instant;
 use super::local;
 use crate::mirrors::{Mirror, reports};
 
-/// What the source has said about a group.
+/// The source's answer about a group, and the partitions that were failing at about that time.
 pub(super) struct SourceAnswer<'a> {
     pub(super) group: Result<GroupSide, String>,
     pub(super) asked_at: Instant,
     pub(super) failing: &'a PartitionSet,
 }
 
-/// `None` if the decision needs an answer, or a newer one than this has already been used.
-pub(super) async fn decide(
+/// A decision, with the metadata on which it is based.
+struct GroupDecision {
+    handover: Handover,
+    image: Arc<MetadataImage>,
+}
+
+/// Returns `None` without changing anything if the decision needs an `answer` and has none, or if a routine
+/// decision has an outdated one.
+pub(super) async fn decide_and_apply(
     mirror: &Rc<Mirror>,
     id: &str,
     trigger: Trigger,
     answer: Option<&SourceAnswer<'_>>,
 ) -> Result<Option<Handover>, String> {
-    let _deciding = mirror.groups.deciding.lock().await;
-    let context = &mirror.context;
-    let mut here = local::read(context, id)?;
-    if let Some(answer) = answer
-        && !observe(mirror, id, &here, answer)
-        && trigger == Trigger::Routine
-    {
-        return Ok(None);
+    let _decision_lock = mirror.groups.decision_lock.lock().await;
+    let mut here = local::read(&mirror.context, id)?;
+    if let Some(answer) = answer {
+        let is_newest = observe(mirror, id, &here, answer);
+        if !is_newest && trigger == Trigger::Routine {
+            return Ok(None);
+        }
     }
-    let source = answer.map(|answer| answer.group.as_ref().map_err(String::as_str));
-    let at_source = source
-        .and_then(Result::ok)
-        .filter(|source| !source.topics().is_empty());
+
+    let source_kind = answer
+        .and_then(|answer| answer.group.as_ref().ok())
+        .filter(|source| !source.topics().is_empty())
+        .map(|source| source.kind);
     let is_copy = !here.has_members
         && mirror.shard().image().home_of(&mirror.name, id) == Some(GroupHome::Source);
-    if is_copy && at_source.is_some_and(|source| source.kind != here.kind) {
+    if is_copy && source_kind.is_some_and(|kind| kind != here.kind) {
         // The source has given the id to a group of another type, whose members could not join the old copy.
-        local::delete_group(context, id)
+        local::delete_group(&mirror.context, id)
             .await
             .map_err(|error| format!("{id} cannot change its type: {error}"))?;
         here = GroupSide::default();
     }
+
+    let Some(GroupDecision { handover, image }) = decide(mirror, id, trigger, &here, answer).await
+    else {
+        return Ok(None);
+    };
+    if here.offsets.is_empty()
+        && let Some(kind) = source_kind
+    {
+        here.kind = kind;
+    }
+    apply(
+        mirror,
+        id,
+        image.home_of(&mirror.name, id),
+        &here,
+        &handover,
+    )
+    .await?;
+    Ok(Some(handover))
+}
+
+/// Returns `None` if the decision needs the source's answer, and there is none.
+async fn decide(
+    mirror: &Rc<Mirror>,
+    id: &str,
+    trigger: Trigger,
+    here: &GroupSide,
+    answer: Option<&SourceAnswer<'_>>,
+) -> Option<GroupDecision> {
+    let source = answer.map(|answer| answer.group.as_ref().map_err(String::as_str));
     let none_failing = PartitionSet::new();
     let mut reports = None;
-    let (image, handover) = loop {
-        // Reports take time, in which a topic may be forced. So the decision is made again with them.
+    // This runs at most twice. A topic may be promoted by force while reports are gathered, so the decision is then
+    // made again with the current metadata.
+    loop {
         let image = mirror.shard().image();
         let group = MirroredGroup {
             image: &image,
             mirror: &mirror.name,
             id,
-            here: &here,
+            here,
             failing: answer.map_or(&none_failing, |answer| answer.failing),
             last_change: last_change(mirror, id),
             is_idle_on_standby: is_idle_on_standby(mirror, id),
         };
-        let handover = match (group.decide_without_source(trigger), source) {
-            (Some(alone), _) if alone.home == Some(GroupHome::Here) || !alone.commit.is_empty() => {
-                alone
-            }
-            (_, Some(source)) => group.decide(source, trigger),
-            (_, None) => return Ok(None),
+        let has_effect = |handover: &Handover| {
+            handover.home == Some(GroupHome::Here) || !handover.commit.is_empty()
         };
-        let topics = group.topics_to_check(&handover);
+        let proposal = match group.decide_without_source(trigger).filter(has_effect) {
+            Some(proposal) => proposal,
+            None => group.decide(source?, trigger),
+        };
+        let topics = group.topics_to_check(&proposal);
         if reports.is_none() && !topics.is_empty() {
             reports = Some(reports::gather(mirror, &topics, ReportKind::Current).await);
             continue;
         }
-        let handover = group.fit_into_copy(handover, trigger, &reports.unwrap_or_default());
+        let handover = group.fit_into_copy(proposal, trigger, &reports.unwrap_or_default());
         note_decision(
             mirror,
             &group,
@@ -83,36 +122,33 @@ pub(super) async fn decide(
             &handover,
             trigger,
         );
-        break (image, handover);
-    };
-    let kind = at_source
-        .filter(|_| here.offsets.is_empty())
-        .unwrap_or(&here)
-        .kind;
-    carry_out(
-        mirror,
-        id,
-        image.home_of(&mirror.name, id),
-        &GroupSide { kind, ..here },
-        &handover,
-    )
-    .await?;
-    Ok(Some(handover))
+        return Some(GroupDecision { handover, image });
+    }
 }
 
-async fn carry_out(
+/// Changes a group's offsets and its home.
+///
+/// The two are stored in different logs, so a crash can separate them. In either direction, the home is the source
+/// while the offsets change. The next decision then simply copies them again.
+async fn apply(
     mirror: &Rc<Mirror>,
     id: &str,
     home_before: Option<GroupHome>,
     here: &GroupSide,
     handover: &Handover,
 ) -> Result<(), String> {
+    assert!(
+        handover.unchecked.is_empty(),
+        "`fit_into_copy` checks all offsets"
+    );
     let context = &mirror.context;
-    // After a crash between the steps, the group's home must be the source: then they are repeated.
     let is_moving = handover.home != home_before;
+    // The source becomes the home before the first offset is copied. Otherwise the copies would count as the
+    // group's own progress after a crash.
     if is_moving && handover.home == Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;
-        // Until now, clients have committed here without asking.
+        // Until the home changed, clients could commit here without admission. If one did, the group runs here, and
+        // its offsets must not be overwritten.
         if local::read(context, id)?.offsets != here.offsets {
             return reports::record_home(mirror, id, Some(GroupHome::Here)).await;
         }
@@ -127,6 +163,8 @@ async fn carry_out(
         }
         error => format!("the offsets of {id} cannot be committed: {error}"),
     })?;
+    // The source stays the home until the final offsets are committed. Otherwise members would be admitted with old
+    // offsets.
     if is_moving && handover.home != Some(GroupHome::Source) {
         reports::record_home(mirror, id, handover.home).await?;
         tracing::info!(
@@ -139,7 +177,8 @@ async fn carry_out(
     Ok(())
 }
 
-/// Notes an answer, and returns whether it is the newest. An older one would look like a commit at the source.
+/// Adds an answer to the group's history and report. Returns `false` and ignores the answer if a newer one has been
+/// seen, because its old offsets would look like a commit at the source.
 fn observe(mirror: &Mirror, id: &str, here: &GroupSide, answer: &SourceAnswer<'_>) -> bool {
     let Ok(source) = &answer.group else {
         return true;
@@ -184,6 +223,7 @@ fn is_idle_on_standby(mirror: &Mirror, id: &str) -> bool {
             .is_some_and(|known| known.history.is_idle(known.asked_at))
 }
 
+/// Updates the group's report and history with a decision.
 fn note_decision(
     mirror: &Mirror,
     group: &MirroredGroup<'_>,

@@ -51,7 +51,9 @@ fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide 
         .into_iter()
         .map(|topic| {
             let offsets = topic.partitions.into_iter().filter_map(|(index, found)| {
-                found.ok()?.map(|one| (index, (one.offset, one.metadata)))
+                found
+                    .ok()?
+                    .map(|committed| (index, (committed.offset, committed.metadata)))
             });
             (topic.name, offsets.collect())
         });
@@ -62,14 +64,15 @@ fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide 
     }
 }
 
-/// Fails if the metadata of an offset is too long for this cluster, but keeps the offset for a failover.
+/// Commits copied offsets. An offset whose metadata is too long for this cluster is committed without it, so that a
+/// failover can still use it, but the error is returned.
 pub(super) async fn commit(
     context: &Context,
     id: &str,
     group: &GroupSide,
     offsets: &Offsets,
 ) -> Result<(), GroupError> {
-    let committed = commit_exactly(context, id, group, offsets).await;
+    let committed = try_commit(context, id, group, offsets).await;
     if committed == Err(GroupError::OffsetMetadataTooLarge) {
         let stored = context
             .coordinators
@@ -84,12 +87,12 @@ pub(super) async fn commit(
                 .values_mut()
                 .for_each(|(_, metadata)| metadata.clear());
         }
-        commit_exactly(context, id, group, &refused).await?;
+        try_commit(context, id, group, &refused).await?;
     }
     committed
 }
 
-async fn commit_exactly(
+async fn try_commit(
     context: &Context,
     id: &str,
     group: &GroupSide,
@@ -124,7 +127,7 @@ async fn commit_exactly(
         OffsetKind::Committed => Request::OffsetCommit(commit),
         OffsetKind::ShareStart => commit.for_share_group(),
     };
-    perform(context, request).await
+    send_to_coordinator(context, request).await
 }
 
 /// Deletes some offsets of a group without members, or the group if it has no others.
@@ -157,11 +160,11 @@ pub(super) async fn delete(
             Request::Share { group_id, action }
         }
     };
-    perform(context, request).await
+    send_to_coordinator(context, request).await
 }
 
 pub(super) async fn delete_group(context: &Context, id: &str) -> Result<(), GroupError> {
-    match perform(
+    match send_to_coordinator(
         context,
         Request::DeleteGroup {
             group_id: id.to_owned(),
@@ -174,7 +177,7 @@ pub(super) async fn delete_group(context: &Context, id: &str) -> Result<(), Grou
     }
 }
 
-async fn perform(context: &Context, request: Request) -> Result<(), GroupError> {
+async fn send_to_coordinator(context: &Context, request: Request) -> Result<(), GroupError> {
     let (sender, reply) = oneshot::channel();
     context
         .coordinators
@@ -197,8 +200,8 @@ pub(in crate::mirrors) fn offsets_in(
     context: &Context,
     topics: &[String],
 ) -> Result<Vec<GroupOffsets>, GroupError> {
-    let all = context.coordinators.read_all(|groups| {
-        let each = groups
+    let by_partition = context.coordinators.read_all(|groups| {
+        let readers = groups
             .list_groups(&[], &[])
             .into_iter()
             .filter_map(|listed| {
@@ -216,7 +219,7 @@ pub(in crate::mirrors) fn offsets_in(
                     offsets,
                 })
             });
-        each.collect::<Vec<_>>()
+        readers.collect::<Vec<_>>()
     });
-    Ok(all?.into_iter().flatten().collect())
+    Ok(by_partition?.into_iter().flatten().collect())
 }

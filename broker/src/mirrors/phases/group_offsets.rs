@@ -184,7 +184,7 @@ async fn commit_all(source: &Source, groups: &[GroupOffsets]) -> Vec<RefusedGrou
         })
     });
     let refused: Vec<_> = stream::iter(commits)
-        .buffered(groups::AT_ONCE)
+        .buffered(groups::CONCURRENT_GROUPS_MAX)
         .collect()
         .await;
     refused.into_iter().flatten().collect()

@@ -11,7 +11,7 @@ use klamm_protocol::config_codes::operation_for;
 use klamm_source::{Source, SourceError};
 
 use super::is_in_pair;
-use crate::mirrors::groups::LIST_TIME;
+use crate::mirrors::groups::LIST_TIMEOUT;
 use crate::mirrors::{Mirror, MirrorError};
 
 pub(super) async fn copy(
@@ -77,7 +77,7 @@ async fn read(
     source: &Source,
     problems: &mut Vec<String>,
 ) -> Result<BTreeMap<String, Configs>, SourceError> {
-    let listed = source.reachable_groups(LIST_TIME).await?.groups;
+    let listed = source.reachable_groups(LIST_TIMEOUT).await?.groups;
     let image = mirror.shard().image();
     let compiled = mirror.compiled();
     let mut ids = match source.configured_groups().await {

@@ -14,7 +14,7 @@ use klamm_source::Source;
 
 pub(super) use self::reverting::translate;
 use super::Mirror;
-use super::leading::{CopyError, LedPartition};
+use super::leading::{CopyError, ExportProgress, LedPartition};
 use super::reading::{Reader, Side};
 
 /// How often to look for new records.
@@ -87,9 +87,15 @@ impl Export<'_> {
         self.link.phase != MirrorPhase::Saving && !self.link.translates
     }
 
-    fn note(&self, exported: Offset) {
-        self.led.succeeded(self.mirror);
-        self.led.state.borrow_mut().exported = Some((self.link.operation, exported));
+    /// Records that all records before `end` are exported.
+    fn set_exported(&self, end: Offset) {
+        let operation = self.link.operation;
+        self.led.state.borrow_mut().exported = Some(ExportProgress { operation, end });
+    }
+
+    fn note_progress(&self, end: Offset) {
+        self.led.clear_problem(self.mirror);
+        self.set_exported(end);
     }
 
     /// Passes the committed batches from `from` on to `export`, as long as the command lasts. The first comes
@@ -112,7 +118,7 @@ impl Export<'_> {
                     return Ok(());
                 }
                 export(run).await?;
-                self.note(next);
+                self.note_progress(next);
                 from = next;
                 count = RUN_BATCHES;
             }
@@ -120,7 +126,7 @@ impl Export<'_> {
             if from < end && self.keeps_offsets() {
                 return Err(reverting::needs_translation(from));
             }
-            self.note(end);
+            self.note_progress(end);
             from = end;
             tokio::time::sleep(PAUSE).await;
         }

@@ -22,13 +22,14 @@ use super::leading::{CopyError, LedPartition, StallCause};
 /// How a partition is fetched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum FetchMode {
-    /// It has caught up, and gets new records.
+    /// The partition has caught up, and gets new records.
     #[default]
     Live,
-    /// It is behind. Its large responses, its rate limit and the source's tiered store must not delay others.
+    /// The partition is behind. Its large responses, its rate limit and the source's tiered store must not delay
+    /// others.
     Backlog,
-    /// It is one of many without new records. Even in a session, a broker looks at each partition for each
-    /// request, so they must not share the many requests of a busy one.
+    /// The partition is one of many without new records. Even in a session, a broker examines every partition for
+    /// each request, so idle ones must not share the frequent requests of busy ones.
     Idle,
 }
 
@@ -50,12 +51,16 @@ struct Inbox {
 pub(super) struct Fetchers(RefCell<BTreeMap<FetcherKey, Rc<Inbox>>>);
 
 /// Finds the leaders of the partitions at the source, and hands each to the fetcher for its leader.
-pub(super) async fn assign(mirror: Rc<Mirror>, source: Rc<Source>, all: Vec<Rc<LedPartition>>) {
-    let keys: Vec<_> = all.iter().map(|led| led.key.clone()).collect();
-    for (led, route) in all.into_iter().zip(source.routes(&keys).await) {
+pub(super) async fn assign(
+    mirror: Rc<Mirror>,
+    source: Rc<Source>,
+    partitions: Vec<Rc<LedPartition>>,
+) {
+    let keys: Vec<_> = partitions.iter().map(|led| led.key.clone()).collect();
+    for (led, route) in partitions.into_iter().zip(source.routes(&keys).await) {
         match route
             .map_err(CopyError::from)
-            .and_then(|route| check_topic(&led, route))
+            .and_then(|route| check_topic_id(&led, route))
         {
             Ok(route) => hand_to_fetcher(
                 &mirror,
@@ -63,7 +68,7 @@ pub(super) async fn assign(mirror: Rc<Mirror>, source: Rc<Source>, all: Vec<Rc<L
                 FollowedPartition::new(led, route, mirror.shard().clock.now()),
             ),
             Err(error) => {
-                source.invalidate_routes(&led.key.0);
+                source.invalidate_routes(led.topic());
                 led.release(&mirror, Some(error));
             }
         }
@@ -86,7 +91,7 @@ fn hand_to_fetcher(mirror: &Rc<Mirror>, source: &Rc<Source>, followed: FollowedP
     inbox.filled.set();
 }
 
-fn check_topic(led: &LedPartition, route: Route) -> Result<Route, CopyError> {
+fn check_topic_id(led: &LedPartition, route: Route) -> Result<Route, CopyError> {
     let known = led
         .partition
         .link()

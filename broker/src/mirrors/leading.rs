@@ -23,10 +23,11 @@ use super::fetching::{self, Fetchers};
 use super::{Mirror, exporting, wait_for_wakeup};
 use crate::controller::catching_up::catch_up;
 
-/// The first pause after a failure. It doubles up to the second.
-const RETRY: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(2));
+/// The first pause after a failure. It doubles up to [`RETRY_MAX`].
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const RETRY_MAX: Duration = Duration::from_secs(2);
 /// The longest sleep of the task.
-const IDLE: Duration = Duration::from_secs(5);
+const SLEEP_MAX: Duration = Duration::from_secs(5);
 /// A partition is failing after this time without progress. It is longer than the slowest read.
 const STALL_TIME: Duration = Duration::from_secs(25);
 
@@ -37,7 +38,7 @@ pub(super) struct LedPartitions {
     pub(super) fetchers: Fetchers,
 }
 
-/// A partition, for one epoch of its leader.
+/// A partition that this broker leads. Each leader epoch gets a new one, so no state survives an election.
 pub(super) struct LedPartition {
     pub(super) partition: Rc<Partition>,
     pub(super) key: PartitionKey,
@@ -48,7 +49,7 @@ pub(super) struct LedPartition {
     /// Whether a task fetches or exports.
     pub(super) is_busy: Cell<bool>,
     /// Bytes that are staged, and not replicated yet.
-    pub(super) unacknowledged: Cell<usize>,
+    pub(super) unacknowledged_bytes: Cell<usize>,
     pub(super) state: RefCell<LedState>,
 }
 
@@ -57,42 +58,49 @@ pub(super) struct LedState {
     pub(super) progress: Progress,
     pub(super) writers: WriterTracker,
     pub(super) problem: Option<String>,
-    /// The operation of the link under which the problem is final. Any later command tries again.
+    /// The link's operation id at the time of a fatal error. Any later command changes the id, and so makes the
+    /// partition try again.
     stopped_in: Option<u64>,
     pub(super) failures: u32,
     retry_at: Option<Instant>,
     /// How often in a row the next batch was damaged.
-    pub(super) damages: u32,
+    pub(super) damaged_fetches: u32,
     /// The last batch that was staged.
-    pub(super) last: Option<BatchHeader>,
-    /// Whether the source's log is known to begin with this one.
+    pub(super) last_staged: Option<BatchHeader>,
+    /// Whether this log is known to be a prefix of the source's.
     pub(super) is_confirmed: bool,
     /// When the fetcher last got records, or learned that there are none. `None` while there is no fetcher.
     pub(super) progress_at: Option<Instant>,
-    /// The cause, if that is long ago.
+    /// The cause to report if `progress_at` is long ago.
     pub(super) stall: StallCause,
     /// When the log start last followed the source's.
     pub(super) trimmed_at: Option<Instant>,
     pub(super) aborted: Vec<OpenTransaction>,
-    /// The operation that exports, and how far it has come.
-    pub(super) exported: Option<(u64, Offset)>,
+    pub(super) exported: Option<ExportProgress>,
     /// Where the source has the records that `revert --translate` has exported.
     pub(super) translation: Translation,
     /// Whether the partition has stopped with [`CopyError::ForeignWrites`].
     pub(super) has_met_foreign_writes: bool,
 }
 
-/// What a partition waits for, although no request fails.
+/// The offset up to which one command has exported a partition.
+#[derive(Clone, Copy)]
+pub(super) struct ExportProgress {
+    pub(super) operation: u64,
+    pub(super) end: Offset,
+}
+
+/// Why a partition makes no progress, although no request fails.
 #[derive(Clone, Copy, Default)]
 pub(super) enum StallCause {
-    /// It has not been in a request since it has moved to another fetcher.
+    /// The partition has moved to another fetcher, which has not requested it yet.
     #[default]
     Queue,
-    /// Its replicas or its disk are behind.
+    /// The replicas or the disk in this cluster are behind.
     Replicas,
-    /// The source is asked for this offset.
+    /// The source sends no records from this offset on.
     NoRecords(Offset),
-    /// The source withholds its responses.
+    /// A quota at the source leaves its responses empty.
     Quota,
 }
 
@@ -116,19 +124,26 @@ impl LedState {
     }
 }
 
-/// Why a partition makes no progress.
+/// Why fetching or exporting a partition has failed.
 pub(super) enum CopyError {
-    /// It is tried again. The first text is the kind, for metrics.
-    Retriable(&'static str, String),
-    /// An operator has to act.
+    /// The partition is retried after a backoff.
+    Retriable {
+        /// The label in the metric of errors.
+        kind: &'static str,
+        reason: String,
+    },
+    /// The partition stops until an operator's next command.
     Fatal(String),
-    /// A revert has found records of somebody else at the source. That is final, too.
+    /// A revert has found another producer's records at the source. The partition stops, as after `Fatal`.
     ForeignWrites,
 }
 
 impl From<SourceError> for CopyError {
     fn from(error: SourceError) -> Self {
-        Self::Retriable(error.kind(), error.to_string())
+        Self::Retriable {
+            kind: error.kind(),
+            reason: error.to_string(),
+        }
     }
 }
 
@@ -139,18 +154,42 @@ impl From<klamm_mirror::following::StopReason> for CopyError {
 }
 
 impl CopyError {
-    /// A problem of this cluster.
+    /// A retriable error that does not come straight from a request to the source.
     pub(super) fn local(reason: impl ToString) -> Self {
-        Self::Retriable("local", reason.to_string())
+        Self::Retriable {
+            kind: "local",
+            reason: reason.to_string(),
+        }
     }
 }
 
 impl LedPartition {
+    fn new(partition: &Rc<Partition>, topic: String) -> Self {
+        Self {
+            partition: partition.clone(),
+            key: (topic, partition.id().partition.0),
+            epoch: partition.driver().leader_epoch(),
+            has_fresh_metadata: Cell::new(false),
+            is_busy: Cell::new(false),
+            unacknowledged_bytes: Cell::new(0),
+            state: RefCell::default(),
+        }
+    }
+
+    pub(super) fn topic(&self) -> &str {
+        &self.key.0
+    }
+
+    pub(super) fn index(&self) -> i32 {
+        self.key.1
+    }
+
     pub(super) fn is_leading(&self) -> bool {
         let driver = self.partition.driver();
         !self.partition.is_deleted() && driver.is_leader() && driver.leader_epoch() == self.epoch
     }
 
+    /// The topic's phase; `None` once this leadership has ended.
     pub(super) fn phase(&self) -> Option<MirrorPhase> {
         self.partition
             .link()
@@ -164,8 +203,8 @@ impl LedPartition {
 
     /// The offset up to which the current command has exported the records.
     pub(super) fn exported(&self) -> Option<Offset> {
-        let (operation, exported) = self.state.borrow().exported?;
-        (Some(operation) == self.operation()).then_some(exported)
+        let exported = self.state.borrow().exported?;
+        (Some(exported.operation) == self.operation()).then_some(exported.end)
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -192,33 +231,35 @@ impl LedPartition {
     }
 
     /// Notes that the partition makes progress.
-    pub(super) fn succeeded(&self, mirror: &Mirror) {
+    pub(super) fn clear_problem(&self, mirror: &Mirror) {
         let mut state = self.state.borrow_mut();
-        if state.problem.take().is_some() && std::mem::take(&mut state.failures) > FAILURES_UNTOLD {
+        if state.problem.take().is_some() && std::mem::take(&mut state.failures) > UNLOGGED_FAILURES
+        {
             tracing::info!(mirror = mirror.name, partition = %self.partition.id(), "the partition is copied again");
         }
         (state.failures, state.stopped_in) = (0, None);
     }
 
-    /// Ends the work of a task on the partition. Another one takes over when that is due.
+    /// Ends a task's work on the partition. [`run`] starts another task when one is due.
     pub(super) fn release(&self, mirror: &Mirror, error: Option<CopyError>) {
         self.is_busy.set(false);
         mirror.leading.changed.set();
-        let (mut state, partition) = (self.state.borrow_mut(), self.partition.id());
+        let mut state = self.state.borrow_mut();
+        let partition = self.partition.id();
         state.is_confirmed = false;
         state.progress_at = None;
         state.has_met_foreign_writes = matches!(error, Some(CopyError::ForeignWrites));
         match error {
             None => {}
-            Some(CopyError::Retriable(kind, reason)) => {
+            Some(CopyError::Retriable { kind, reason }) => {
                 *mirror.counts.borrow_mut().errors.entry(kind).or_default() += 1;
-                if state.failures == FAILURES_UNTOLD {
+                if state.failures == UNLOGGED_FAILURES {
                     tracing::warn!(mirror = mirror.name, %partition, reason,
                         "a partition cannot be copied at the moment");
                 }
                 state.retry_at = Some(
                     mirror.shard().clock.now()
-                        + RETRY.1.min(RETRY.0 * (1 << state.failures.min(10))),
+                        + RETRY_MAX.min(RETRY_MIN * (1 << state.failures.min(10))),
                 );
                 (state.failures, state.problem) = (state.failures.saturating_add(1), Some(reason));
             }
@@ -236,16 +277,17 @@ impl LedPartition {
             "a partition is no longer copied");
         state.stopped_in = self.operation();
         state.problem = Some(reason);
-        state.damages = 0;
+        state.damaged_fetches = 0;
     }
 }
 
 /// The failures in a row that are not logged. Each election at the source causes a few.
-const FAILURES_UNTOLD: u32 = 6;
+const UNLOGGED_FAILURES: u32 = 6;
 
 impl AckTarget for LedPartition {
     fn acknowledged(self: Rc<Self>, bytes: usize, _: Result<(), ErrorCode>) {
-        self.unacknowledged.set(self.unacknowledged.get() - bytes);
+        self.unacknowledged_bytes
+            .set(self.unacknowledged_bytes.get() - bytes);
     }
 }
 
@@ -279,24 +321,14 @@ pub(super) fn refresh_partitions(mirror: &Mirror) {
             .into_iter()
             .flat_map(|topic| topic.partitions())
         {
-            let epoch = partition.driver().leader_epoch();
-            let one = before
-                .remove(&partition.group())
-                .filter(|known| known.is_leading())
-                .or_else(|| {
-                    partition.driver().is_leader().then(|| {
-                        Rc::new(LedPartition {
-                            partition: partition.clone(),
-                            key: (linked.name(), partition.id().partition.0),
-                            epoch,
-                            has_fresh_metadata: Cell::new(false),
-                            is_busy: Cell::new(false),
-                            unacknowledged: Cell::new(0),
-                            state: RefCell::default(),
-                        })
-                    })
-                });
-            led.extend(one.map(|one| (partition.group(), one)));
+            let entry = match before.remove(&partition.group()) {
+                Some(known) if known.is_leading() => known,
+                _ if partition.driver().is_leader() => {
+                    Rc::new(LedPartition::new(partition, linked.name()))
+                }
+                _ => continue,
+            };
+            led.insert(partition.group(), entry);
         }
     }
     mirror.leading.led.replace(led);
@@ -306,34 +338,36 @@ pub(super) fn refresh_partitions(mirror: &Mirror) {
 pub(super) async fn run(mirror: Rc<Mirror>) {
     while !mirror.is_deleted.get() {
         refresh_partitions(&mirror);
-        let all = mirror.leading.all();
-        let new: Vec<_> = all
+        let partitions = mirror.leading.all();
+        let newly_led: Vec<_> = partitions
             .iter()
             .filter(|led| !led.has_fresh_metadata.get())
             .collect();
-        let has_fresh_metadata = new.is_empty() || catch_up(&mirror.context.controller).await;
-        if has_fresh_metadata && !new.is_empty() {
-            new.iter().for_each(|led| led.has_fresh_metadata.set(true));
+        let has_fresh_metadata = newly_led.is_empty() || catch_up(&mirror.context.controller).await;
+        if has_fresh_metadata && !newly_led.is_empty() {
+            newly_led
+                .iter()
+                .for_each(|led| led.has_fresh_metadata.set(true));
             mirror.context.changed.notify_waiters();
         }
-        let next = start_due(&mirror, &all);
+        let sleep_time = start_due_tasks(&mirror, &partitions);
         wait_for_wakeup(
             &mirror.leading.changed,
             if has_fresh_metadata {
-                next
+                sleep_time
             } else {
-                next.min(RETRY.0 * 4)
+                sleep_time.min(RETRY_MIN * 4)
             },
         )
         .await;
     }
 }
 
-/// Returns the time until the next partition is due.
-fn start_due(mirror: &Rc<Mirror>, all: &[Rc<LedPartition>]) -> Duration {
+/// Starts to fetch or export the partitions that have no task. Returns the time until the next retry is due.
+fn start_due_tasks(mirror: &Rc<Mirror>, partitions: &[Rc<LedPartition>]) -> Duration {
     let (now, source) = (mirror.shard().clock.now(), mirror.source());
-    let (mut next, mut to_fetch) = (IDLE, Vec::new());
-    for led in all
+    let (mut sleep_time, mut to_fetch) = (SLEEP_MAX, Vec::new());
+    for led in partitions
         .iter()
         .filter(|led| led.has_fresh_metadata.get() && !led.is_busy.get() && !led.is_stopped())
     {
@@ -342,22 +376,21 @@ fn start_due(mirror: &Rc<Mirror>, all: &[Rc<LedPartition>]) -> Duration {
         match (&source, retry_at) {
             _ if !fetches && !exporting::is_wanted(led) => led.state.borrow_mut().problem = None,
             (Err(reason), _) => led.state.borrow_mut().problem = Some(reason.clone()),
-            (Ok(_), Some(at)) => next = next.min(at.since(now)),
+            (Ok(_), Some(at)) => sleep_time = sleep_time.min(at.since(now)),
             (Ok(source), None) => {
                 led.is_busy.set(true);
-                match fetches {
-                    true => to_fetch.push(led.clone()),
-                    false => drop(tasks::spawn(exporting::run(
-                        mirror.clone(),
-                        source.clone(),
-                        led.clone(),
-                    ))),
+                if fetches {
+                    to_fetch.push(led.clone());
+                } else {
+                    tasks::spawn(exporting::run(mirror.clone(), source.clone(), led.clone()));
                 }
             }
         }
     }
-    if let (Ok(source), false) = (source, to_fetch.is_empty()) {
+    if let Ok(source) = source
+        && !to_fetch.is_empty()
+    {
         tasks::spawn(fetching::assign(mirror.clone(), source, to_fetch));
     }
-    next
+    sleep_time
 }

@@ -260,7 +260,7 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
                 .leading
                 .all()
                 .into_iter()
-                .find(|led| led.key.0 == topic && led.key.1 == index);
+                .find(|led| led.topic() == topic && led.index() == index);
             encoded(
                 &exporting::translate(
                     mirror,
@@ -397,8 +397,8 @@ pub(super) fn partition_report(
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
 
     PartitionReport {
-        topic: led.key.0.clone(),
-        partition: led.key.1,
+        topic: led.topic().to_owned(),
+        partition: led.index(),
         epoch: led.epoch.0,
         end: driver.staged_offset().get(),
         committed: driver.committed_offset().get(),

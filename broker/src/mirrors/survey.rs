@@ -62,7 +62,7 @@ fn survey(mirror: &Mirror) -> MirrorSurvey {
             &[Some(&report)],
         ));
         if link.phase.is_mirror() {
-            let (seconds, records) = survey.lags.entry(led.key.0.clone()).or_default();
+            let (seconds, records) = survey.lags.entry(led.topic().to_owned()).or_default();
             *seconds = seconds.max(age(report.complete_at.unwrap_or(link.complete_at.millis())));
             *records += lag(&report, link.phase).unwrap_or(0).unsigned_abs();
         }

@@ -28,14 +28,19 @@ pub(crate) fn begin(mirrors: &Rc<Mirrors>, topic: String) -> Result<Value, JobSt
         |mirrors| &mirrors.verification,
         async move {
             let mut results = Vec::new();
-            for led in mirror.leading.all().iter().filter(|led| led.key.0 == topic) {
+            for led in mirror
+                .leading
+                .all()
+                .iter()
+                .filter(|led| led.topic() == topic)
+            {
                 let mut result = MirrorVerification {
                     topic: topic.clone(),
                     ..MirrorVerification::default()
                 };
                 result.difference = compare(&mirror, led, &mut result).await.err();
                 results.push(PartitionResult {
-                    partition: led.key.1,
+                    partition: led.index(),
                     partitions: led.partition.link().map(|link| link.partitions.len()),
                     result,
                 });
@@ -71,8 +76,8 @@ async fn compare(
             .await
             .map_err(|error| format!("not compared: {error}"))
     };
-    if led.key.1 == 0 {
-        check_partition_count(mirror, &source, &led.key.0).await?;
+    if led.index() == 0 {
+        check_partition_count(mirror, &source, led.topic()).await?;
     }
     let source_start = look_up(Landmark::Start).await?;
     let stable_end = look_up(Landmark::StableEnd).await?;

@@ -45,7 +45,7 @@ impl Export<'_> {
             true => self.first_untranslated(promoted..source_end).await?,
             false => self.first_missing(promoted..source_end).await?,
         };
-        self.led.state.borrow_mut().exported = Some((self.link.operation, from));
+        self.set_exported(from);
         self.follow(from, async |run| {
             source_end = self.produce(run, source_end).await?;
             Ok(())

@@ -20,7 +20,7 @@ impl Export<'_> {
             Some(saved) => saved,
             None => self.common_end().await?,
         };
-        self.note(from);
+        self.note_progress(from);
         self.follow(from, async |run| {
             for batch in self.reencode(run, OffsetHeader::Add).await? {
                 let appended = append(
@@ -94,7 +94,7 @@ impl Export<'_> {
     async fn unmirrored_partition(&self) -> Result<Group, CopyError> {
         let (shard, name) = (
             self.mirror.shard(),
-            format!("{}.unmirrored", self.led.key.0),
+            format!("{}.unmirrored", self.led.topic()),
         );
         if shard.image().topic(&name).is_none() {
             let settings = [
@@ -123,7 +123,7 @@ impl Export<'_> {
         Ok(Group {
             topic_id: topic.id,
             partition: PartitionIndex(
-                self.led.key.1 % i32::try_from(topic.partitions.len()).unwrap_or(1),
+                self.led.index() % i32::try_from(topic.partitions.len()).unwrap_or(1),
             ),
         })
     }

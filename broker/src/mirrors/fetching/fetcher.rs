@@ -7,8 +7,8 @@ use klamm_mirror::following::Tail;
 use klamm_model::Instant;
 use klamm_protocol::ErrorCode;
 use klamm_source::{
-    Connection, FetchPosition, FetchReply, FetchSession, FetchSpec, SLOW_READ_MS, Source,
-    SourceError,
+    Connection, FetchPosition, FetchReply, FetchSession, FetchSpec, FetchedPartition, SLOW_READ_MS,
+    Source, SourceError,
 };
 
 use super::partition::FollowedPartition;
@@ -20,28 +20,30 @@ use crate::mirrors::{Mirror, wait_for_wakeup};
 /// the connection waits as long.
 const WAIT_MS_MIN: i32 = 200;
 const WAIT_MS_MAX: i32 = 2_000;
-/// The same while a partition is left out because its replicas or its disk are behind.
+/// The wait while a partition needs the next request soon, for example because it was left out of this one.
 const SHORT_WAIT_MS: i32 = 5;
 /// The limits of a response, for one partition and for all.
 const LIVE_PARTITION_BYTES: i32 = 1 << 20;
 const LIVE_BYTES: i32 = 4 << 20;
 const BACKLOG_PARTITION_BYTES: i32 = 4 << 20;
 const BACKLOG_BYTES: i32 = 8 << 20;
-/// A response that has taken longer is not made larger. If it has failed, the next is smaller, down to this size.
+/// After a response that takes longer than this, the size limit is not raised. After a failure that does, it is
+/// lowered.
 const SLOW_RESPONSE: Duration = Duration::from_secs(5);
+/// Failures do not lower a size limit that is this small already.
 const SMALL_RESPONSE_BYTES: i32 = 64 << 10;
-/// The least time from one request to the next, and what each partition adds. Without it, a busy source
-/// would be asked for each of its batches.
+/// The least time between two requests. Without it, a busy source would be asked for each of its batches.
 const ROUND_TIME: Duration = Duration::from_millis(2);
+/// The time that each partition adds to [`ROUND_TIME`].
 const PARTITION_TIME: Duration = Duration::from_micros(10);
-/// A connection with more partitions passes on those that have had no records for [`IDLE_TIME`].
-const CROWDED: usize = 100;
+/// A live fetcher with more partitions moves those without records for [`IDLE_TIME`] to the idle fetcher.
+const LIVE_PARTITIONS_MAX: usize = 100;
 const IDLE_TIME: Duration = Duration::from_secs(10);
 /// The waits of idle connections end at multiples of this time, so that others know when to pass partitions on.
 /// It has to stay below the lag at which a promotion is refused.
 const IDLE_PERIOD_MS: u128 = 4_000;
-/// How long a connection stays open without partitions. One that comes back then keeps its confirmation, which
-/// may have needed a slow read.
+/// How long a connection stays open without partitions. A partition that returns in this time need not compare its
+/// last batch again, which can be a slow read.
 const LINGER_TIME: Duration = Duration::from_secs(60);
 /// The partitions that are handled before other tasks may run.
 const TURN_PARTITIONS: usize = 128;
@@ -58,7 +60,7 @@ pub(super) struct Fetcher {
     halvings: u32,
     followed: Vec<FollowedPartition>,
     /// Whether partitions have joined since the last request.
-    has_newcomers: bool,
+    has_new_partitions: bool,
 }
 
 impl Fetcher {
@@ -78,7 +80,7 @@ impl Fetcher {
             session: FetchSession::default(),
             halvings: 0,
             followed: Vec::new(),
-            has_newcomers: false,
+            has_new_partitions: false,
         }
     }
 
@@ -90,7 +92,7 @@ impl Fetcher {
                 Err(error) => {
                     self.connection = None;
                     for followed in std::mem::take(&mut self.followed) {
-                        self.give_up(&followed, error.clone().into());
+                        self.release_with_error(&followed, error.clone().into());
                     }
                 }
             }
@@ -110,7 +112,7 @@ impl Fetcher {
         let clock = self.mirror.shard().clock;
         let deadline = clock.now() + LINGER_TIME;
         loop {
-            self.has_newcomers = !self.inbox.partitions.borrow().is_empty();
+            self.has_new_partitions = !self.inbox.partitions.borrow().is_empty();
             self.followed
                 .append(&mut self.inbox.partitions.borrow_mut());
             let is_current = self
@@ -130,54 +132,63 @@ impl Fetcher {
         }
     }
 
-    fn give_up(&self, followed: &FollowedPartition, error: CopyError) {
-        self.source.invalidate_routes(&followed.led.key.0);
+    fn release_with_error(&self, followed: &FollowedPartition, error: CopyError) {
+        self.source.invalidate_routes(followed.led.topic());
         followed.led.release(&self.mirror, Some(error));
     }
 
     /// Sends one request, and stages its batches. Returns the pause before the next.
     async fn round(&mut self) -> Result<Duration, SourceError> {
         let clock = self.mirror.shard().clock;
-        let begun = clock.now();
+        let started_at = clock.now();
         if !self.connection.as_mut().is_some_and(Connection::is_usable) {
             self.connection = Some(self.source.connect(&self.key.broker).await?);
             self.opened_at = clock.now();
             self.session = FetchSession::default();
         }
-        let (tails, order) = self.order().await;
-        let shortest =
+        let (tails, spec) = self.prepare_request().await;
+        let interval_min =
             ROUND_TIME + PARTITION_TIME * u32::try_from(self.followed.len()).unwrap_or(0);
-        if order.partitions.is_empty() {
-            return Ok(shortest);
+        if spec.partitions.is_empty() {
+            return Ok(interval_min);
         }
+        let asked_at = clock.now();
+        let reply = self.fetch(&spec).await?;
+        if reply.is_throttled() {
+            for followed in &self.followed {
+                followed.led.state.borrow_mut().stall = StallCause::Quota;
+            }
+            return Ok(reply.pause);
+        }
+        let pause = reply.pause;
+        let backlog_bytes = self.handle_reply(tails, reply, asked_at).await;
+        let pause = pause.max(self.limit_rate(backlog_bytes));
+        Ok(pause.max(interval_min.saturating_sub(clock.now().since(started_at))))
+    }
+
+    /// Sends a request, and adapts the size of the next one to how the source copes.
+    async fn fetch(&mut self, spec: &FetchSpec) -> Result<FetchReply, SourceError> {
+        let clock = self.mirror.shard().clock;
         let asked_at = clock.now();
         let connection = self.connection.as_mut().expect("it was just opened");
         let reply = match self.key.mode {
-            // Kafka reads only the first of the partitions from its tiered store, so the order must be ours.
-            FetchMode::Backlog => connection.fetch(&order).await,
+            // Kafka reads only a request's first partition from its tiered store. In a session, it would choose the
+            // order.
+            FetchMode::Backlog => connection.fetch(spec).await,
             FetchMode::Live | FetchMode::Idle => {
-                connection.fetch_in_session(&mut self.session, &order).await
+                connection.fetch_in_session(&mut self.session, spec).await
             }
         };
         let elapsed = clock.now().since(asked_at);
-        if reply.is_err() && elapsed > SLOW_RESPONSE && order.bytes > SMALL_RESPONSE_BYTES {
-            self.halvings += 2;
+        match &reply {
+            Err(_) if elapsed > SLOW_RESPONSE && spec.bytes > SMALL_RESPONSE_BYTES => {
+                self.halvings += 2
+            }
+            Ok(reply) if reply.is_throttled() => self.halvings += u32::from(spec.bytes > 1),
+            Ok(_) if elapsed < SLOW_RESPONSE => self.halvings = self.halvings.saturating_sub(1),
+            _ => {}
         }
-        let reply = reply?;
-        if reply.is_throttled() {
-            self.halvings += u32::from(order.bytes > 1);
-            self.followed
-                .iter()
-                .for_each(|followed| followed.led.state.borrow_mut().stall = StallCause::Quota);
-            return Ok(reply.pause);
-        }
-        if elapsed < SLOW_RESPONSE {
-            self.halvings = self.halvings.saturating_sub(1);
-        }
-        let pause = reply.pause;
-        let backlog_bytes = self.take_all(tails, reply, asked_at).await;
-        let pause = pause.max(self.limit_rate(backlog_bytes));
-        Ok(pause.max(shortest.saturating_sub(clock.now().since(begun))))
+        reply
     }
 
     /// How long the source may wait for records.
@@ -187,29 +198,28 @@ impl Fetcher {
             FetchMode::Live => i32::try_from(self.followed.len() / 2)
                 .unwrap_or(i32::MAX)
                 .clamp(WAIT_MS_MIN, WAIT_MS_MAX),
-            // They have waited to join, and would seem to be behind after a whole period more.
-            FetchMode::Idle if self.has_newcomers => SHORT_WAIT_MS,
+            // New partitions have already waited to join. After another whole period, they would appear to lag.
+            FetchMode::Idle if self.has_new_partitions => SHORT_WAIT_MS,
             FetchMode::Idle => rest_of_idle_period_ms(self.mirror.shard().clock.now()),
         }
     }
 
-    /// The tail of each partition that can take records, and the request for them.
-    async fn order(&mut self) -> (Vec<Option<Tail>>, FetchSpec) {
-        let mut order = match self.key.mode {
-            FetchMode::Backlog => FetchSpec {
-                partition_bytes: BACKLOG_PARTITION_BYTES,
-                bytes: BACKLOG_BYTES,
-                wait_ms: self.wait_ms(),
-                ..FetchSpec::default()
-            },
-            FetchMode::Live | FetchMode::Idle => FetchSpec {
-                partition_bytes: LIVE_PARTITION_BYTES,
-                bytes: LIVE_BYTES,
-                wait_ms: self.wait_ms(),
-                ..FetchSpec::default()
-            },
+    fn empty_request(&self) -> FetchSpec {
+        let (partition_bytes, bytes) = match self.key.mode {
+            FetchMode::Backlog => (BACKLOG_PARTITION_BYTES, BACKLOG_BYTES),
+            FetchMode::Live | FetchMode::Idle => (LIVE_PARTITION_BYTES, LIVE_BYTES),
         };
-        order.bytes >>= self.halvings;
+        FetchSpec {
+            partition_bytes,
+            bytes: bytes >> self.halvings,
+            wait_ms: self.wait_ms(),
+            ..FetchSpec::default()
+        }
+    }
+
+    /// Builds the next request. Also returns the tail of each entry of `followed`, or `None` for one that is left out.
+    async fn prepare_request(&mut self) -> (Vec<Option<Tail>>, FetchSpec) {
+        let mut spec = self.empty_request();
         let mut tails = Vec::with_capacity(self.followed.len());
         for (number, mut followed) in (1..).zip(std::mem::take(&mut self.followed)) {
             if number % TURN_PARTITIONS == 0 {
@@ -225,7 +235,7 @@ impl Fetcher {
             };
             followed.led.state.borrow_mut().stall = match &tail {
                 Some(tail) => {
-                    order.partitions.push(FetchPosition {
+                    spec.partitions.push(FetchPosition {
                         key: followed.led.key.clone(),
                         offset: tail.fetch_offset(),
                         leader_epoch: followed.route.epoch,
@@ -236,30 +246,31 @@ impl Fetcher {
             };
             // A partition that is new here should learn its lag at once. A backlog does not wait for new records.
             if self.key.mode != FetchMode::Backlog && (tail.is_none() || !followed.is_confirmed()) {
-                order.wait_ms = SHORT_WAIT_MS;
+                spec.wait_ms = SHORT_WAIT_MS;
             }
             tails.push(tail);
             self.followed.push(followed);
         }
-        (tails, order)
+        (tails, spec)
     }
 
     /// Stages the batches of all partitions. Returns the bytes by which their backlogs have shrunk.
-    async fn take_all(
+    async fn handle_reply(
         &mut self,
         tails: Vec<Option<Tail>>,
         mut reply: FetchReply,
         asked_at: Instant,
     ) -> f64 {
+        assert_eq!(tails.len(), self.followed.len());
         let now = self.mirror.shard().clock.now();
         let has_records = reply
             .partitions
             .values()
             .flatten()
             .any(|fetched| fetched.bytes > 0);
-        // Nobody fetches a partition while it waits for the idle connection's next request.
-        let passes_on_idle =
-            self.followed.len() > CROWDED && rest_of_idle_period_ms(now) <= self.wait_ms();
+        // Partitions move only shortly before the idle fetcher's next request, because they are not fetched in between.
+        let moves_idle_partitions = self.followed.len() > LIVE_PARTITIONS_MAX
+            && rest_of_idle_period_ms(now) <= self.wait_ms();
         let mut backlog_bytes = 0.0;
         let mut served = Vec::new();
         let mut is_first = self.key.mode == FetchMode::Backlog;
@@ -283,26 +294,14 @@ impl Fetcher {
                 followed.led.state.borrow_mut().progress_at = Some(now);
             }
             followed.asked_at = asked_at;
-            let taken = match fetched {
-                Ok(fetched) => {
-                    followed
-                        .take(&self.mirror, &self.source, &tail, fetched)
-                        .await
-                }
-                Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => followed
-                    .handle_out_of_range(&self.source, &tail)
-                    .await
-                    .map(|()| 0.0),
-                Err(error) => Err(error.into()),
-            };
-            match taken {
-                Ok(share) => backlog_bytes += bytes as f64 * share,
+            match self.handle_partition(&mut followed, &tail, fetched).await {
+                Ok(fraction) => backlog_bytes += bytes as f64 * fraction,
                 Err(error) => {
-                    self.give_up(&followed, error);
+                    self.release_with_error(&followed, error);
                     continue;
                 }
             }
-            if passes_on_idle
+            if moves_idle_partitions
                 && followed.mode == FetchMode::Live
                 && now.since(followed.active_at) > IDLE_TIME
             {
@@ -319,6 +318,27 @@ impl Fetcher {
         backlog_bytes
     }
 
+    /// Returns the fraction of the partition's bytes that has reduced a backlog.
+    async fn handle_partition(
+        &self,
+        followed: &mut FollowedPartition,
+        tail: &Tail,
+        fetched: Result<FetchedPartition, SourceError>,
+    ) -> Result<f64, CopyError> {
+        match fetched {
+            Ok(fetched) => {
+                followed
+                    .handle_response(&self.mirror, &self.source, tail, fetched)
+                    .await
+            }
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => followed
+                .handle_out_of_range(&self.source, tail)
+                .await
+                .map(|()| 0.0),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// The pause that `klamm.mirror.bytes.per.second` asks for.
     fn limit_rate(&self, backlog_bytes: f64) -> Duration {
         if self.key.mode != FetchMode::Backlog || self.followed.is_empty() {
@@ -327,7 +347,7 @@ impl Fetcher {
         let throttle = &self.mirror.context.throttle;
         throttle.set_rate(Some(self.mirror.shard().config().mirror_bytes_per_second));
         let pause = throttle.count(backlog_bytes as usize);
-        // A pause that the operator has asked for is no stall.
+        // The operator has asked for this pause, so it must not be reported as a stall.
         for followed in self
             .followed
             .iter()

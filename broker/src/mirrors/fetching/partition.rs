@@ -1,5 +1,6 @@
-//! One partition of a fetcher: what is asked for it, and how the response continues its log.
+//! One partition of a fetcher: the offset to request, and the handling of the response.
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use klamm_archive::pressure::{self, Pressure};
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::tasks;
-use klamm_metadata::MirrorPhase;
-use klamm_mirror::following::{StopReason, Tail};
+use klamm_metadata::{MirrorLink, MirrorPhase};
+use klamm_mirror::following::{Continuation, StopReason, Tail};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, Offset, RecordBatch};
 use klamm_partition::AppendOrigin;
@@ -20,7 +21,7 @@ use super::FetchMode;
 use crate::mirrors::leading::{CopyError, LedPartition};
 use crate::mirrors::{Mirror, reading};
 
-/// A partition is not fetched while it has more bytes that are not replicated.
+/// A partition is not fetched while more bytes than this wait for replication.
 const UNACKNOWLEDGED_BYTES_MAX: usize = 4 << 20;
 /// The bytes that are staged before other tasks may run.
 const TURN_BYTES: usize = 256 << 10;
@@ -29,9 +30,9 @@ const BACKLOG_MS: i64 = 1_000;
 /// How often the log start follows the source's.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 /// How often a damaged batch is fetched.
-const DAMAGES_MAX: u32 = 3;
+const DAMAGED_FETCHES_MAX: u32 = 3;
 
-/// A partition in the hands of a fetcher.
+/// A partition while it is assigned to a fetcher.
 pub(super) struct FollowedPartition {
     pub(super) led: Rc<LedPartition>,
     pub(super) route: Route,
@@ -40,10 +41,10 @@ pub(super) struct FollowedPartition {
     pub(super) asked_at: Instant,
     /// When the partition last had new records.
     pub(super) active_at: Instant,
-    /// Whether the source has sent nothing when the partition was last the first of a request for backlogs.
+    /// Whether the source sent no records the last time that the partition came first in a backlog request.
     pub(super) has_missed_turn: bool,
     /// The end up to which the source's log is known to be the same.
-    confirmed: Option<Offset>,
+    confirmed_end: Option<Offset>,
     /// The source's log start, if that is beyond the end.
     source_start: Option<Offset>,
     /// Before this time, the disk cannot take more.
@@ -60,21 +61,21 @@ impl FollowedPartition {
             asked_at: now,
             active_at: now,
             has_missed_turn: false,
-            confirmed: None,
+            confirmed_end: None,
             source_start: None,
             ready_at: None,
         }
     }
 
     pub(super) fn is_confirmed(&self) -> bool {
-        self.confirmed.is_some()
+        self.confirmed_end.is_some()
     }
 
-    /// A broker may restart with a shorter log. Only a connection that was already open at its last response is
-    /// sure to lead to the same process.
+    /// Makes the partition compare its last batch again, if the connection is newer than its last response. The
+    /// source's broker may have restarted in between, with a shorter log.
     pub(super) fn forget_confirmation_before(&mut self, opened_at: Instant) {
         if self.asked_at < opened_at {
-            self.confirmed = None;
+            self.confirmed_end = None;
             self.led.state.borrow_mut().is_confirmed = false;
         }
     }
@@ -83,9 +84,9 @@ impl FollowedPartition {
         self.led.phase().is_some_and(MirrorPhase::fetches)
     }
 
-    /// `None` if the partition cannot take records at the moment.
+    /// The state of the log for the next fetch; `None` if the partition cannot take records at the moment.
     pub(super) async fn tail(&mut self, mirror: &Mirror) -> Result<Option<Tail>, CopyError> {
-        let (partition, clock) = (&self.led.partition, mirror.shard().clock);
+        let partition = &self.led.partition;
         let config = partition.config();
         if pressure::on(&mirror.context.archiver, partition) == Pressure::Full
             && !config.remote.drops_oldest
@@ -94,34 +95,15 @@ impl FollowedPartition {
                 "the disk is nearly full of records that are not archived yet",
             ));
         }
-        let (end, is_written) = {
-            let driver = partition.driver();
-            (
-                driver.staged_offset(),
-                driver.staged_offset() == driver.log_end_offset(),
-            )
-        };
-        let is_ready = partition
-            .driver()
-            .check_leadership(AppendOrigin::Mirror)
-            .is_ok()
-            && self.led.unacknowledged.get() <= UNACKNOWLEDGED_BYTES_MAX
-            && self.ready_at.is_none_or(|at| at <= clock.now())
-            && (is_written || self.confirmed == Some(end) && self.source_start.is_none());
+        let end = partition.driver().staged_offset();
+        let is_ready = self.can_take_records(mirror);
         let Some(link) = partition.link().filter(|_| is_ready) else {
             return Ok(None);
         };
-        let complete_at = self
-            .led
-            .state
-            .borrow()
-            .progress
-            .complete_at
-            .map_or(link.complete_at, |at| at.max(link.complete_at));
-        let age_ms = u64::try_from(clock.wall().millis() - complete_at.millis()).unwrap_or(0);
+        let age_ms = self.copy_age_ms(mirror, &link);
         Ok(Some(Tail {
             end,
-            unconfirmed: match self.confirmed == Some(end) {
+            unconfirmed: match self.confirmed_end == Some(end) {
                 true => None,
                 false => self.last_batch(mirror, end).await?,
             },
@@ -138,13 +120,38 @@ impl FollowedPartition {
         }))
     }
 
+    fn can_take_records(&self, mirror: &Mirror) -> bool {
+        let driver = self.led.partition.driver();
+        let end = driver.staged_offset();
+        // The last batch and the open transactions are read from the log, which lacks the batches that are only staged.
+        let needs_written_log = self.confirmed_end != Some(end) || self.source_start.is_some();
+        driver.check_leadership(AppendOrigin::Mirror).is_ok()
+            && self.led.unacknowledged_bytes.get() <= UNACKNOWLEDGED_BYTES_MAX
+            && self
+                .ready_at
+                .is_none_or(|at| at <= mirror.shard().clock.now())
+            && (!needs_written_log || end == driver.log_end_offset())
+    }
+
+    /// The time since the partition last had all of the source's records.
+    fn copy_age_ms(&self, mirror: &Mirror, link: &MirrorLink) -> u64 {
+        let complete_at = self
+            .led
+            .state
+            .borrow()
+            .progress
+            .complete_at
+            .map_or(link.complete_at, |at| at.max(link.complete_at));
+        u64::try_from(mirror.shard().clock.wall().millis() - complete_at.millis()).unwrap_or(0)
+    }
+
     /// Whether the topic keeps records that the source has deleted.
     fn keeps_history(&self, mirror: &Mirror) -> bool {
         self.led.partition.config().remote.is_enabled
             || mirror.compiled().definition.has_own_retention()
     }
 
-    /// The batch before `end`, if the source has sent it.
+    /// The header of the batch before `end`; `None` if there is none, or if it is empty and so may be a placeholder.
     async fn last_batch(
         &self,
         mirror: &Mirror,
@@ -154,7 +161,7 @@ impl FollowedPartition {
             .led
             .state
             .borrow()
-            .last
+            .last_staged
             .filter(|last| last.last_offset().plus(1) == end);
         let last = match staged {
             None if self.led.partition.driver().log_start_offset() < end => {
@@ -174,7 +181,7 @@ impl FollowedPartition {
         Ok(last.filter(|last| last.record_count() > 0))
     }
 
-    /// Finds out why the source does not have the offset.
+    /// Finds out whether the source has deleted the requested offset, or has been truncated.
     pub(super) async fn handle_out_of_range(
         &mut self,
         source: &Source,
@@ -182,64 +189,53 @@ impl FollowedPartition {
     ) -> Result<(), CopyError> {
         let start = source.offset(&self.led.key, Landmark::Start).await?;
         if start > tail.fetch_offset() {
-            // The source may have no records left, for which a backlog would wait long.
+            // The source may have no records left, and a backlog request would wait long for some.
             self.mode = FetchMode::Live;
-            // There is nothing left to compare.
-            (self.confirmed, self.source_start) = (
+            // The source has deleted the last copied batch, so it cannot be compared.
+            (self.confirmed_end, self.source_start) = (
                 Some(tail.end),
                 Some(start).filter(|start| *start > tail.end),
             );
             return Ok(());
         }
-        self.check_end(source, tail).await?;
+        self.check_not_truncated(source, tail).await?;
         Err(SourceError::Refused(ErrorCode::OffsetOutOfRange, None).into())
     }
 
-    async fn check_end(&self, source: &Source, tail: &Tail) -> Result<(), CopyError> {
+    async fn check_not_truncated(&self, source: &Source, tail: &Tail) -> Result<(), CopyError> {
         match source.offset(&self.led.key, Landmark::LogEnd).await? < tail.end {
             true => Err(StopReason::Diverged(tail.end).into()),
             false => Ok(()),
         }
     }
 
-    /// Stages the batches of a response. Returns the share of them that has reduced a backlog.
-    pub(super) async fn take(
+    /// Stages the batches of a response. Returns the fraction of them that has reduced a backlog.
+    pub(super) async fn handle_response(
         &mut self,
         mirror: &Rc<Mirror>,
         source: &Source,
         tail: &Tail,
-        fetched: FetchedPartition,
+        mut fetched: FetchedPartition,
     ) -> Result<f64, CopyError> {
-        let (clock, found) = (mirror.shard().clock, fetched.parsed);
-        let next = tail.continuation(
-            found.batches,
-            fetched.high_watermark.map_or(-1, Offset::get),
-            clock.wall(),
-        )?;
-        if let Some(damage) = found.damage.filter(|_| next.batches.is_empty()) {
-            let mut state = self.led.state.borrow_mut();
-            state.damages += 1;
-            return Err(match state.damages >= DAMAGES_MAX {
-                true => StopReason::Damage(damage).into(),
-                false => CopyError::Retriable("protocol", damage),
-            });
+        let clock = mirror.shard().clock;
+
+        // 1. Find the batches that continue the log. Damage counts only once the batches before it are copied.
+        let batches = std::mem::take(&mut fetched.parsed.batches);
+        let high_watermark = fetched.high_watermark.map_or(-1, Offset::get);
+        let mut continuation = tail.continuation(batches, high_watermark, clock.wall())?;
+        let has_records = !continuation.batches.is_empty();
+        if !has_records && let Some(damage) = fetched.parsed.damage.take() {
+            return Err(self.damage_error(damage));
         }
-        if !next.is_confirmed {
-            // The batch may be in the source's tiered store.
-            let is_left_out = fetched
-                .high_watermark
-                .is_some_and(|shown| shown > tail.fetch_offset());
-            self.mode = if is_left_out {
-                FetchMode::Backlog
-            } else {
-                FetchMode::Live
-            };
-            // A new leader may not know its high watermark yet.
-            return match fetched.high_watermark.is_some_and(|shown| shown < tail.end) {
-                true => self.check_end(source, tail).await.map(|()| 0.0),
-                false => Ok(0.0),
-            };
+
+        // 2. Nothing is appended until the source has shown that it still has the last copied batch.
+        if !continuation.is_confirmed {
+            self.handle_unconfirmed(source, tail, fetched.high_watermark)
+                .await?;
+            return Ok(0.0);
         }
+
+        // 3. Stage the batches.
         if let Some(source_end) = fetched.high_watermark {
             self.led
                 .state
@@ -247,36 +243,104 @@ impl FollowedPartition {
                 .writers
                 .start_watching(source_end, clock.now());
         }
-        let has_records = !next.batches.is_empty();
-        let Some(end) = self.stage(mirror, tail.end, next.batches).await? else {
+        let batches = std::mem::take(&mut continuation.batches);
+        let Some(end) = self.stage(mirror, tail.end, batches).await? else {
             return Ok(0.0);
         };
-        (self.confirmed, self.source_start) = (Some(end), None);
-        self.led.succeeded(mirror);
-        if next.skipped > 0 {
-            tracing::warn!(mirror = mirror.name, partition = %self.led.partition.id(), from = %tail.end, offsets = next.skipped,
-                aborted = next.aborted.len(), "the source has deleted records before they were copied");
-        }
+        self.confirmed_end = Some(end);
+        self.source_start = None;
+        self.led.clear_problem(mirror);
         if has_records {
-            let mut counts = mirror.counts.borrow_mut();
-            counts.bytes += fetched.bytes as u64;
-            counts.skipped_offsets += next.skipped;
-            counts.converted_batches += found.converted;
+            self.count_copied(mirror, tail, &continuation, &fetched);
         }
+
+        // 4. Slow down if the disk is filling up, and delete the records that the source has deleted.
         if let Pressure::Slow(pause) = pressure::on(&mirror.context.archiver, &self.led.partition) {
             self.ready_at = Some(clock.now() + pause);
         }
         if let Some(start) = fetched.log_start {
-            self.trim(mirror, start);
+            self.follow_log_start(mirror, start);
         }
+
+        // 5. Update the state that reports are made from.
+        {
+            let mut state = self.led.state.borrow_mut();
+            state.is_confirmed = true;
+            state.damaged_fetches = 0;
+            state.aborted.extend(continuation.aborted);
+            state.progress.source_start = fetched.log_start;
+        }
+        Ok(fetched.high_watermark.map_or(0.0, |source_end| {
+            self.update_lag(mirror, tail.end..end, source_end)
+        }))
+    }
+
+    /// A damaged batch is fetched a few times before it stops the partition.
+    fn damage_error(&self, damage: String) -> CopyError {
         let mut state = self.led.state.borrow_mut();
-        (state.is_confirmed, state.damages) = (true, 0);
-        state.aborted.extend(next.aborted);
-        state.progress.source_start = fetched.log_start;
-        let Some(source_end) = fetched.high_watermark else {
-            return Ok(0.0);
+        state.damaged_fetches += 1;
+        if state.damaged_fetches >= DAMAGED_FETCHES_MAX {
+            return StopReason::Damage(damage).into();
+        }
+        CopyError::Retriable {
+            kind: "protocol",
+            reason: damage,
+        }
+    }
+
+    /// Handles a response that lacks the batch that was to be compared.
+    async fn handle_unconfirmed(
+        &mut self,
+        source: &Source,
+        tail: &Tail,
+        high_watermark: Option<Offset>,
+    ) -> Result<(), CopyError> {
+        // If the source has the batch, it may be in the tiered store. Only a backlog's request waits long enough
+        // for that.
+        let is_left_out = high_watermark.is_some_and(|offset| offset > tail.fetch_offset());
+        self.mode = if is_left_out {
+            FetchMode::Backlog
+        } else {
+            FetchMode::Live
         };
-        let share = state.progress.note(tail.end..end, source_end, clock.wall());
+        // A new leader's high watermark may be behind, so only its log end can prove a truncation.
+        if high_watermark.is_some_and(|offset| offset < tail.end) {
+            self.check_not_truncated(source, tail).await?;
+        }
+        Ok(())
+    }
+
+    fn count_copied(
+        &self,
+        mirror: &Mirror,
+        tail: &Tail,
+        continuation: &Continuation,
+        fetched: &FetchedPartition,
+    ) {
+        if continuation.skipped > 0 {
+            tracing::warn!(
+                mirror = mirror.name,
+                partition = %self.led.partition.id(),
+                from = %tail.end,
+                offsets = continuation.skipped,
+                aborted = continuation.aborted.len(),
+                "the source has deleted records before they were copied"
+            );
+        }
+        let mut counts = mirror.counts.borrow_mut();
+        counts.bytes += fetched.bytes as u64;
+        counts.skipped_offsets += continuation.skipped;
+        counts.converted_batches += fetched.parsed.converted;
+    }
+
+    /// Updates the lag, and chooses the mode of the next fetch. Returns the fraction of the `copied` offsets that
+    /// has reduced a backlog.
+    fn update_lag(&mut self, mirror: &Mirror, copied: Range<Offset>, source_end: Offset) -> f64 {
+        let clock = mirror.shard().clock;
+        let has_records = !copied.is_empty();
+        let is_caught_up = copied.end >= source_end;
+        let mut state = self.led.state.borrow_mut();
+        let backlog_fraction = state.progress.note(copied, source_end, clock.wall());
         let is_late = state
             .progress
             .complete_at
@@ -284,20 +348,19 @@ impl FollowedPartition {
         if has_records {
             self.active_at = clock.now();
         }
-        if has_records || end >= source_end {
+        if has_records || is_caught_up {
             state.progress_at = Some(clock.now());
         }
         self.mode = match self.mode {
-            mode if end < source_end && (mode == FetchMode::Backlog || is_late) => {
-                FetchMode::Backlog
-            }
+            mode if !is_caught_up && (mode == FetchMode::Backlog || is_late) => FetchMode::Backlog,
             FetchMode::Idle if !has_records => FetchMode::Idle,
             _ => FetchMode::Live,
         };
-        Ok(share)
+        backlog_fraction
     }
 
-    /// Returns the new end; `None` if the log or the phase has changed since the request.
+    /// Stages batches, and lets other tasks run in between. Returns the new end; `None` if the log or the phase has
+    /// changed since the request.
     async fn stage(
         &self,
         mirror: &Mirror,
@@ -316,6 +379,7 @@ impl FollowedPartition {
             {
                 let header = *batch.header();
                 bytes += header.size_bytes();
+                // Only the last batch of a turn asks for an acknowledgement, which covers the bytes of all.
                 let is_last = bytes >= TURN_BYTES || batches.peek().is_none();
                 let target = is_last.then(|| (led.clone() as Rc<dyn AckTarget>, bytes));
                 shard
@@ -327,12 +391,13 @@ impl FollowedPartition {
                         target,
                     )
                     .map_err(CopyError::local)?;
-                led.unacknowledged
-                    .set(led.unacknowledged.get() + if is_last { bytes } else { 0 });
+                led.unacknowledged_bytes
+                    .set(led.unacknowledged_bytes.get() + if is_last { bytes } else { 0 });
                 let mut state = led.state.borrow_mut();
                 mirror.counts.borrow_mut().foreign_records +=
                     state.writers.note_fetched(&header, now);
-                (state.last, end) = (Some(header), header.last_offset().plus(1));
+                state.last_staged = Some(header);
+                end = header.last_offset().plus(1);
             }
             if batches.peek().is_none() {
                 return Ok(Some(end));
@@ -342,7 +407,7 @@ impl FollowedPartition {
     }
 
     /// Deletes the records that the source has deleted.
-    fn trim(&self, mirror: &Rc<Mirror>, source_start: Offset) {
+    fn follow_log_start(&self, mirror: &Rc<Mirror>, source_start: Offset) {
         let (partition, now) = (&self.led.partition, mirror.shard().clock.now());
         let before = source_start.min(partition.driver().high_watermark());
         let is_due = self
@@ -354,7 +419,7 @@ impl FollowedPartition {
         if before > partition.driver().earliest_offset() && is_due && !self.keeps_history(mirror) {
             self.led.state.borrow_mut().trimmed_at = Some(now);
             let (archiver, partition) = (mirror.context.archiver.clone(), partition.clone());
-            // A failure is repeated with a later response.
+            // After a failure, a later response starts the deletion again.
             tasks::spawn(async move {
                 delete_before(&archiver, &partition, before).await.ok();
             });

@@ -15,13 +15,16 @@ use klamm_source::Source;
 pub(super) use self::reverting::translate;
 use super::Mirror;
 use super::leading::{CopyError, ExportProgress, LedPartition};
-use super::reading::{Reader, Side};
+use super::reading::{Isolation, Reader, Side};
 
 /// How often to look for new records.
-const PAUSE: Duration = Duration::from_millis(10);
-/// The batches that are written in one round trip. The source has to take them within its time for one response.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The most batches in a *run*, which is written in one round trip. The source has to accept them within the
+/// timeout of one response.
 const RUN_BATCHES: usize = 500;
 
+/// Whether the partition should be exported. A revert has to wait until its fence is lifted, which would refuse the
+/// records.
 pub(super) fn is_wanted(led: &LedPartition) -> bool {
     led.is_leading()
         && led.partition.link().is_some_and(|link| match link.phase {
@@ -34,45 +37,45 @@ pub(super) fn is_wanted(led: &LedPartition) -> bool {
 
 /// Exports until the command has ended, or something fails.
 pub(super) async fn run(mirror: Rc<Mirror>, source: Rc<Source>, led: Rc<LedPartition>) {
-    let exported = match led.partition.link() {
-        Some(link) if link.phase == MirrorPhase::Saving => {
-            Export {
-                mirror: &mirror,
-                source: &source,
-                led: &led,
-                link: &link,
-            }
-            .save()
-            .await
-        }
-        Some(link) => {
-            Export {
-                mirror: &mirror,
-                source: &source,
-                led: &led,
-                link: &link,
-            }
-            .copy_back()
-            .await
-        }
-        None => Ok(()),
+    let Some(link) = led.partition.link() else {
+        return led.release(&mirror, None);
     };
-    led.release(&mirror, exported.err());
+    let export = Export {
+        mirror: &mirror,
+        source: &source,
+        led: &led,
+        link: &link,
+    };
+    let result = match link.phase {
+        MirrorPhase::Saving => export.save().await,
+        _ => export.copy_back().await,
+    };
+    led.release(&mirror, result.err());
 }
 
+/// One attempt to export a partition.
 struct Export<'a> {
     mirror: &'a Mirror,
     source: &'a Source,
     led: &'a LedPartition,
-    /// The link at the beginning.
+    /// The topic's link when the attempt began.
     link: &'a MirrorLink,
 }
 
-fn committed<'a>(mirror: &'a Mirror, led: &'a LedPartition, offsets: Range<Offset>) -> Reader<'a> {
-    Reader::new(Side::Here(&mirror.context, &led.partition), offsets, true)
+fn committed_reader<'a>(
+    mirror: &'a Mirror,
+    led: &'a LedPartition,
+    offsets: Range<Offset>,
+) -> Reader<'a> {
+    Reader::new(
+        Side::Here(&mirror.context, &led.partition),
+        offsets,
+        Isolation::ReadCommitted,
+    )
 }
 
 impl Export<'_> {
+    /// Whether the command that this export belongs to is still running.
     fn is_current(&self) -> bool {
         is_wanted(self.led)
             && self
@@ -98,9 +101,11 @@ impl Export<'_> {
         self.set_exported(end);
     }
 
-    /// Passes the committed batches from `from` on to `export`, as long as the command lasts. The first comes
-    /// alone, so that the source says why it refuses it.
-    async fn follow(
+    /// Passes runs of committed batches to `export`, from `from` on, for as long as the command lasts.
+    ///
+    /// The first run has a single batch. The source answers only the last batch of a run, so this is how a retry
+    /// learns why a batch is refused.
+    async fn export_from(
         &self,
         mut from: Offset,
         mut export: impl AsyncFnMut(Vec<RecordBatch>) -> Result<(), CopyError>,
@@ -108,7 +113,7 @@ impl Export<'_> {
         let mut count = 1;
         while self.is_current() {
             let end = self.led.partition.driver().last_stable_offset().max(from);
-            let mut reader = committed(self.mirror, self.led, from..end);
+            let mut reader = committed_reader(self.mirror, self.led, from..end);
             loop {
                 let run = reader.next_run(count).await.map_err(CopyError::local)?;
                 let Some(next) = run.last().map(RecordBatch::next_offset) else {
@@ -122,13 +127,14 @@ impl Export<'_> {
                 from = next;
                 count = RUN_BATCHES;
             }
-            // The log ends with markers or aborted records. The source would be shorter, and so have diverged.
+            // The log ends with markers or aborted records, which are not exported. The source's log would stay
+            // shorter, and the mirror would count as diverged.
             if from < end && self.keeps_offsets() {
                 return Err(reverting::needs_translation(from));
             }
             self.note_progress(end);
             from = end;
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }

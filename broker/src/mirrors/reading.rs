@@ -15,7 +15,7 @@ use klamm_source::{PartitionKey, Source, SourceError};
 use super::Context;
 
 /// The size of one read.
-const BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 
 /// Reads the first batches of `offsets` from the log: at least one.
 pub(super) async fn from_disk(
@@ -28,10 +28,10 @@ pub(super) async fn from_disk(
         .read_log(partition, offsets, bytes)
         .await
         .map_err(|error| error.to_string())?;
-    parsed(read.ok_or("the partition is closed")?.records)
+    parse_batches(read.ok_or("the partition is closed")?.records)
 }
 
-fn parsed(mut bytes: Bytes) -> Result<Vec<RecordBatch>, String> {
+fn parse_batches(mut bytes: Bytes) -> Result<Vec<RecordBatch>, String> {
     let batches =
         std::iter::from_fn(|| (!bytes.is_empty()).then(|| RecordBatch::parse(&mut bytes)));
     batches
@@ -48,7 +48,7 @@ pub(super) async fn first_record_at_source(
     offsets: Range<Offset>,
 ) -> Result<Option<Offset>, String> {
     let start = offsets.start;
-    let first = Reader::new(Side::Source(source, key), offsets, true)
+    let first = Reader::new(Side::Source(source, key), offsets, Isolation::ReadCommitted)
         .peek()
         .await?;
     Ok(first.map(|first| first.max(start)))
@@ -61,6 +61,20 @@ pub(super) enum Side<'a> {
     Source(&'a Source, &'a PartitionKey),
 }
 
+/// Whether a [`Reader`] leaves out markers and aborted batches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Isolation {
+    ReadCommitted,
+    ReadUncommitted,
+}
+
+/// The result of one read, before it is filtered.
+struct RawRead {
+    batches: Vec<RecordBatch>,
+    /// The producer id and the first offset of each aborted transaction.
+    aborted: Vec<(i64, i64)>,
+}
+
 /// Reads the batches that have records.
 pub(super) struct Reader<'a> {
     side: Side<'a>,
@@ -68,34 +82,43 @@ pub(super) struct Reader<'a> {
     offsets: Range<Offset>,
     /// Whether markers and aborted batches are left out.
     is_committed: bool,
-    read: VecDeque<RecordBatch>,
+    buffered: VecDeque<RecordBatch>,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(side: Side<'a>, offsets: Range<Offset>, is_committed: bool) -> Self {
+    pub(super) fn new(side: Side<'a>, offsets: Range<Offset>, isolation: Isolation) -> Self {
         Self {
             side,
             offsets,
-            is_committed,
-            read: VecDeque::new(),
+            is_committed: isolation == Isolation::ReadCommitted,
+            buffered: VecDeque::new(),
         }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<RecordBatch>, String> {
         self.peek().await?;
-        Ok(self.read.pop_front())
+        Ok(self.buffered.pop_front())
     }
 
-    /// The next batches that one read has found, up to `count`. None are left if there are none.
+    /// Up to `count` batches, from at most one read. The result is empty only at the end.
     pub(super) async fn next_run(&mut self, count: usize) -> Result<Vec<RecordBatch>, String> {
         self.peek().await?;
-        Ok(self.read.drain(..count.min(self.read.len())).collect())
+        Ok(self
+            .buffered
+            .drain(..count.min(self.buffered.len()))
+            .collect())
     }
 
     /// The first offset of the next batch.
     async fn peek(&mut self) -> Result<Option<Offset>, String> {
-        while self.read.is_empty() && !self.offsets.is_empty() {
-            let (mut batches, aborted) = self.fetch().await?;
+        while self.buffered.is_empty() && !self.offsets.is_empty() {
+            let RawRead {
+                mut batches,
+                aborted,
+            } = match self.side {
+                Side::Here(context, partition) => self.read_here(context, partition).await?,
+                Side::Source(source, key) => self.read_at_source(source, key).await?,
+            };
             let next = batches
                 .last()
                 .map(RecordBatch::next_offset)
@@ -111,17 +134,18 @@ impl<'a> Reader<'a> {
             } else {
                 batches
             };
-            self.read.extend(
+            self.buffered.extend(
                 batches
                     .into_iter()
                     .filter(|batch| batch.header().record_count() > 0),
             );
             tokio::task::yield_now().await;
         }
-        Ok(self.read.front().map(RecordBatch::base_offset))
+        Ok(self.buffered.front().map(RecordBatch::base_offset))
     }
 
-    /// The next batches of two readers that begin at the same offset; one may have none there.
+    /// Advances two readers together, and returns their batches at the next base offset. One of them may have none
+    /// there.
     pub(super) async fn next_pair(
         &mut self,
         other: &mut Self,
@@ -133,37 +157,44 @@ impl<'a> Reader<'a> {
         Ok(first.map(|first| {
             [self, other].map(|reader| {
                 reader
-                    .read
+                    .buffered
                     .pop_front_if(|batch| batch.base_offset() == first)
             })
         }))
     }
 
-    /// Also returns the producer and the first offset of each aborted transaction.
-    async fn fetch(&self) -> Result<(Vec<RecordBatch>, Vec<(i64, i64)>), String> {
-        let (context, partition) = match self.side {
-            Side::Here(context, partition) => (context, partition),
-            Side::Source(source, key) => {
-                let read = source
-                    .read(key, self.offsets.start, BYTES as i32, self.is_committed)
-                    .await
-                    .map_err(|error| error.to_string())?;
-                return match read.parsed.damage {
-                    Some(damage) if read.parsed.batches.is_empty() => {
-                        Err(format!("the source sends impossible data: {damage}"))
-                    }
-                    None if read.parsed.batches.is_empty() => {
-                        Err(SourceError::NoRecords(self.offsets.start).to_string())
-                    }
-                    _ => Ok((read.parsed.batches, read.aborted)),
-                };
-            }
-        };
+    async fn read_at_source(&self, source: &Source, key: &PartitionKey) -> Result<RawRead, String> {
+        let fetched = source
+            .read(
+                key,
+                self.offsets.start,
+                READ_BYTES as i32,
+                self.is_committed,
+            )
+            .await
+            .map_err(|error| error.to_string())?;
+        if fetched.parsed.batches.is_empty() {
+            return Err(match fetched.parsed.damage {
+                Some(damage) => format!("the source sends impossible data: {damage}"),
+                None => SourceError::NoRecords(self.offsets.start).to_string(),
+            });
+        }
+        Ok(RawRead {
+            batches: fetched.parsed.batches,
+            aborted: fetched.aborted,
+        })
+    }
+
+    async fn read_here(
+        &self,
+        context: &Context,
+        partition: &Rc<Partition>,
+    ) -> Result<RawRead, String> {
         let from = partition.driver().after_gap(self.offsets.start);
         let (batches, mut aborted) = if from < partition.driver().log_start_offset() {
             let wanted = ArchiveFetch {
                 from,
-                bytes_max: BYTES,
+                bytes_max: READ_BYTES,
                 read_committed: self.is_committed,
                 wants_records: false,
             };
@@ -174,11 +205,11 @@ impl<'a> Reader<'a> {
             let read = read.ok_or_else(|| {
                 format!("offset {from} is deleted, or the archive does not answer")
             })?;
-            (parsed(read.records.records)?, read.aborted)
+            (parse_batches(read.records.records)?, read.aborted)
         } else {
             let end = partition.driver().log_end_offset();
             (
-                from_disk(&context.shard, partition, from..end, BYTES).await?,
+                from_disk(&context.shard, partition, from..end, READ_BYTES).await?,
                 Vec::new(),
             )
         };
@@ -189,12 +220,10 @@ impl<'a> Reader<'a> {
                 .aborted_transactions(from, last.next_offset());
             aborted.extend(here.map_err(|error| error.to_string())?);
         }
-        Ok((
-            batches,
-            aborted
-                .iter()
-                .map(|one| (one.producer_id.0, one.first_offset.get()))
-                .collect(),
-        ))
+        let aborted = aborted
+            .iter()
+            .map(|transaction| (transaction.producer_id.0, transaction.first_offset.get()))
+            .collect();
+        Ok(RawRead { batches, aborted })
     }
 }

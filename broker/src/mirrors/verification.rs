@@ -1,5 +1,6 @@
 //! Compares the partitions that this broker leads with those of their source.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use klamm_admin_api::job::PartitionResult;
@@ -7,11 +8,12 @@ use klamm_admin_api::mirror::MirrorVerification;
 use klamm_admin_api::to_json;
 use klamm_archive::job::{self, JobStartError};
 use klamm_mirror::comparison::Comparison;
+use klamm_model::Offset;
 use klamm_source::{Landmark, Source};
 use serde_json::Value;
 
 use super::leading::LedPartition;
-use super::reading::{Reader, Side, first_record_at_source};
+use super::reading::{Isolation, Reader, Side, first_record_at_source};
 use super::{Mirror, Mirrors};
 
 /// Starts to compare a topic. The job's report has a result for each partition that is led here.
@@ -60,7 +62,7 @@ async fn compare(
     let promoted = partition
         .link()
         .and_then(|link| link.partition(partition.id().partition).copied())
-        .and_then(|one| one.end);
+        .and_then(|linked| linked.end);
     let is_mirror = partition.link().is_some_and(|link| link.phase.is_mirror());
     // Compaction removes aborted records, so only committed ones can be compared. They end at the first open
     // transaction.
@@ -70,31 +72,18 @@ async fn compare(
         false => partition.driver().high_watermark(),
     };
     let own_end = end_here();
-    let look_up = async |landmark| {
-        source
-            .offset(&led.key, landmark)
-            .await
-            .map_err(|error| format!("not compared: {error}"))
-    };
     if led.index() == 0 {
         check_partition_count(mirror, &source, led.topic()).await?;
     }
-    let source_start = look_up(Landmark::Start).await?;
-    let stable_end = look_up(Landmark::StableEnd).await?;
-    let mut source_end = if is_compacted {
-        stable_end
+    let isolation = if is_compacted {
+        Isolation::ReadCommitted
     } else {
-        look_up(Landmark::End).await?
+        Isolation::ReadUncommitted
     };
-    let unread = |reason| format!("not compared to the end: {reason}");
-    if let Some(promoted) =
-        promoted.filter(|promoted| !is_mirror && (source_start..source_end).contains(promoted))
-    {
-        let late = first_record_at_source(&source, &led.key, promoted..stable_end).await;
-        if late.map_err(unread)?.is_none() {
-            source_end = promoted;
-        }
-    }
+    let Range {
+        start: source_start,
+        end: source_end,
+    } = source_offsets(&source, led, isolation, promoted.filter(|_| !is_mirror)).await?;
     // After a switch or a failed revert, the source has some of this cluster's later records, too.
     let shared_end = source_end.min(end_here());
     let end = if is_mirror {
@@ -113,21 +102,16 @@ async fn compare(
         Side::Here(&mirror.context, partition),
         Side::Source(&source, &led.key),
     ];
-    let [mut here, mut there] = sides.map(|side| Reader::new(side, start..end, is_compacted));
+    let [mut here, mut at_source] = sides.map(|side| Reader::new(side, start..end, isolation));
     let mut comparison = Comparison::new(is_compacted);
-    while let Some([ours, theirs]) = here.next_pair(&mut there).await.map_err(unread)? {
+    while let Some([ours, theirs]) = here.next_pair(&mut at_source).await.map_err(read_error)? {
         let compared = comparison.add(ours.as_ref(), theirs.as_ref());
         result.records = comparison.records;
         compared?;
     }
     // Newer records may have replaced keys on one side.
-    for (side, own_end) in sides.into_iter().zip([own_end, source_end]) {
-        let mut later = Reader::new(side, end..own_end, false);
-        while comparison.difference().is_some()
-            && let Some(batch) = later.next().await.map_err(unread)?
-        {
-            comparison.replace_keys(&batch)?;
-        }
+    for (side, side_end) in sides.into_iter().zip([own_end, source_end]) {
+        replace_keys(&mut comparison, side, end..side_end).await?;
     }
     let late = Some(source_end.since(end)).filter(|late| *late > 0 && !is_mirror);
     comparison
@@ -136,7 +120,56 @@ async fn compare(
         .map_or(Ok(()), Err)
 }
 
-/// No leader here compares a partition that only the source has.
+/// The offsets that the source has. Those after a promotion are left out if they hold only markers and aborted records.
+async fn source_offsets(
+    source: &Source,
+    led: &LedPartition,
+    isolation: Isolation,
+    promoted: Option<Offset>,
+) -> Result<Range<Offset>, String> {
+    let look_up = async |landmark| {
+        source
+            .offset(&led.key, landmark)
+            .await
+            .map_err(|error| format!("not compared: {error}"))
+    };
+    let start = look_up(Landmark::Start).await?;
+    let stable_end = look_up(Landmark::StableEnd).await?;
+    let end = match isolation {
+        Isolation::ReadCommitted => stable_end,
+        Isolation::ReadUncommitted => look_up(Landmark::End).await?,
+    };
+    if let Some(promoted) = promoted
+        && (start..end).contains(&promoted)
+    {
+        let late_record = first_record_at_source(source, &led.key, promoted..stable_end).await;
+        if late_record.map_err(read_error)?.is_none() {
+            return Ok(start..promoted);
+        }
+    }
+    Ok(start..end)
+}
+
+/// Reads on beyond the compared offsets, until every record that only one side has is replaced by a newer one.
+async fn replace_keys(
+    comparison: &mut Comparison,
+    side: Side<'_>,
+    offsets: Range<Offset>,
+) -> Result<(), String> {
+    let mut reader = Reader::new(side, offsets, Isolation::ReadUncommitted);
+    while comparison.difference().is_some()
+        && let Some(batch) = reader.next().await.map_err(read_error)?
+    {
+        comparison.replace_keys(&batch)?;
+    }
+    Ok(())
+}
+
+fn read_error(reason: String) -> String {
+    format!("not compared to the end: {reason}")
+}
+
+/// Fails if the source has additional partitions, which no leader here would compare.
 async fn check_partition_count(
     mirror: &Mirror,
     source: &Source,

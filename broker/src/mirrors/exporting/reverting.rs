@@ -1,6 +1,9 @@
-//! Writes the records since a promotion to the source.
+//! A leader's part of a revert: writes the records since the promotion to the source, as an ordinary producer.
 //!
-//! Like following, this keeps no record of its progress: each attempt finds out what the source has.
+//! A producer cannot choose offsets. The records keep theirs only if they have no gaps or transactions, and if
+//! nobody else writes to the source. With `--translate`, they get new offsets.
+//!
+//! No progress is stored: each attempt finds out which records the source has.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,39 +17,52 @@ use klamm_model::{LeaderEpoch, Offset, RecordBatch};
 use klamm_protocol::ErrorCode;
 use klamm_source::Landmark;
 
-use super::{Export, committed};
+use super::{Export, committed_reader};
 use crate::mirrors::Mirror;
 use crate::mirrors::leading::{CopyError, LedPartition};
-use crate::mirrors::reading::{Reader, Side};
+use crate::mirrors::reading::{Isolation, Reader, Side};
 
 /// How long a request of an earlier attempt, or of the previous leader, may still arrive at the source.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
-/// How often the end of the source may move before that is no longer taken for such a request.
+/// How often the source's end may move before the cause counts as another producer.
 const SETTLING_ATTEMPTS: u32 = 5;
+/// How often a refusal that looks like the fence is retried.
+const FENCE_RETRIES_MAX: u32 = 5;
 /// More producer ids than a cluster ever assigns. It counts them from a random number of 51 bits.
 const OWN_PRODUCERS_MAX: i64 = 1 << 32;
 
 impl Export<'_> {
     pub(super) async fn copy_back(&self) -> Result<(), CopyError> {
-        let promoted = promoted_at(self.led).ok_or_else(|| {
+        let promotion_offset = promoted_at(self.led).ok_or_else(|| {
             CopyError::Fatal("the partition was added after the promotion".to_owned())
         })?;
+
+        // 1. Wait until the source's log stops growing. A batch of an earlier attempt may still be on its way, and
+        //    would be written twice.
         let mut source_end = self.settled_end().await?;
         if self.led.partition.driver().is_high_watermark_behind() {
             return Err(CopyError::local("the end of the mirror is not known yet"));
         }
-        if source_end < promoted {
+        if source_end < promotion_offset {
             return Err(CopyError::Fatal(format!(
-                "the source ends at offset {source_end}, before the promotion at {promoted}: use `unfence` \
+                "the source ends at offset {source_end}, before the promotion at {promotion_offset}: use `unfence` \
                 and `resync`"
             )));
         }
+
+        // 2. Find the first record that the source lacks. Everything that it has got since the promotion must be
+        //    from an earlier attempt.
         let from = match self.link.translates {
-            true => self.first_untranslated(promoted..source_end).await?,
-            false => self.first_missing(promoted..source_end).await?,
+            true => {
+                self.first_untranslated(promotion_offset..source_end)
+                    .await?
+            }
+            false => self.first_missing(promotion_offset..source_end).await?,
         };
         self.set_exported(from);
-        self.follow(from, async |run| {
+
+        // 3. Write the rest. Each response has to show the expected offset, which reveals any other producer.
+        self.export_from(from, async |run| {
             source_end = self.produce(run, source_end).await?;
             Ok(())
         })
@@ -63,7 +79,7 @@ impl Export<'_> {
                 return Ok(before);
             }
         }
-        // Waiting for such a producer would leave both sides open without a limit.
+        // Another producer keeps writing. Waiting for it would leave both sides writable without limit.
         Err(CopyError::ForeignWrites)
     }
 
@@ -86,22 +102,27 @@ impl Export<'_> {
         if added.is_empty() {
             return Ok(added.end);
         }
-        let theirs = Reader::new(Side::Source(self.source, key), last..added.end, false)
-            .next()
-            .await;
+        let theirs = Reader::new(
+            Side::Source(self.source, key),
+            last..added.end,
+            Isolation::ReadUncommitted,
+        )
+        .next()
+        .await;
         let theirs = theirs.map_err(CopyError::local)?;
-        let ours = committed(self.mirror, self.led, last..own_end)
+        let ours = committed_reader(self.mirror, self.led, last..own_end)
             .next()
             .await
             .map_err(CopyError::local)?;
-        // Following compares in the same way. A translated batch has the same records, but would stop it.
+        // The mirror makes the same comparison when it follows again. Equal records are not enough: a translated
+        // batch would stop it as diverged.
         if ours
             .zip(theirs)
             .is_some_and(|(ours, theirs)| is_same_batch(ours.header(), theirs.header(), false))
         {
             return Ok(added.end);
         }
-        // Fails if the records are somebody else's.
+        // The revert fails either way. This call finds out whether another producer is the cause.
         self.first_untranslated(added.clone()).await?;
         Err(CopyError::Fatal(format!(
             "the source has markers or translated records from offset {} on: use --translate",
@@ -123,15 +144,15 @@ impl Export<'_> {
             return Err(CopyError::ForeignWrites);
         }
         let own_end = partition.driver().last_stable_offset();
-        let mut here = committed(self.mirror, self.led, from..own_end);
-        let mut there = Reader::new(
+        let mut here = committed_reader(self.mirror, self.led, from..own_end);
+        let mut at_source = Reader::new(
             Side::Source(self.source, key),
             added.start.max(source_start)..added.end,
-            true,
+            Isolation::ReadCommitted,
         );
         let mut translation = Translation::default();
         let mut next = here.next().await.map_err(CopyError::local)?;
-        while let Some(theirs) = there.next().await.map_err(CopyError::local)? {
+        while let Some(theirs) = at_source.next().await.map_err(CopyError::local)? {
             match next.take_if(|ours| have_same_records(ours, &theirs)) {
                 Some(ours) => {
                     translation.add(
@@ -144,8 +165,8 @@ impl Export<'_> {
                     from = ours.next_offset();
                     next = here.next().await.map_err(CopyError::local)?;
                 }
-                // An earlier attempt may have written it, before one side removed records.
-                None if may_lack_records && self.may_be_own(&theirs) => {}
+                // An earlier attempt may have written this batch, before one side removed records.
+                None if may_lack_records && self.is_from_earlier_attempt(&theirs) => {}
                 None => return Err(CopyError::ForeignWrites),
             }
         }
@@ -153,9 +174,9 @@ impl Export<'_> {
         Ok(from)
     }
 
-    /// Whether a batch at the source can only be from an earlier attempt. Taking somebody else's for one would
-    /// overwrite newer values there, and move groups past unread records.
-    fn may_be_own(&self, batch: &RecordBatch) -> bool {
+    /// Whether a batch at the source can only be from an earlier attempt. Mistaking another producer's batch for
+    /// one would overwrite newer values there, and move groups past unread records.
+    fn is_from_earlier_attempt(&self, batch: &RecordBatch) -> bool {
         let was_always_fenced = self.link.fence != Fence::None && !self.link.is_forced;
         let producer = batch.header().producer_id().0;
         let next_producer = self.mirror.shard().image().next_producer_id().0;
@@ -166,27 +187,7 @@ impl Export<'_> {
 
     /// Writes batches to the source, whose log ends at `start`. Returns its new end.
     async fn produce(&self, run: Vec<RecordBatch>, start: Offset) -> Result<Offset, CopyError> {
-        let mut last = start..start;
-        for batch in &run {
-            let header = batch.header();
-            last = last.end..last.end.plus(header.record_count().into());
-            if self.link.translates {
-                // If the write fails, the next attempt builds the translation again.
-                let anchor = Anchor {
-                    here: batch.base_offset(),
-                    at_source: last.start,
-                };
-                self.led
-                    .state
-                    .borrow_mut()
-                    .translation
-                    .add(anchor, header.record_count());
-            } else if header.is_transactional()
-                || (batch.base_offset()..batch.next_offset()) != last
-            {
-                return Err(needs_translation(last.start));
-            }
-        }
+        let last = self.assign_source_offsets(&run, start)?;
         let run = if self.link.translates {
             self.reencode(run, OffsetHeader::Omit).await?
         } else {
@@ -217,12 +218,43 @@ impl Export<'_> {
         }
     }
 
-    /// The source's leader learns a moment later that the fence is gone.
+    /// Works out the offsets that a run gets at the source, and returns those of its last batch. With
+    /// `--translate`, they are added to the translation. Otherwise they have to equal the offsets here.
+    fn assign_source_offsets(
+        &self,
+        run: &[RecordBatch],
+        start: Offset,
+    ) -> Result<Range<Offset>, CopyError> {
+        let mut last = start..start;
+        for batch in run {
+            let header = batch.header();
+            last = last.end..last.end.plus(header.record_count().into());
+            if self.link.translates {
+                // If the write fails, the next attempt builds the translation again.
+                let anchor = Anchor {
+                    here: batch.base_offset(),
+                    at_source: last.start,
+                };
+                self.led
+                    .state
+                    .borrow_mut()
+                    .translation
+                    .add(anchor, header.record_count());
+            } else if header.is_transactional()
+                || (batch.base_offset()..batch.next_offset()) != last
+            {
+                return Err(needs_translation(last.start));
+            }
+        }
+        Ok(last)
+    }
+
+    /// Whether a refusal may come from the lifted fence, which the source's leader can still apply for a moment.
     fn may_be_fence(&self, code: Option<ErrorCode>) -> bool {
         matches!(
             code,
             Some(ErrorCode::MessageTooLarge | ErrorCode::TopicAuthorizationFailed)
-        ) && self.led.state.borrow().failures < 5
+        ) && self.led.state.borrow().failures < FENCE_RETRIES_MAX
     }
 }
 
@@ -245,7 +277,7 @@ pub(in crate::mirrors) async fn translate(
     led: &LedPartition,
     offsets: &[i64],
 ) -> Result<Vec<i64>, String> {
-    let promoted = promoted_at(led).ok_or("the partition is not promoted")?;
+    let promotion_offset = promoted_at(led).ok_or("the partition is not promoted")?;
     let end = led.partition.driver().last_stable_offset();
     // A leader that was elected a moment ago has no translation yet.
     if led.exported().is_none_or(|exported| exported < end) {
@@ -259,7 +291,7 @@ pub(in crate::mirrors) async fn translate(
             Some(anchor) => {
                 anchor.at_source.get() + count_committed(mirror, led, anchor.here..offset).await?
             }
-            None => offset.min(promoted).get(),
+            None => offset.min(promotion_offset).get(),
         });
     }
     Ok(translated)
@@ -278,7 +310,7 @@ async fn count_committed(
     } else {
         offsets.end.max(start.plus(1))
     };
-    let mut reader = committed(mirror, led, start..end);
+    let mut reader = committed_reader(mirror, led, start..end);
     let mut count = 0;
     while let Some(batch) = reader.next().await? {
         count += match batch.next_offset() <= offsets.end {

@@ -1,4 +1,5 @@
-//! Saves the records that the source lacks in another topic, before `resync` deletes theirs.
+//! A leader's part of a `resync`: saves the records that the source lacks in `TOPIC.unmirrored`, before the topic
+//! is deleted.
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;
@@ -11,7 +12,7 @@ use super::Export;
 use crate::appending::append;
 use crate::controller::requests::create_topic;
 use crate::mirrors::leading::CopyError;
-use crate::mirrors::reading::{Reader, Side};
+use crate::mirrors::reading::{Isolation, Reader, Side};
 
 impl Export<'_> {
     /// Saves the committed records from the first one on that the source does not have.
@@ -21,7 +22,7 @@ impl Export<'_> {
             None => self.common_end().await?,
         };
         self.note_progress(from);
-        self.follow(from, async |run| {
+        self.export_from(from, async |run| {
             for batch in self.reencode(run, OffsetHeader::Add).await? {
                 let appended = append(
                     self.mirror.shard(),
@@ -41,14 +42,7 @@ impl Export<'_> {
     /// The end of the last batch that both sides have, before any on which they disagree.
     async fn common_end(&self) -> Result<Offset, CopyError> {
         let (key, partition) = (&self.led.key, &self.led.partition);
-        let metadata = self
-            .source
-            .metadata(Some(std::slice::from_ref(&key.0)))
-            .await?;
-        if let Some(Ok(topic)) = metadata.topics.get(&key.0)
-            && usize::try_from(key.1).is_ok_and(|index| index >= topic.leaders.len())
-        {
-            // The source lacks the whole partition.
+        if self.is_missing_at_source().await? {
             return Ok(partition.driver().earliest_offset());
         }
         let (start, end) = (
@@ -71,12 +65,20 @@ impl Export<'_> {
         let mut here = Reader::new(
             Side::Here(&self.mirror.context, partition),
             offsets.clone(),
-            false,
+            Isolation::ReadUncommitted,
         );
-        let mut there = Reader::new(Side::Source(self.source, key), offsets, false);
-        // Records before the source's start count as its old ones only if later ones agree.
+        let mut at_source = Reader::new(
+            Side::Source(self.source, key),
+            offsets,
+            Isolation::ReadUncommitted,
+        );
+        // Records before the source's log start cannot be compared. They count as shared only if later ones agree.
         let mut common = earliest;
-        while let Some(pair) = here.next_pair(&mut there).await.map_err(CopyError::local)? {
+        while let Some(pair) = here
+            .next_pair(&mut at_source)
+            .await
+            .map_err(CopyError::local)?
+        {
             match pair {
                 [Some(ours), Some(theirs)]
                     if is_same_batch(ours.header(), theirs.header(), is_compacted) =>
@@ -90,7 +92,17 @@ impl Export<'_> {
         Ok(common)
     }
 
-    /// The partition that takes the saved records.
+    /// Whether the source's topic has too few partitions to contain this one.
+    async fn is_missing_at_source(&self) -> Result<bool, CopyError> {
+        let name = self.led.topic();
+        let metadata = self.source.metadata(Some(&[name.to_owned()])).await?;
+        let Some(Ok(topic)) = metadata.topics.get(name) else {
+            return Ok(false);
+        };
+        Ok(usize::try_from(self.led.index()).is_ok_and(|index| index >= topic.leaders.len()))
+    }
+
+    /// The partition that takes the saved records. Its topic is created on first use.
     async fn unmirrored_partition(&self) -> Result<Group, CopyError> {
         let (shard, name) = (
             self.mirror.shard(),

@@ -22,18 +22,34 @@ use super::{Mirror, Mirrors};
 
 const LANES: usize = 8;
 /// How long a producer waits for the next phase, or for a leader at the source. Then it has to retry.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PRODUCER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The pause before a batch is sent again.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The size of a request, unless it has only one batch.
-const WAVE_BYTES: usize = 8 << 20;
+const REQUEST_BYTES: usize = 8 << 20;
 
-/// The source's response, or an error and its message for the producer.
-pub(crate) type ForwardResult = Result<AppendedBatch, (ErrorCode, String)>;
+/// The result of forwarding one batch.
+pub(crate) type ForwardResult = Result<AppendedBatch, ForwardError>;
+
+/// The error that a producer gets for its batch.
+pub(crate) struct ForwardError {
+    pub(crate) code: ErrorCode,
+    pub(crate) message: String,
+}
+
+impl From<StageError> for ForwardError {
+    fn from(error: StageError) -> Self {
+        Self {
+            code: errors::of_stage(&error),
+            message: error.to_string(),
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Lanes([Lane; LANES]);
 
+/// A queue of batches, which one task sends in order.
 #[derive(Default)]
 struct Lane {
     queue: RefCell<VecDeque<ForwardedBatch>>,
@@ -49,8 +65,11 @@ struct ForwardedBatch {
 }
 
 /// Clients retry this error without looking for another leader.
-fn retriable(reason: impl ToString) -> (ErrorCode, String) {
-    (ErrorCode::NotEnoughReplicas, reason.to_string())
+fn retriable(reason: impl ToString) -> ForwardError {
+    ForwardError {
+        code: ErrorCode::NotEnoughReplicas,
+        message: reason.to_string(),
+    }
 }
 
 impl Mirrors {
@@ -68,17 +87,17 @@ impl Mirrors {
             })
     }
 
-    /// Waits until that is decided, or the producer has waited long enough.
+    /// Waits while [`must_hold_writes`](Self::must_hold_writes) is true, but at most [`PRODUCER_WAIT_MAX`].
     pub(crate) async fn wait_while_holding_writes(&self, partition: &Partition) {
         let waiting = async {
             while self.must_hold_writes(partition) {
-                // Nothing reports a lost leadership here.
-                tokio::time::timeout(RETRY * 2, self.context.changed.notified())
+                // Poll as well, because losing the leadership sends no notification.
+                tokio::time::timeout(RETRY_PAUSE * 2, self.context.changed.notified())
                     .await
                     .ok();
             }
         };
-        tokio::time::timeout(PATIENCE, waiting).await.ok();
+        tokio::time::timeout(PRODUCER_WAIT_MAX, waiting).await.ok();
     }
 
     /// Sends a valid batch from the connection with this number to the source. `respond` is called once.
@@ -89,7 +108,7 @@ impl Mirrors {
         connection: u64,
         respond: impl FnOnce(ForwardResult) + 'static,
     ) {
-        let (mirror, led) = match self.forwarder(partition, &batch) {
+        let (mirror, led) = match self.check_forwarding(partition, &batch) {
             Ok(found) => found,
             Err(refusal) => return respond(Err(refusal)),
         };
@@ -97,26 +116,28 @@ impl Mirrors {
         if batch.header().timestamp_type() == TimestampType::LogAppendTime {
             batch.stamp_create_time();
         }
+        // A promotion sets its fence only when this count is back at zero.
         led.state.borrow_mut().writers.forwarding += 1;
-        let (now, number) = (mirror.shard().clock.now(), connection as usize % LANES);
-        let lane = &mirror.lanes.0[number];
+        let (now, lane_index) = (mirror.shard().clock.now(), connection as usize % LANES);
+        let lane = &mirror.lanes.0[lane_index];
         lane.queue.borrow_mut().push_back(ForwardedBatch {
             led,
             batch,
-            deadline: now + PATIENCE,
+            deadline: now + PRODUCER_WAIT_MAX,
             retry_at: now,
             respond: Box::new(respond),
         });
         if !lane.is_running.replace(true) {
-            tasks::spawn(run(mirror.clone(), number));
+            tasks::spawn(run(mirror.clone(), lane_index));
         }
     }
 
-    fn forwarder(
+    /// Checks that a batch may be forwarded, and returns its mirror and partition.
+    fn check_forwarding(
         &self,
         partition: &Partition,
         batch: &RecordBatch,
-    ) -> Result<(Rc<Mirror>, Rc<LedPartition>), (ErrorCode, String)> {
+    ) -> Result<(Rc<Mirror>, Rc<LedPartition>), ForwardError> {
         let found = self
             .of(partition)
             .and_then(|mirror| Some((mirror.leading.get(partition)?, partition.link()?, mirror)));
@@ -126,7 +147,7 @@ impl Mirrors {
             } else {
                 StageError::NotLeader
             };
-            return Err((errors::of_stage(&error), error.to_string()));
+            return Err(error.into());
         };
         let header = batch.header();
         let reason = match link.phase {
@@ -156,66 +177,72 @@ impl Mirrors {
 }
 
 /// Sends the batches of a lane until it is empty.
-async fn run(mirror: Rc<Mirror>, number: usize) {
-    let (lane, clock) = (&mirror.lanes.0[number], mirror.shard().clock);
+async fn run(mirror: Rc<Mirror>, lane_index: usize) {
+    let (lane, clock) = (&mirror.lanes.0[lane_index], mirror.shard().clock);
     while !lane.queue.borrow().is_empty() {
-        let wave = next_wave(&mirror, lane);
+        let sendable = take_sendable(&mirror, lane);
+        if sendable.is_empty() {
+            tokio::time::sleep(RETRY_PAUSE / 10).await;
+            continue;
+        }
         let source = match mirror.source() {
-            _ if wave.is_empty() => {
-                tokio::time::sleep(RETRY / 10).await;
-                continue;
-            }
             Ok(source) => source,
             Err(reason) => {
-                wave.into_iter()
-                    .for_each(|one| one.finish(&mirror, Err(retriable(&reason))));
+                sendable
+                    .into_iter()
+                    .for_each(|queued| queued.finish(&mirror, Err(retriable(&reason))));
                 continue;
             }
         };
-        let (keys, batches): (Vec<_>, Vec<_>) = wave
+        let (keys, batches): (Vec<_>, Vec<_>) = sendable
             .iter()
-            .map(|one| (one.led.key.clone(), one.batch.to_bytes()))
+            .map(|queued| (queued.led.key.clone(), queued.batch.to_bytes()))
             .unzip();
-        for (mut one, result) in wave.into_iter().zip(source.produce(&keys, &batches).await) {
+        for (mut queued, result) in sendable
+            .into_iter()
+            .zip(source.produce(&keys, &batches).await)
+        {
             match result {
-                Err(error) if one.may_repeat(&error) && clock.now() < one.deadline => {
-                    one.retry_at = clock.now() + RETRY;
-                    lane.queue.borrow_mut().push_front(one);
+                Err(error) if queued.is_safe_to_retry(&error) && clock.now() < queued.deadline => {
+                    queued.retry_at = clock.now() + RETRY_PAUSE;
+                    lane.queue.borrow_mut().push_front(queued);
                 }
-                result => one.finish(&mirror, result.map_err(|error| for_producer(&error))),
+                result => queued.finish(&mirror, result.map_err(|error| producer_error(&error))),
             }
         }
     }
     lane.is_running.set(false);
 }
 
-/// Takes the first batch of each partition, unless it has to wait. Ends those that may no longer be sent.
-fn next_wave(mirror: &Mirror, lane: &Lane) -> Vec<ForwardedBatch> {
-    let (mut wave, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+/// Takes the first batch of each partition, unless it is waiting for a retry. Fails the batches that must not be
+/// sent any more.
+fn take_sendable(mirror: &Mirror, lane: &Lane) -> Vec<ForwardedBatch> {
+    let (mut sendable, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let now = mirror.shard().clock.now();
-    for one in lane.queue.take() {
-        let group = one.led.partition.group();
+    for queued in lane.queue.take() {
+        let group = queued.led.partition.group();
         if seen.contains(&group) {
-            lane.queue.borrow_mut().push_back(one);
-        } else if let Err(refusal) = one.check() {
-            one.finish(mirror, Err(refusal));
-        } else if seen.insert(group) && one.retry_at <= now && bytes < WAVE_BYTES {
-            bytes += one.batch.size_bytes();
-            wave.push(one);
+            lane.queue.borrow_mut().push_back(queued);
+        } else if let Err(refusal) = queued.check_still_allowed() {
+            queued.finish(mirror, Err(refusal));
+        } else if seen.insert(group) && queued.retry_at <= now && bytes < REQUEST_BYTES {
+            bytes += queued.batch.size_bytes();
+            sendable.push(queued);
         } else {
-            lane.queue.borrow_mut().push_back(one);
+            lane.queue.borrow_mut().push_back(queued);
         }
     }
-    wave.sort_by(|one, other| one.led.key.cmp(&other.led.key));
-    wave
+    sendable.sort_by(|left, right| left.led.key.cmp(&right.led.key));
+    sendable
 }
 
 impl ForwardedBatch {
-    fn check(&self) -> Result<(), (ErrorCode, String)> {
+    fn check_still_allowed(&self) -> Result<(), ForwardError> {
         let checked = match self.led.phase() {
             None => Err(StageError::NotLeader),
             Some(phase) if !phase.fetches() => Err(StageError::Mirrored),
-            // The source would accept any first sequence number, and then refuse the earlier batch forever.
+            // A batch must not overtake a failed one of its producer. Kafka lets an unknown producer start at any
+            // sequence number, and would then refuse the earlier batch forever.
             Some(_) => self
                 .led
                 .partition
@@ -225,11 +252,11 @@ impl ForwardedBatch {
                 .check_refused(self.batch.header())
                 .map_err(StageError::Producer),
         };
-        checked.map_err(|error| (errors::of_stage(&error), error.to_string()))
+        checked.map_err(ForwardError::from)
     }
 
-    /// Whether the error may pass, and a second attempt cannot append the batch twice.
-    fn may_repeat(&self, error: &SourceError) -> bool {
+    /// Whether the error is temporary, and a second attempt cannot append the batch twice.
+    fn is_safe_to_retry(&self, error: &SourceError) -> bool {
         match error {
             SourceError::Unreachable(..)
             | SourceError::Refused(ErrorCode::LeaderNotAvailable, _) => true,
@@ -267,8 +294,9 @@ impl ForwardedBatch {
     }
 }
 
-/// Errors about the batch reach its producer. All others are the mirror's, like its login or a fence.
-fn for_producer(error: &SourceError) -> (ErrorCode, String) {
+/// Passes on errors about the batch itself. Others, such as a failed login or a fence, are not the producer's
+/// fault, so it gets a retriable error.
+fn producer_error(error: &SourceError) -> ForwardError {
     let message = format!("the batch was forwarded, and {error}");
     match error.code() {
         Some(
@@ -282,8 +310,11 @@ fn for_producer(error: &SourceError) -> (ErrorCode, String) {
             | ErrorCode::RecordListTooLarge
             | ErrorCode::UnsupportedCompressionType
             | ErrorCode::UnsupportedForMessageFormat),
-        ) => (code, message),
+        ) => ForwardError { code, message },
         // Clients know that a batch may have been written after this error.
-        _ => (ErrorCode::NotEnoughReplicasAfterAppend, message),
+        _ => ForwardError {
+            code: ErrorCode::NotEnoughReplicasAfterAppend,
+            message,
+        },
     }
 }

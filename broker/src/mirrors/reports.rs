@@ -26,19 +26,22 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::leading::{self, LedPartition};
-use super::{Mirror, Mirrors, exporting, groups};
+use super::{Mirror, MirrorError, Mirrors, exporting, groups};
 use crate::controller::requests::await_known;
 
-/// How long a broker may take for what it knows, and for what it has to ask the source.
-const ANSWER_TIME: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+/// How long a broker may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long it may take if it has to read groups from the source, or to change the metadata.
+const SLOW_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the source may take to name its log ends.
-const LOOKUP_TIME: Duration = Duration::from_millis(800);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(800);
 
 impl Mirrors {
     /// Answers another broker's [`Query`].
     pub(crate) async fn answer(&self, query: &[u8]) -> Answer {
         let answering = async {
             let query: Query = serde_json::from_slice(query).map_err(|error| error.to_string())?;
+            // The sender takes an answer as proof that this broker obeys the topics' current phases.
             await_known(&self.context.controller, query.applied, &[]).await;
             if self.context.controller.applied_offset().get() < query.applied {
                 return Err("its metadata is behind".to_owned());
@@ -59,10 +62,11 @@ impl Mirrors {
 
     /// The status of one mirror, or of all.
     pub(crate) async fn status(&self, name: Option<&str>) -> Statuses {
-        let mut all = self.all();
-        all.retain(|mirror| name.is_none_or(|name| mirror.name == name));
+        let mut selected = self.all();
+        selected.retain(|mirror| name.is_none_or(|name| mirror.name == name));
         let reports = join_all(
-            all.iter()
+            selected
+                .iter()
                 .map(|mirror| gather(mirror, &[], ReportKind::Current)),
         )
         .await;
@@ -75,7 +79,7 @@ impl Mirrors {
                 now: shard.clock.wall(),
             },
         );
-        let mirrors = all.iter().zip(&reports).map(|(mirror, reports)| {
+        let mirrors = selected.iter().zip(&reports).map(|(mirror, reports)| {
             StatusInputs {
                 name: &mirror.name,
                 definition: &mirror.compiled().definition,
@@ -111,8 +115,9 @@ pub(super) async fn ask<T: DeserializeOwned>(
     let shard = mirror.shard();
     let asking = async {
         if broker == shard.node_id {
-            // As for another broker, the work goes on if nobody waits for it any more.
-            let (mirror, (sender, answered)) = (mirror.clone(), tokio::sync::oneshot::channel());
+            // The answer gets its own task, as on another broker. A timeout must not cancel a change of the metadata.
+            let mirror = mirror.clone();
+            let (sender, answered) = tokio::sync::oneshot::channel();
             tasks::spawn(
                 async move { drop(sender.send(Box::pin(answer(&mirror, subject)).await)) },
             );
@@ -125,7 +130,7 @@ pub(super) async fn ask<T: DeserializeOwned>(
         };
         match shard
             .peers
-            .ask(broker, &Request::Mirror(encoded(&query)))
+            .ask(broker, &Request::Mirror(encode(&query)))
             .await
         {
             Some(Answer::Document(document)) => Ok(document),
@@ -163,11 +168,11 @@ pub(super) async fn ask_all<T: DeserializeOwned>(
 /// The reports of all brokers on these topics, or on all if there are none.
 pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> Reports {
     let limit = if kind == ReportKind::FreshGroups {
-        ANSWER_TIME.1
+        SLOW_ANSWER_TIMEOUT
     } else {
-        ANSWER_TIME.0
+        ANSWER_TIMEOUT
     };
-    // From before the question, so that a slow answer makes nothing look newer.
+    // The time is read before the question, so that a slow answer cannot make a copy look more recent than it is.
     let (mut reports, now) = (Reports::default(), mirror.shard().clock.wall().millis());
     for (broker, report) in
         ask_all::<BrokerReport>(mirror, &Question::Report(topics.to_vec(), kind), limit).await
@@ -182,7 +187,7 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], kind: ReportK
 
 /// The partitions that are failing or stopped, as far as their leaders answer.
 pub(super) async fn failing_partitions(mirror: &Rc<Mirror>) -> PartitionSet {
-    let answers = ask_all::<PartitionSet>(mirror, &Question::Failing, ANSWER_TIME.0).await;
+    let answers = ask_all::<PartitionSet>(mirror, &Question::Failing, ANSWER_TIMEOUT).await;
     answers
         .into_iter()
         .flat_map(|(_, failing)| failing.unwrap_or_default())
@@ -201,14 +206,14 @@ pub(super) async fn record_home(
         mirror,
         controller.reachable().ok_or("there is no controller")?,
         subject,
-        ANSWER_TIME.1,
+        SLOW_ANSWER_TIMEOUT,
     )
     .await?;
     await_known(controller, applied, &[]).await;
     Ok(())
 }
 
-fn encoded(value: &impl Serialize) -> Bytes {
+fn encode(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value)
         .expect("its maps have texts or numbers as keys")
         .into()
@@ -217,7 +222,7 @@ fn encoded(value: &impl Serialize) -> Bytes {
 async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String> {
     let context = &mirror.context;
     Ok(match subject {
-        Question::Report(topics, kind) => encoded(&report(mirror, &topics, kind).await),
+        Question::Report(topics, kind) => encode(&report(mirror, &topics, kind).await),
         Question::Home(group, is_here) => {
             let home = is_here.map(|is_here| {
                 if is_here {
@@ -226,22 +231,10 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
                     GroupHome::Source
                 }
             });
-            let recorded = context.change(|decider| {
-                decider
-                    .image
-                    .mirror(&mirror.name)
-                    .ok_or(Refusal::MirrorChanged)?;
-                Ok(Decision {
-                    records: vec![MetadataRecord::MirrorGroup {
-                        mirror: mirror.name.clone(),
-                        group,
-                        home,
-                    }],
-                    reply: (),
-                })
-            });
-            recorded.await.map_err(|error| error.to_string())?;
-            encoded(&context.controller.applied_offset().get())
+            store_home(mirror, group, home)
+                .await
+                .map_err(|error| error.to_string())?;
+            encode(&context.controller.applied_offset().get())
         }
         Question::Failing => {
             let mut failing = mirror.leading.all();
@@ -249,11 +242,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
                 led.state.borrow().problem.is_some()
                     && led.phase().is_some_and(MirrorPhase::is_mirror)
             });
-            encoded(&Vec::from_iter(failing.iter().map(|led| &led.key)))
+            encode(&Vec::from_iter(failing.iter().map(|led| &led.key)))
         }
-        Question::Take(group) => encoded(&groups::take(mirror, &group).await?),
+        Question::Take(group) => encode(&groups::take(mirror, &group).await?),
         Question::Offsets(topics) => {
-            encoded(&groups::offsets_in(context, &topics).map_err(|error| error.to_string())?)
+            encode(&groups::offsets_in(context, &topics).map_err(|error| error.to_string())?)
         }
         Question::Translate(topic, index, offsets) => {
             let led = mirror
@@ -261,7 +254,7 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
                 .all()
                 .into_iter()
                 .find(|led| led.topic() == topic && led.index() == index);
-            encoded(
+            encode(
                 &exporting::translate(
                     mirror,
                     &*led.ok_or("it does not lead the partition")?,
@@ -273,69 +266,99 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
     })
 }
 
+/// Writes a group's home to the metadata, on the controller.
+async fn store_home(
+    mirror: &Mirror,
+    group: String,
+    home: Option<GroupHome>,
+) -> Result<(), MirrorError> {
+    let record = MetadataRecord::MirrorGroup {
+        mirror: mirror.name.clone(),
+        group,
+        home,
+    };
+    mirror
+        .context
+        .change(|decider| match decider.image.mirror(&mirror.name) {
+            Some(_) => Ok(Decision {
+                records: vec![record],
+                reply: (),
+            }),
+            None => Err(Refusal::MirrorChanged),
+        })
+        .await
+}
+
+/// This broker's report on these topics, or on all if there are none.
 async fn report(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> BrokerReport {
-    let now = mirror.shard().clock.wall().millis();
-    let unread = match kind {
+    let mut report = BrokerReport {
+        now: mirror.shard().clock.wall().millis(),
+        ..BrokerReport::default()
+    };
+    let refresh_problem = match kind {
         ReportKind::FreshGroups => groups::refresh(mirror).await,
         ReportKind::Current | ReportKind::FinalEnds => None,
     };
     leading::refresh_partitions(mirror);
-    let topics = BTreeSet::from_iter(topics);
-    let mut led = mirror.leading.all();
-    led.retain(|led| topics.is_empty() || topics.contains(&led.key.0));
-    let mut report = BrokerReport {
-        now,
-        ..BrokerReport::default()
-    };
-    let mut source_ends = vec![None; led.len()];
+    let topics = BTreeSet::from_iter(topics.iter().map(String::as_str));
+    let mut partitions = mirror.leading.all();
+    partitions.retain(|led| topics.is_empty() || topics.contains(led.topic()));
+
+    let mut source_ends = Vec::new();
     if kind == ReportKind::FinalEnds {
-        led.iter()
-            .filter(|led| led.phase() == Some(MirrorPhase::Forcing))
-            .for_each(|led| abort_transactions(mirror, led));
+        // The markers and the sync only start here. The controller asks again until a report shows them done.
+        for led in &partitions {
+            if led.phase() == Some(MirrorPhase::Forcing) {
+                abort_transactions(mirror, led);
+            }
+        }
         report.replica_ends = sync_replicas(mirror, &topics);
-        if let (Ok(source), true) = (
-            mirror.source(),
-            led.iter()
-                .all(|led| led.phase() == Some(MirrorPhase::Promoting)),
-        ) {
-            let keys: Vec<_> = led.iter().map(|led| led.key.clone()).collect();
-            let found =
-                tokio::time::timeout(LOOKUP_TIME, source.offsets(&keys, Landmark::LogEnd)).await;
-            source_ends
-                .iter_mut()
-                .zip(found.unwrap_or_default())
-                .for_each(|(end, found)| *end = found.ok().flatten());
+        source_ends = source_log_ends(mirror, &partitions).await;
+    }
+    for (position, led) in partitions.iter().enumerate() {
+        // The leadership may have ended while the source was asked.
+        if led.is_leading() {
+            let source_log_end = source_ends.get(position).copied().flatten();
+            report
+                .partitions
+                .push(partition_report(mirror, led, source_log_end));
         }
     }
-    let leading = led
-        .iter()
-        .zip(source_ends)
-        .filter(|(led, _)| led.is_leading());
-    report.partitions = leading
-        .map(|(led, source_end)| partition_report(mirror, led, source_end))
-        .collect();
-    (report.groups, report.groups_problem) = (
-        groups::reports(mirror),
-        mirror.groups.problem.borrow().clone().or(unread),
-    );
+
+    report.groups = groups::reports(mirror);
+    report.groups_problem = mirror.groups.problem.borrow().clone().or(refresh_problem);
     if mirror.shard().is_controller() {
-        (report.problems, report.late_records) = (
-            [
-                mirror.copier.rounds.problems(),
-                mirror.rules.rounds.problems(),
-            ]
-            .concat(),
-            mirror.copier.late_records.borrow().clone(),
-        );
+        report.problems = mirror.copier.rounds.problems();
+        report.problems.extend(mirror.rules.rounds.problems());
+        report.late_records = mirror.copier.late_records.borrow().clone();
     }
     report
 }
 
-/// Ends the transactions whose markers the source will not send any more.
+/// The source's log end for each partition of a planned promotion. Empty in other phases, or after a timeout.
+async fn source_log_ends(mirror: &Mirror, partitions: &[Rc<LedPartition>]) -> Vec<Option<Offset>> {
+    let Ok(source) = mirror.source() else {
+        return Vec::new();
+    };
+    if partitions
+        .iter()
+        .any(|led| led.phase() != Some(MirrorPhase::Promoting))
+    {
+        return Vec::new();
+    }
+    let keys: Vec<_> = partitions.iter().map(|led| led.key.clone()).collect();
+    let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, source.offsets(&keys, Landmark::LogEnd));
+    let ends = lookup.await.unwrap_or_default();
+    ends.into_iter().map(|end| end.ok().flatten()).collect()
+}
+
+/// Aborts the open transactions in a failover, since their markers will never be copied.
 fn abort_transactions(mirror: &Mirror, led: &LedPartition) {
-    let (shard, mut end) = (mirror.shard(), led.partition.driver().log_end_offset());
+    let shard = mirror.shard();
+    let mut end = led.partition.driver().log_end_offset();
     for open in led.open_transactions() {
-        // This fails while batches are staged, which may contain the markers.
+        // A mirror's batch has to begin at the staged end, so this fails while batches are staged. That is
+        // intended: they may contain the real markers. The next report tries again.
         if shard
             .append(
                 &led.partition,
@@ -356,8 +379,8 @@ fn abort_transactions(mirror: &Mirror, led: &LedPartition) {
     }
 }
 
-/// Starts to sync all replicas of the topics. Returns the ends of those that do not lead.
-fn sync_replicas(mirror: &Mirror, topics: &BTreeSet<&String>) -> Vec<(String, i32, i64)> {
+/// Starts to sync this broker's replicas of the topics. Returns the topic, partition and log end of each follower.
+fn sync_replicas(mirror: &Mirror, topics: &BTreeSet<&str>) -> Vec<(String, i32, i64)> {
     let shard = mirror.shard();
     let hosted = shard.topics.borrow();
     let replicas: Vec<_> = topics
@@ -370,15 +393,15 @@ fn sync_replicas(mirror: &Mirror, topics: &BTreeSet<&String>) -> Vec<(String, i3
         replica.driver_mut().sync_now();
         shard.handle_pending(replica);
     }
-    let following = replicas
+    let followers = replicas
         .iter()
         .filter(|replica| !replica.driver().is_leader());
-    following
-        .map(|one| {
+    followers
+        .map(|replica| {
             (
-                one.id().topic.to_string(),
-                one.id().partition.0,
-                one.driver().log_end_offset().get(),
+                replica.id().topic.to_string(),
+                replica.id().partition.0,
+                replica.driver().log_end_offset().get(),
             )
         })
         .collect()
@@ -387,13 +410,11 @@ fn sync_replicas(mirror: &Mirror, topics: &BTreeSet<&String>) -> Vec<(String, i3
 pub(super) fn partition_report(
     mirror: &Mirror,
     led: &LedPartition,
-    source_end: Option<Offset>,
+    source_log_end: Option<Offset>,
 ) -> PartitionReport {
-    let (driver, state, now) = (
-        led.partition.driver(),
-        led.state.borrow(),
-        mirror.shard().clock.now(),
-    );
+    let driver = led.partition.driver();
+    let state = led.state.borrow();
+    let now = mirror.shard().clock.now();
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
 
     PartitionReport {
@@ -404,7 +425,9 @@ pub(super) fn partition_report(
         committed: driver.committed_offset().get(),
         source_start: state.progress.source_start.map(Offset::get),
         source_end: state.progress.source_end.map(Offset::get),
-        source_log_end: source_end.filter(|_| state.is_confirmed).map(Offset::get),
+        source_log_end: source_log_end
+            .filter(|_| state.is_confirmed)
+            .map(Offset::get),
         complete_at: state.progress.complete_at.map(|at| at.millis()),
         problem: state.problem(now),
         is_stopped: led.is_stopped(),
@@ -418,13 +441,13 @@ pub(super) fn partition_report(
         aborted: state
             .aborted
             .iter()
-            .map(|one| (one.producer_id.0, one.first.get()))
+            .map(|transaction| (transaction.producer_id.0, transaction.first.get()))
             .collect(),
         watched_ms: millis(state.writers.watched_for(now)),
         foreign: state
             .writers
             .foreign_producers(now)
-            .map(|(producer, ago)| (producer, millis(ago)))
+            .map(|(producer, age)| (producer, millis(age)))
             .collect(),
         tiny_batch_age_ms: state.writers.tiny_batch_at.map(|at| millis(now.since(at))),
         forwarded_records: state.writers.forwarded_records,

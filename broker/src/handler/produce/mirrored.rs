@@ -11,6 +11,7 @@ use klamm_protocol::ErrorCode;
 use super::admit::AdmittedBatch;
 use super::pending::PartitionReply;
 use crate::mirrors::Mirrors;
+use crate::mirrors::forwarding::ForwardError;
 
 /// Forwards or refuses the batch. While its topic changes sides, the batch and its connection wait first.
 pub(super) fn divert(
@@ -24,7 +25,9 @@ pub(super) fn divert(
     {
         return pass_on(mirrors, connection.number, batch, now);
     }
-    let (mirrors, hold, number) = (mirrors.clone(), connection.hold(), connection.number);
+    let mirrors = mirrors.clone();
+    let hold = connection.hold();
+    let number = connection.number;
     tasks::spawn(async move {
         mirrors.wait_while_holding_writes(&batch.partition).await;
         pass_on(&mirrors, number, batch, now);
@@ -51,10 +54,10 @@ fn pass_on(mirrors: &Mirrors, connection: u64, batch: AdmittedBatch, now: Timest
                 };
                 batch.pending.finish_late(batch.part, reply);
             }
-            Err((error, message)) => batch.stage_late(
+            Err(ForwardError { code, message }) => batch.stage_late(
                 Err(PartitionReply {
                     message: Some(message),
-                    ..PartitionReply::error(error)
+                    ..PartitionReply::error(code)
                 }),
                 now,
             ),
